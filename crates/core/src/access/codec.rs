@@ -29,7 +29,8 @@ enums! {
     Rights { 1 Unauthenticated { } 2 Open { } 3 Anonymous { } 4 Granted { 0 grants } }
 }
 
-/// In a key's date: its secret follows. So a key without one has the bytes that nodes without tables read.
+/// A flag in a key's creation time: the key's secret follows. So a key without a secret keeps the encoding that nodes
+/// without DynamoDB tables can read.
 const SECRET_FOLLOWS: u64 = 1 << 63;
 
 impl Packed for Key {
@@ -52,7 +53,7 @@ impl Packed for Key {
     }
 }
 
-/// As its text, so what is read has passed the same checks as what an operator types.
+/// A grant is encoded as its text, so what is read has passed the same checks as what an operator types.
 impl Packed for Grant {
     fn pack(&self, out: &mut Vec<u8>) {
         push_bytes(out, self.to_string().as_bytes());
@@ -105,7 +106,7 @@ impl Packed for Secret {
 }
 
 impl Access {
-    /// Its users with their keys and grants, as a backup holds them.
+    /// Encodes the users with their keys and grants, as a backup holds them.
     #[must_use]
     pub fn saved_users(&self) -> Bytes {
         to_bytes(1, &self.users)

@@ -71,14 +71,14 @@ impl Names {
         }
     }
 
-    /// Those of them that begin with `prefix`, without it: the rest of a name, and whether that is a prefix.
+    /// The names that begin with `prefix`, with that stripped: the rest of the name, and whether it is a prefix itself.
     pub(super) fn below(&self, prefix: &str) -> Option<(&str, bool)> {
         let rest = self.text.strip_prefix(prefix);
         let rest = rest.or_else(|| self.include(prefix.as_bytes()).then_some(""));
         rest.map(|rest| (rest, self.is_prefix))
     }
 
-    /// True if every name that matches this glob pattern is one of them.
+    /// True if every name that matches this glob pattern is one of these names.
     pub(super) fn include_matches_of(&self, pattern: &[u8]) -> bool {
         match pattern.iter().position(|byte| b"*?[\\".contains(byte)) {
             Some(literal) => self.is_prefix && self.include(&pattern[..literal]),
@@ -92,7 +92,7 @@ fn is_of_buckets(c: char) -> bool {
 }
 
 impl Grant {
-    /// The buckets that it is about.
+    /// The buckets that the grant covers.
     pub(super) fn buckets(&self) -> Option<&Names> {
         match self {
             Self::Read(names) | Self::Write(names) | Self::Manage(names) => Some(names),
@@ -100,7 +100,7 @@ impl Grant {
         }
     }
 
-    /// True if only a table can have its name, so that a node without tables can't read it.
+    /// True if only a DynamoDB table can have the grant's name, so that a node without tables can't decode it.
     pub(super) fn needs_tables(&self) -> bool {
         let is_of_table =
             |Names { text, .. }: &Names| text.len() > BUCKET_BYTES_MAX || !text.chars().all(is_of_buckets);

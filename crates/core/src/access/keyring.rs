@@ -62,7 +62,8 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// Of the cluster's users, and of this node's passwords. A password that is also a user's key is that user's.
+    /// Collects the keys of the cluster's users and this node's passwords. A password that is also a user's key is that
+    /// user's.
     #[must_use]
     pub fn new(access: Option<&Access>, passwords: &[KeyHash]) -> Self {
         let (mut keys, mut signers) = (BTreeMap::new(), BTreeMap::new());
@@ -99,14 +100,14 @@ impl Keyring {
         }
     }
 
-    /// The secrets that a signature with this access key id may rest on, and whose they are. A user's key has its own
-    /// id for that.
+    /// The secrets that may have made a signature with this access key id, and whose they are. For a user's key the
+    /// access key id is the key's own id.
     #[must_use]
     pub fn signers(&self, access_key: &str) -> &[(Secret, Identity)] {
         self.signers.get(access_key).map_or(&[], Vec::as_slice)
     }
 
-    /// Whose key this is. If the client names a user, it must be that one's.
+    /// The identity that a key belongs to. If the client names a user, the key must be that user's.
     #[must_use]
     pub fn authenticate(&self, user: Option<&[u8]>, key: KeyHash) -> Option<&Identity> {
         let fits = |identity: &&Identity| {

@@ -11,21 +11,22 @@ const SHOWN_CHARS_MAX: usize = TABLE_BUCKET_BYTES_MAX;
 /// What a client may do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Rights {
-    /// It has not authenticated.
+    /// The client has not authenticated.
     Unauthenticated,
-    /// It is a client of an unsecured node: everything.
+    /// The client of an unsecured node may do everything.
     Open,
-    /// It has no key, at a node that allows that: what an unsecured node offers, and nothing that came with users.
+    /// A client without a key, at a node that allows that. It may do what an unsecured node offers, but nothing that
+    /// only a secured cluster has.
     Anonymous,
     Granted(Arc<[Grant]>),
 }
 
-/// What a route or a command takes.
+/// The right that a route or a command requires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Need<'a> {
-    /// Even a stranger may.
+    /// Even an unauthenticated client may do it.
     Nothing,
-    /// A key, and no grant.
+    /// The client needs a valid key, but no grant.
     Key,
     /// These three name a bucket, which need not exist.
     Read(&'a str),
@@ -67,7 +68,7 @@ pub fn allows(rights: &Rights, need: Need<'_>) -> Result<Permit, Denied> {
     let is_met = match (rights, need) {
         (Rights::Open, _) | (_, Need::Nothing) => true,
         (Rights::Unauthenticated, _) | (Rights::Anonymous, Need::Security) => return Err(Denied::Unauthenticated),
-        // Otherwise it could announce a false primary, and other clients would take their keys there.
+        // Otherwise a client could announce a false primary, and other clients would take their keys there.
         (_, Need::Publish(channel)) if is_sentinel_channel(channel) => return Err(Denied::SentinelChannel),
         (Rights::Anonymous, _) | (_, Need::Key) => true,
         (_, Need::Subscribe(channel)) if is_sentinel_channel(channel) => true,

@@ -20,7 +20,7 @@ const AUTHORITY_BYTES_MAX: usize = 8 << 10;
 pub struct Access {
     /// The entry of the metadata log that changed it last.
     pub(crate) revision: u64,
-    /// The first one issues. A second one is there during a rotation.
+    /// The first authority issues certificates. A second one exists during a rotation.
     pub(crate) authorities: Vec<Authority>,
     /// Seals contexts at nodes that have no `secret` of their own.
     pub(crate) secret: Option<Secret>,
@@ -30,15 +30,15 @@ pub struct Access {
 /// A certificate authority that clients trust.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Authority {
-    /// DER.
+    /// The certificate, in DER.
     pub certificate: Bytes,
-    /// PKCS #8.
+    /// The private key, in PKCS #8.
     pub key: Secret,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct User {
-    /// Sorted, each once.
+    /// The user's grants, sorted and without duplicates.
     pub grants: Vec<Grant>,
     pub keys: Vec<Key>,
 }
@@ -75,7 +75,7 @@ pub enum Change {
     },
     /// Begins a rotation: clients are to trust this authority too.
     AddAuthority(Authority),
-    /// Ends it: the second authority issues, and the first is dropped.
+    /// Ends a rotation: the second authority issues certificates, and the first is dropped.
     FinishRotation,
 }
 
@@ -161,7 +161,7 @@ impl Access {
         self.revision
     }
 
-    /// What clients are to trust. The first one issues.
+    /// The authorities that clients are to trust. The first one issues certificates.
     #[must_use]
     pub fn authorities(&self) -> &[Authority] {
         &self.authorities
@@ -202,7 +202,7 @@ impl Access {
         Ok(next)
     }
 
-    /// True if the state is as this change would leave it. A proposer that has missed the verdict learns it so.
+    /// True if the state is as this change would leave it. A proposer that has missed the verdict finds out this way.
     #[must_use]
     pub fn shows(&self, change: &Change) -> bool {
         let has_key = |name, id| (self.users.get(name)).map(|user| user.keys.iter().any(|key| key.id == id));
@@ -254,7 +254,7 @@ impl Access {
     }
 
     fn add_key(&mut self, name: &str, key: Key) -> Result<(), Refusal> {
-        // A key alone says who its client is.
+        // A key alone identifies its client, so no two keys may be equal.
         let mut all = self.users.values().flat_map(|user| &user.keys);
         let is_taken = all.any(|other| other.hash == key.hash || other.id == key.id);
         let keys = &mut self.user(name)?.keys;

@@ -175,7 +175,7 @@ pub(crate) fn stamped(
         }
         PutKind::Lww { .. } | PutKind::ClearPartition { .. } => {
             let record = match start.as_deref() {
-                // All but the value, which is replaced.
+                // Keep everything but the value, which is replaced.
                 Some(Record::Lww(record)) => LwwRecord {
                     timestamp: record.timestamp,
                     payload: Payload::Tombstone,
@@ -223,7 +223,7 @@ fn put_sibling(
                 .dots
                 .into_iter()
                 .fold(sent, with_dot),
-            // Its dot is no longer needed.
+            // The write was replaced, so the context need not cover its dot.
             Earlier::Replaced => sent,
             Earlier::OtherRequest => return Changed::Refused(Failure::refused(Cause::RequestIdReused)),
         };

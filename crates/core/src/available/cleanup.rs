@@ -33,7 +33,7 @@ const REMOVING_MAX: usize = 8;
 const AGAIN_MS: u64 = 1;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// Work that is spread goes at the rate that would end it in this part of a second.
+/// Spread-out work goes at the rate that would finish it in a second divided by this.
 const SPREAD_PARTS: u64 = 4;
 
 /// How much of a place must go.
@@ -57,8 +57,8 @@ pub(crate) struct Cleanup {
     /// A record of each page that is being removed, the oldest first.
     removing: VecDeque<RecordKey>,
     reading: Option<(Place, Token)>,
-    /// Places come in batches beside clients. All sources of a batch begin at the same moment, so their work is spread
-    /// out, although their budgets would allow a burst.
+    /// True if places come in batches while clients are served. All sources of a batch begin at the same moment, so
+    /// their work is spread out, although their budgets would allow a burst.
     pub is_spread: bool,
     /// About what was left at the last page.
     bytes_left: u64,
@@ -207,7 +207,7 @@ impl Cleanup {
         }
     }
 
-    /// In bytes a second.
+    /// The rate of the cleanup, in bytes a second.
     fn rate(&self, site: &Site) -> u64 {
         let share = site.background.transfers.share();
         if !self.is_spread {

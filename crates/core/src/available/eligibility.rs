@@ -14,9 +14,9 @@ use crate::site::local::Origin;
 pub(crate) enum Drawback {
     /// No known drawback.
     Nothing,
-    /// It reports slow syncs.
+    /// The node reports slow syncs.
     Slow,
-    /// It has stopped answering.
+    /// The node has stopped answering.
     Silent,
 }
 

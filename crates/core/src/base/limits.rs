@@ -33,7 +33,7 @@ pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
 /// A client put that would leave more siblings than this is refused (riak_kv #1648).
 pub(crate) const SIBLINGS_MAX: u32 = 100;
 /// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Replicas that stamp at
-/// the same time each allow so many, and what they merge must still fit into a frame.
+/// the same time each allow this much, and what they merge must still fit into a frame.
 pub const SIBLINGS_BYTES_MAX: u64 = 8 << 20;
 /// Context entries past which a key is reported and, on client puts only, pruned.
 pub const CONTEXT_ENTRIES_MAX: usize = 50;
@@ -48,7 +48,7 @@ pub(crate) const CONTEXT_ENTRIES_FOLDED_FROM: usize = 10;
 pub const CONTEXT_TOKEN_CHARS_MAX: usize = 4_096;
 /// Client requests that a record remembers in full, besides those whose writes are still current: about 60 bytes each.
 pub(crate) const REQUEST_MARKS_MAX: usize = 16;
-/// Older requests, of which it remembers only that they were overwritten: about 10 bytes each.
+/// Older requests, of which a record remembers only that they were overwritten: about 10 bytes each.
 pub(crate) const REPLACED_REQUESTS_MAX: usize = 128;
 /// How long a repeated client request id answers the first result, in milliseconds.
 pub(crate) const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
@@ -69,7 +69,7 @@ pub const PAGE_ITEMS_MAX: u32 = 1_000;
 pub const PAGE_ITEMS_DEFAULT: u32 = 100;
 /// Most payload bytes of one page.
 pub const PAGE_BYTES_MAX: usize = 1 << 20;
-/// A cursor of SCAN leaves out so many low bits of a key's hash. Keys that differ only in those are on one page.
+/// A cursor of SCAN leaves out this many low bits of a key's hash. Keys that differ only in those are on one page.
 pub const CURSOR_DROPPED_BITS: u32 = 24;
 /// Most operations of one batch.
 pub const BATCH_ITEMS_MAX: usize = 1_000;
@@ -82,7 +82,8 @@ pub const IMPORT_BYTES_MAX: usize = 24 << 20;
 pub const STEP_RECORDS_MAX: u32 = 512;
 /// Most records of a range that a replica summarizes for a listing or a count: a full page, in about a millisecond.
 pub const SUMMARY_RECORDS_MAX: u32 = 1_024;
-/// Most stored bytes of the fields that such a step names. A link takes an answer of this length beside other messages.
+/// Most stored bytes of the fields that one step of a client's command names. A link takes an answer of this length
+/// beside other messages.
 pub(crate) const FIELDS_BYTES_MAX: usize = 4 << 20;
 /// Most bytes of a replica's reply to a read that has reserved no memory budget: as many as a client's connection may
 /// always hold.
@@ -91,7 +92,7 @@ pub const SHORT_ANSWER_BYTES_MAX: usize = 16 << 10;
 pub(crate) const RECORD_BYTES_EXPECTED: usize = 256;
 /// How long a read waits for memory budget for long replies, in milliseconds: as long as a request waits for admission.
 pub(crate) const BUDGET_WAIT_MS_MAX: u64 = 500;
-/// How often it checks whether some budget has been released, in milliseconds.
+/// How often a waiting read checks whether some memory budget has been released, in milliseconds.
 pub(crate) const BUDGET_WAIT_MS: u64 = 20;
 /// Most payload bytes of the reply to one command that returns a whole key or bucket (HGETALL, KEYS).
 pub const GATHER_BYTES_MAX: usize = 64 << 20;
@@ -106,7 +107,8 @@ pub(crate) const RESTAMPS_MAX: u16 = 8;
 pub(crate) const RING_WAIT_MS: u64 = 20;
 /// Operations in flight that one node coordinates; one more is answered `busy`.
 pub const OPERATIONS_MAX: usize = 65_536;
-/// The same, counting the parts of batches: as many as ids can tell apart. One part more is answered `busy`.
+/// Like [`OPERATIONS_MAX`], but counting the parts of batches: as many as ids can tell apart. One part more is answered
+/// `busy`.
 pub(crate) const PARTS_MAX: usize = 1 << 24;
 /// Default for the client requests that a node runs at a time: enough to fill every sync of a fast disk, few enough
 /// that each is answered in time. Further ones wait for admission.
@@ -122,9 +124,9 @@ pub(crate) const WAITING_MS_STANDING: u64 = 100;
 pub(crate) const WAITING_MAX: usize = 16_384;
 /// Initial limit of reads in flight to one peer. The limit then adapts to the peer's latency.
 pub(crate) const PEER_READS_START: f64 = 256.0;
-/// The lowest that this limit goes.
+/// The lowest limit of reads in flight to one peer.
 pub(crate) const PEER_READS_MIN: f64 = 8.0;
-/// The highest that this limit goes.
+/// The highest limit of reads in flight to one peer.
 pub(crate) const PEER_READS_MAX: f64 = 16_384.0;
 /// A peer that answers none of several reads for this long is stalled, in milliseconds: long for a network, short for a
 /// person.
@@ -143,16 +145,17 @@ pub(crate) const FORWARD_GAPS_MAX: usize = 1 << 14;
 pub(crate) const SESSION_ROTATION_MS: u64 = 60_000;
 /// Largest frame between nodes, in bytes: a batch of whole records fits.
 pub const FRAME_BYTES_MAX: usize = 32 << 20;
-/// The same for consistent buckets: the largest job, entry or reply fits. None is that long before all members have
-/// [`crate::base::features::LARGE_JOBS`].
+/// Largest frame for consistent buckets, in bytes: the largest job, entry or reply fits. None is that long before all
+/// members have [`crate::base::features::LARGE_JOBS`].
 pub(crate) const GROUP_FRAME_BYTES_MAX: usize = 128 << 20;
 /// Records of a page that one replica pulls from another: the node's thread merges so many in about a millisecond.
 pub(crate) const PULL_RECORDS_MAX: u32 = 250;
-/// Payload bytes of such a page.
+/// Payload bytes of a page that one replica pulls from another.
 pub const PULL_BYTES_MAX: usize = 1 << 20;
 /// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
 pub(crate) const PULLS_MAX: usize = 8;
-/// The same for a rebuild. The node counts for no read meanwhile, and even an empty partition takes a round trip.
+/// Like [`PULLS_MAX`], during a rebuild. The node counts for no read meanwhile, and even an empty partition takes a
+/// round trip.
 pub(crate) const PULLS_MAX_REBUILDING: usize = 16;
 /// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
 pub(crate) const PULLS_GIVEN_MAX: usize = 32;
@@ -177,14 +180,14 @@ pub(crate) const RAFT_VOTERS_MAX: usize = 18;
 /// Bytes of entries that the consistent buckets of a node keep in memory for lagging members. One that lags further
 /// needs a snapshot transfer. As much again may wait for the disk, and as much again as jobs.
 pub(crate) const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
-/// If `memory_max` divided by this is less, that is the limit.
+/// [`GROUP_LOG_BYTES_MAX`] is lowered to `memory_max` divided by this, if that is less.
 pub(crate) const GROUP_MEMORY_PARTS: u64 = 4;
-/// The disk keeps that limit divided by this: a small share of a segment of the store, which rewrites these entries
-/// with each segment.
+/// The disk keeps the limit of the logs in memory divided by this: a small share of a segment of the store, which
+/// rewrites these entries with each segment.
 pub(crate) const GROUP_LOG_DISK_PARTS: u64 = 16;
 /// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
 pub(crate) const CALLS_MAX: usize = 16_384;
-/// The same for calls that may wait for an element.
+/// Like [`CALLS_MAX`], for calls that may wait for an element.
 pub(crate) const WAITERS_MAX: usize = 65_536;
 /// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the
 /// default deadline.
@@ -203,6 +206,6 @@ pub const MEMBER_TEXT_BYTES_MAX: usize = 253;
 /// rotations old. Some seconds are added for clock drift.
 pub const GC_GRACE_MS: u64 = TIMEOUT_MS_MAX as u64 + 2 * SESSION_ROTATION_MS + 5_000;
 
-/// A follower answers stale reads only if it has what a leader called committed at most so long ago, in milliseconds.
-/// That outlasts an election, so they go on while a dead leader is replaced.
+/// A follower answers stale reads only if it has what a leader called committed at most this long ago, in milliseconds.
+/// That outlasts an election, so stale reads go on while a dead leader is replaced.
 pub const STALE_MS_MAX: u64 = 3_000;

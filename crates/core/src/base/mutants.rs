@@ -458,7 +458,7 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    /// All of them, for the runner.
+    /// All planted bugs, for the simulator's runner.
     pub const ALL: [Self; 163] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
@@ -625,7 +625,7 @@ impl Mutant {
         Self::HintsConfirmedTogether,
     ];
 
-    /// Those of consistent buckets that the simulator must catch. The tests of Raft catch the rest.
+    /// The planted bugs of consistent buckets that the simulator must catch. The tests of Raft catch the rest.
     pub const CONSISTENT: &[Self] = &[
         Self::VoteNotDurable,
         Self::AsksBeforeOwnVote,

@@ -10,7 +10,7 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// Adds one; false if it was there.
+    /// Adds a number; false if it was there already.
     pub(crate) fn insert(&mut self, number: u64) -> bool {
         if self.contains(number) {
             return false;

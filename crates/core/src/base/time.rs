@@ -83,7 +83,7 @@ impl Hlc {
         Self(self.0.saturating_add(1))
     }
 
-    /// This reading if a clock can have made it, else one that leaves room for as many writes above it.
+    /// This reading if a clock can have made it; otherwise a lower one, which leaves room for writes above it.
     #[must_use]
     pub fn possible(self) -> Self {
         if self < Self::IMPOSSIBLE {

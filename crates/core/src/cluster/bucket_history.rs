@@ -58,7 +58,7 @@ impl BucketHistory {
         history
     }
 
-    /// Notes a bucket. True if that is news.
+    /// Records a bucket's id and name. Returns true if the history has changed.
     pub fn on_bucket(&mut self, id: BucketId, name: &str) -> bool {
         let is_new = !self.names.contains(name);
         if is_new {
@@ -72,7 +72,7 @@ impl BucketHistory {
         is_new || is_next
     }
 
-    /// Notes all buckets that there are. True if any is news.
+    /// Records all current buckets. Returns true if the history has changed.
     pub fn on_cluster(&mut self, cluster: &Cluster) -> bool {
         let mut has_news = false;
         for (bucket, _) in cluster.buckets() {
@@ -127,7 +127,8 @@ mod tests {
         assert_eq!(joiner.use_of("b0", &cluster), NameUse::Unknown);
     }
 
-    /// Nodes look rarely, lose their disks or get old ones back, and their proposals come late and twice.
+    /// Nodes seldom read the cluster state, lose their disks or get old ones back, and their proposals come late and
+    /// twice.
     #[test]
     fn no_name_is_created_twice_whatever_nodes_miss() {
         let mut creations = 0;

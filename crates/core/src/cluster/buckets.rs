@@ -14,7 +14,7 @@ use crate::model::bucket::{
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
-/// Why a bucket can't be as it was asked for. Settings are named as over HTTP.
+/// Why a bucket's settings are refused. The messages use the settings' names in the HTTP API.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Flaw {
     /// The name has to be usable in paths.
@@ -32,13 +32,13 @@ pub enum Flaw {
          DynamoDB's operations to delete a table or to let its items expire"
     )]
     Pool,
-    /// A setting, and the most that it can be.
+    /// A setting is out of range: its name and its maximum.
     #[error("'{0}' can be 1 to {1}")]
     Range(&'static str, u64),
-    /// The replica counts by data centre.
+    /// The replica counts by data centre are invalid.
     #[error("a 'placement' has 1 to {REPLICAS_MAX} copies in all, and at least one in each data centre that it names")]
     Placement,
-    /// A quorum, and the number of replicas.
+    /// A quorum is too large: its name, and the number of replicas.
     #[error("'{0}' asks for more answers than there are copies ({1}); use a lower number, or a name such as quorum")]
     Quorum(&'static str, u8),
     /// Quorums that overlap on the desired number of replicas, but not on the current number.
@@ -92,15 +92,15 @@ pub enum Flaw {
     /// The bucket of DynamoDB's tables was to be split while a backup copies it.
     #[error("the tables can't get 'groups' while a backup runs; wait for it with `torc backup status --wait`")]
     PoolInBackup,
-    /// A setting under which the bucket's records were written.
+    /// This setting can't change, because the bucket's records were written under it.
     #[error(
         "'{0}' can't change, because the bucket's records were written under it; create another bucket and copy them"
     )]
     Fixed(&'static str),
-    /// There would be more than [`BUCKETS_MAX`].
+    /// There would be more than [`BUCKETS_MAX`] buckets.
     #[error("a cluster can have {BUCKETS_MAX} buckets; drop one, or share one by prefixes of keys")]
     TooMany,
-    /// There would be more than `PLACEMENTS_MAX`.
+    /// There would be more than `PLACEMENTS_MAX` placements.
     #[error("a cluster can have {PLACEMENTS_MAX} placements; create the bucket with the same copies as another one")]
     TooManyPlacements,
 }

@@ -21,7 +21,7 @@ pub struct ChangeRequest {
     pub replace: BTreeMap<String, Option<String>>,
     /// New capacities.
     pub capacity: BTreeMap<String, u32>,
-    /// Nothing is planned until there are so many nodes.
+    /// Nothing is planned until the cluster has this many nodes.
     pub expect_nodes: u32,
     /// The nodes that the operator has agreed to remove at once. A node may die after its replacement was planned.
     pub removes: Option<BTreeSet<String>>,
@@ -59,7 +59,7 @@ pub enum Objection {
     Away(String),
     /// This node is to be removed or replaced, and neither answers nor is known to be dead.
     InDoubt(String),
-    /// There would be no plan.
+    /// No plan would be possible, for this reason.
     Obstacle(Obstacle),
     /// The cluster group would refuse the command.
     Refused(Refusal),

@@ -21,17 +21,17 @@ const COMMAND_VERSION: u8 = 1;
 const CLUSTER_VERSION: u8 = 6;
 /// The bytes of the fields that versions 2 to 6 have added at the end of a cluster. An empty field is one zero.
 const ADDED_BYTES: [usize; 5] = [2, 1, 1, 1, 1];
-/// Added to the id of a bucket whose size follows its other settings.
+/// If a node is already leaving, an earlier request may already await its successor.
 const WITH_SIZE: u64 = 1 << 32;
-/// The same for one that comes from a backup, which says so next.
+/// Added to the id of a bucket that is restored from a backup. Its `restore` and `is_hidden` follow the size.
 const RESTORED: u64 = 1 << 33;
-/// The same for a split one, whose groups come last.
+/// Added to the id of a split bucket. Its number of groups is encoded last.
 const SPLIT: u64 = 1 << 34;
 /// Added to the id of a bucket with [`PipelineOrder::Key`].
 const ORDERED_BY_KEY: u64 = 1 << 35;
-/// The flags of a member, in the byte that every release has for `is_gone`.
+/// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
-/// The name of the member's machine follows.
+/// A member's flag: the name of its machine follows.
 const WITH_MACHINE: u8 = 1 << 1;
 
 impl Command {
@@ -48,7 +48,7 @@ impl Command {
 }
 
 impl Cluster {
-    /// It is written in the oldest version that holds it. Nodes of the last release can read version 2.
+    /// Encodes the state in the oldest version that can hold it. Nodes of the last release can read version 2.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let version = match (self.events, self.is_secured()) {
@@ -73,7 +73,7 @@ impl Cluster {
 }
 
 impl Bucket {
-    /// Its settings and replication, as a backup holds them.
+    /// Encodes the bucket's settings and replication, as a backup holds them.
     #[must_use]
     pub fn to_saved(&self, wanted: &Wanted) -> Bytes {
         to_bytes(COMMAND_VERSION, &(self.clone(), wanted.clone()))
@@ -90,7 +90,7 @@ fn added_after(version: u8) -> usize {
     ADDED_BYTES[usize::from(version) - 1..].iter().sum()
 }
 
-/// One without a size is written as every release writes it.
+/// A bucket that needs none of the flags in its id is encoded as every release encodes it.
 impl Packed for Bucket {
     fn pack(&self, out: &mut Vec<u8>) {
         let has_size = self.size != Size::default();
@@ -165,7 +165,7 @@ impl Packed for Bucket {
     }
 }
 
-/// One without a machine is written as every release writes it.
+/// A member without a machine is encoded as every release encodes it.
 impl Packed for Member {
     fn pack(&self, out: &mut Vec<u8>) {
         for text in [&self.name, &self.address, &self.dc, &self.rack] {

@@ -63,12 +63,12 @@ pub enum Command {
         /// Redis's `notify-keyspace-events`, as bits.
         events: u16,
     },
-    /// These partitions are to have these replicas. One that has taken a step since is left out if its goal no longer
-    /// fits.
+    /// Sets the goals of these partitions. A partition that has taken a step since `expected` is left out if its goal
+    /// no longer fits.
     Plan {
         /// The epoch on which this was decided.
         expected: u64,
-        /// What is to change.
+        /// Each partition that is to move, with its new nodes.
         goals: Vec<(PartId, Copies)>,
     },
     /// Members get other capacities or are removed, all under one plan.
@@ -79,21 +79,21 @@ pub enum Command {
         capacities: Vec<(NodeId, u32)>,
         /// Members that are gone for good.
         removed: Vec<NodeId>,
-        /// The plan waits some minutes at most until so many nodes can hold data.
+        /// The plan waits, for some minutes at most, until this many nodes can hold data.
         awaited: u32,
     },
     /// The moves to one node are called off.
     Spare {
         /// The epoch on which this was decided.
         expected: u64,
-        /// The target.
+        /// The node that was to receive the partitions.
         node: NodeId,
     },
-    /// There is no further plan.
+    /// Ends the planning of a change: no further plan follows.
     Conclude {
         /// The epoch on which this was decided.
         expected: u64,
-        /// Why not; `None` if every partition is where it should be.
+        /// Why no plan is possible; `None` if every partition is where it should be.
         obstacle: Option<Obstacle>,
     },
     /// Aborts the change: goals are dropped, capacities are as before, and nothing is planned until the next change
@@ -168,19 +168,19 @@ pub struct Copies {
 /// A step of a partition's move, which replaces one replica at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// `target` has copied nearly everything, and takes part in writes from now on. Without `source` there is one
-    /// replica more, without `target` one less.
+    /// `target` has copied nearly everything, and takes part in writes from now on. Without a `source` the partition
+    /// gains a replica; without a `target` it loses one.
     Join {
-        /// The replica that goes.
+        /// The replica that leaves.
         source: Option<NodeId>,
-        /// The replica that comes.
+        /// The replica that joins.
         target: Option<NodeId>,
     },
     /// A replica that stays or comes has done its share of the stage, where another may end it. Requests don't notice
     /// it.
     Ready(NodeId),
-    /// The replicas that stay or come have caught up: reads ask them alone. Without a change: the replicas take the
-    /// order of the goal.
+    /// The replicas that stay or join have caught up, and reads ask only them. If no replica changes, the replicas take
+    /// the order of the goal.
     Switch,
     /// The replica that goes has learned of the switch, and no request asks it any more.
     Finish,
@@ -224,7 +224,7 @@ pub enum Refusal {
     /// The bucket's settings are invalid.
     #[error(transparent)]
     Bucket(#[from] Flaw),
-    /// Users or authorities can't be changed so.
+    /// The change of users or authorities is invalid.
     #[error(transparent)]
     Access(#[from] access::Refusal),
     /// The command names too many or too few of something, or one thing twice.

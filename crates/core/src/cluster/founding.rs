@@ -14,8 +14,8 @@ impl Cluster {
         Self::found_placed(id, partitions, members, buckets, Self::place_new)
     }
 
-    /// The same for nodes that hold data already: `place` says who has each partition of the buckets with a given
-    /// replication.
+    /// Like [`Cluster::found`], for nodes that hold data already: `place` says who has each partition of the buckets
+    /// with a given replication.
     ///
     /// # Panics
     /// If no member has any capacity.

@@ -9,7 +9,7 @@ use crate::base::id::{BucketId, GroupId, NodeId};
 pub struct GroupView {
     pub bucket: BucketId,
     pub id: GroupId,
-    /// In a split bucket: the slots that it has, or is to get.
+    /// In a split bucket: the slots that the group has, or is to get.
     pub slots: Option<SlotRange>,
     /// The group is the child of a split, and is still getting its records.
     pub is_filling: bool,
@@ -74,7 +74,7 @@ impl GroupView {
 pub struct MemberView {
     /// The entry of the cluster group that founded the group last.
     pub era: u64,
-    /// The highest term that it knows.
+    /// The highest term that the member knows.
     pub term: u64,
     /// Its last log index.
     pub last: u64,
@@ -84,7 +84,7 @@ pub struct MemberView {
     pub applied: u64,
     /// The records reflect all entries up to this one.
     pub stored: u64,
-    /// It lacks no records.
+    /// The member lacks no records.
     pub is_caught_up: bool,
     pub is_voter: bool,
     pub is_leading: bool,

@@ -12,7 +12,8 @@ use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member, Part, Replicas};
 
 impl Member {
-    /// Its machine's name. One that names none has a machine of its own name, which later nodes may share.
+    /// The name of the member's machine. A member that names none has a machine of its own name, which later nodes may
+    /// share.
     #[must_use]
     pub fn machine(&self) -> &Arc<str> {
         self.machine.as_ref().unwrap_or(&self.name)
@@ -39,7 +40,7 @@ impl Cluster {
         self.crowded_by(|part| part.replicas.clone())
     }
 
-    /// The same once all partitions have reached their goals.
+    /// The machines that will hold several replicas of some partition once all partitions have reached their goals.
     #[must_use]
     pub fn crowded_machines_after_moves(&self) -> BTreeSet<&str> {
         self.crowded_by(Part::wanted)

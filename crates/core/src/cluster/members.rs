@@ -18,7 +18,7 @@ pub enum Arrival {
     Known(NodeId),
     /// This command makes it a member.
     New(Command),
-    /// It can't be one.
+    /// The node can't become a member.
     Refused(Refusal),
 }
 
@@ -209,7 +209,7 @@ impl Cluster {
             self.members.entry(id).and_modify(|member| member.is_gone = true);
         }
         self.raise_features();
-        // The clone is only asked who was removed, which does not change below.
+        // The clone serves only to look up who was removed, which does not change below.
         let marked = self.clone();
         for &id in ids {
             self.change_parts(index, |part| part.forget(id, marked.is_orphan(part)));

@@ -75,7 +75,7 @@ pub use crate::cluster::{
 pub struct Cluster {
     /// Drawn at random when it was founded.
     id: u64,
-    /// The entry that changed anything last.
+    /// The index of the last entry that changed anything.
     epoch: u64,
     /// The entry that last changed the desired state, as opposed to the steps that lead there.
     decided: u64,
@@ -116,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// What tells it from every other cluster.
+    /// The random id that distinguishes this cluster from every other.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
@@ -139,7 +139,7 @@ impl Cluster {
         self.features & feature != 0
     }
 
-    /// The entry that changed anything last.
+    /// The index of the last entry that changed anything.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch

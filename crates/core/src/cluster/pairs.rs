@@ -7,9 +7,9 @@ use crate::cluster::{Cluster, PartId, Replicas};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Move {
     pub place: PartId,
-    /// Who goes; `None` if there will be one replica more.
+    /// The replica that leaves; `None` if the partition gains a replica.
     pub source: Option<NodeId>,
-    /// Who comes; `None` if there will be one replica less.
+    /// The replica that joins; `None` if the partition loses a replica.
     pub target: Option<NodeId>,
 }
 
@@ -45,7 +45,7 @@ impl Cluster {
         moves.into_iter().map(pair).collect()
     }
 
-    /// A lost node goes first; then one on the same machine, or at least in the same rack or data centre.
+    /// Ranks a source for a target: a lost node first, then one on the target's machine, rack or data centre.
     fn rank(&self, source: NodeId, target: NodeId, going: &[NodeId]) -> (bool, bool, bool, bool, bool) {
         let (Some(source), Some(target)) = (self.members.get(&source), self.members.get(&target)) else {
             return (true, true, true, true, true);
@@ -53,7 +53,8 @@ impl Cluster {
         let is_far = source.dc != target.dc;
         let is_other_rack = is_far || source.rack != target.rack;
         let is_other_machine = !source.shares_machine_with(target);
-        // Such a target is left to the replica on its own machine, or that machine would hold two for a while.
+        // A target on the machine of another leaving replica is left to that one, or the machine would hold two
+        // replicas for a while.
         let is_spoken_for = is_other_machine
             && (going.iter().filter_map(|node| self.member(*node))).any(|other| other.shares_machine_with(target));
         (!source.is_gone, is_far, is_other_rack, is_other_machine, is_spoken_for)

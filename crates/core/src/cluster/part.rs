@@ -40,9 +40,9 @@ pub struct Part {
 /// One replica that changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
-    /// Who goes; `None` if there will be one replica more.
+    /// The replica that leaves; `None` if the partition gains a replica.
     pub source: Option<NodeId>,
-    /// Who comes; `None` if there will be one replica less.
+    /// The replica that joins; `None` if the partition loses a replica.
     pub target: Option<NodeId>,
     pub stage: Stage,
 }
@@ -210,7 +210,7 @@ impl Part {
         Ok(())
     }
 
-    /// Whether this leads to the goal.
+    /// Whether replacing `source` by `target` leads towards the goal.
     fn may_change(&self, source: Option<NodeId>, target: Option<NodeId>) -> bool {
         let Some(goal) = &self.goal else { return false };
         let is_fitting = match (source, target) {

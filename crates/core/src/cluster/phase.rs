@@ -19,7 +19,7 @@ pub enum Phase {
     Settled,
     /// A change request has no plan yet.
     Requested {
-        /// The plan waits until so many nodes can hold data.
+        /// The plan waits until this many nodes can hold data.
         awaited: u32,
     },
     /// Partitions move. More plans may follow.
@@ -40,7 +40,7 @@ pub(super) struct Course {
 }
 
 impl Member {
-    /// Whether it hands over all that it has, and is then removed.
+    /// Whether the member is handing over all its replicas, to be removed afterwards.
     #[must_use]
     pub fn is_leaving(&self) -> bool {
         self.capacity == 0 && !self.is_gone

@@ -23,7 +23,7 @@ pub struct Conditions {
 pub struct RingPlan {
     /// Why a placement was left out: the data centres that it names have lost their nodes.
     pub left_out: Option<Obstacle>,
-    /// Who is to have each partition that changes.
+    /// The new nodes of each partition that changes.
     pub goals: Vec<(PartId, Copies)>,
     /// The replicas that change, those of one partition in their order.
     pub moves: Vec<Move>,

@@ -14,23 +14,23 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::{Cluster, Command, Conditions, LivenessView, Obstacle, Part, Phase, RingPlan};
 
-/// A plan waits so long after a join, in milliseconds: nodes that are started together move less under one goal.
+/// A plan waits this long after a join, in milliseconds: nodes that are started together move less under one goal.
 const QUIET_MS: u64 = 5_000;
-/// The same in a cluster with less than [`FEW_BYTES`], where a move too many costs little.
+/// The wait after a join in a cluster with less than [`FEW_BYTES`], where a needless move costs little.
 const QUIET_MS_FEW: u64 = 1_000;
 const FEW_BYTES: u64 = 256 << 20;
-/// A plan waits so long for nodes that were announced, in milliseconds: the time to start a machine.
+/// A plan waits this long for nodes that were announced, in milliseconds: the time to start a machine.
 const AWAITED_MS_MAX: u64 = 300_000;
-/// A plan waits so long for a node that has just gone silent or joined, in milliseconds: others would get its share.
+/// A plan waits this long for a node that has just gone silent or joined, in milliseconds: others would get its share.
 const SILENT_MS_MAX: u64 = 10_000;
-/// Moves to a node that is away for so long are called off, in milliseconds. After a restart it goes on copying.
+/// Moves to a node that is away for this long are called off, in milliseconds. After a restart it goes on copying.
 const TARGET_AWAY_MS_MAX: u64 = 300_000;
-/// A split waits so long for a node that is away, in milliseconds: after a restart it should get its share.
+/// A split waits this long for a node that is away, in milliseconds: after a restart it should get its share.
 const SPLIT_WAIT_MS: u64 = 3_000;
-/// A leaver stays a member so long after it could go, in milliseconds: it needs its links to answer its last clients.
+/// A leaver stays a member this long after it could go, in milliseconds: it needs its links to answer its last clients.
 const FAREWELL_MS: u64 = 1_000;
-/// A task that has changed nothing is done again after so long, in milliseconds. The pause doubles up to the second
-/// number.
+/// A task that has changed nothing is repeated after this many milliseconds. The pause doubles, up to the next
+/// constant.
 const AGAIN_MS: u64 = 1_000;
 const AGAIN_MS_MAX: u64 = 16_000;
 

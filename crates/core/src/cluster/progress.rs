@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::base::id::{NodeId, PartitionId};
 use crate::cluster::{Cluster, LivenessView, Part, PartId, Replicas, Stage};
 
-/// What a node has and is to have, in replicas of partitions. Each placement counts by itself.
+/// A node's current and pending replicas, counted by partition. Each placement counts separately.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopyCounts {
     /// Replicas that reads ask it for.

@@ -22,7 +22,7 @@ pub enum NoRescue {
          or ask again in ten seconds"
     )]
     HasLeader,
-    /// This node can't vouch for the ring yet.
+    /// This node can't be sure yet that its ring is the newest in reach.
     #[error("this node is still catching up with the others: ask again in a few seconds")]
     Behind,
 }

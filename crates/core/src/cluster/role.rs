@@ -7,13 +7,13 @@ use crate::cluster::{Part, Stage};
 pub(crate) enum Role {
     /// The node is to become a replica. It copies the data, and takes no part in requests yet.
     Target,
-    /// It takes writes like a replica, and reads don't ask it yet.
+    /// The node takes writes like a replica, but reads don't ask it yet.
     Joining,
     /// A replica.
     Replica,
-    /// It takes writes like a replica, and reads don't ask it any more.
+    /// The node takes writes like a replica, but reads don't ask it any more.
     Leaving,
-    /// It may hold obsolete records.
+    /// The node may hold obsolete records, and has yet to clean up.
     Former,
     /// It has no role.
     Nobody,

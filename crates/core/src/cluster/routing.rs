@@ -25,7 +25,7 @@ pub struct Routing {
 }
 
 impl Routing {
-    /// As seen from the node `own`.
+    /// The routing of the node `own`.
     #[must_use]
     pub fn new(own: NodeId, ring: Arc<Ring>) -> Self {
         Self {
@@ -56,7 +56,7 @@ impl Routing {
         self.coming.is_some()
     }
 
-    /// Acts on the ring that was heard of last; gives the one before.
+    /// Switches to the newest ring that `hear` has noted, and returns the previous one.
     pub fn take(&mut self) -> Option<Arc<Ring>> {
         let ring = self.coming.take()?;
         Some(std::mem::replace(&mut self.ring, ring))

@@ -91,7 +91,7 @@ impl Cluster {
         for (id, readiness) in self.readiness_to_secure(link_to) {
             readiness.map_err(|why| (id, why))?;
         }
-        // It is refused if a node joins meanwhile.
+        // The command is refused if a node joins meanwhile.
         let expected = self.epoch;
         Ok(Command::Secure { expected, authority })
     }

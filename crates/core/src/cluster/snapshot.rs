@@ -10,14 +10,14 @@ use crate::cluster::{Cluster, Part};
 use crate::model::storage::LogChange;
 use crate::raft::{Ballot, Head, MemberId, Position, Start};
 
-/// No honest log comes this far, and sums of such numbers don't overflow.
+/// The highest valid index. No real log comes this far, and sums of such indices don't overflow.
 const INDEX_MAX: u64 = 1 << 49;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Snapshot {
-    /// The entry, and who voted then.
+    /// The last entry that the snapshot reflects, and the voters at that entry.
     pub start: Start,
-    /// What all entries up to it have led to.
+    /// The cluster state after that entry.
     pub cluster: Cluster,
 }
 
@@ -37,7 +37,8 @@ impl Snapshot {
         beginning(self.start.voters[0], self)
     }
 
-    /// The same for any other disk. It gets a member id that has promised nothing; `seed` is drawn at random.
+    /// What any other node's disk must hold before the node starts. The node gets a member id that has promised
+    /// nothing; `seed` is drawn at random.
     #[must_use]
     pub fn log_of(&self, node: NodeId, seed: u64) -> LogChange {
         beginning(drawn_member_id(node, seed), self)
@@ -63,7 +64,7 @@ impl Snapshot {
     }
 }
 
-/// Its number is even, so it is never a founder's. 0 stands for a member id that is not known.
+/// Draws a member id. Its number is even, so it is never a founder's. 0 stands for a member id that is not known.
 pub(crate) fn drawn_member_id(node: NodeId, seed: u64) -> MemberId {
     member_id(node, (seed << 1).max(2))
 }

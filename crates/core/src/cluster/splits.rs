@@ -33,7 +33,7 @@ pub struct SlotGroup {
 }
 
 impl Cluster {
-    /// `None` unless it is one of a split bucket.
+    /// A group of a split bucket; `None` for any other group.
     #[must_use]
     pub fn slot_group(&self, group: GroupId) -> Option<&SlotGroup> {
         self.slot_groups.get(&group)
@@ -437,7 +437,7 @@ mod tests {
         assert_eq!(apply(&mut cluster, founding(child, &replicas)), Err(Refusal::Unknown));
     }
 
-    /// It may have the only records of its slots.
+    /// A founded child may have the only records of its slots.
     #[test]
     fn a_founded_child_is_not_reassigned() {
         let (mut cluster, child, replicas) = splitting(5, features::ALL);

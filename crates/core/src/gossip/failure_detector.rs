@@ -13,21 +13,23 @@ use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Witnesses;
 use crate::gossip::phi::Phi;
 
-/// Evidence at which a member is suspected: one in 10⁸ that it is alive.
+/// The evidence at which a member is suspected: the chance that it is alive is one in 10⁸.
 const SUSPECT_EVIDENCE: f64 = 8.0;
 /// φ at which a member is late enough to be probed.
 const PROBE_PHI: f64 = 3.0;
 /// φ at which a member is late enough for others' reports of its death to be believed.
 const LATE_PHI: f64 = 1.0;
-/// What a failed probe adds: with a fifth of all messages lost, one in 2.8 fails.
+/// The evidence that a failed probe adds. If a fifth of all messages are lost, one in 2.8 probes of a live member
+/// fails.
 const PROBE_EVIDENCE: f64 = 0.44;
 /// Own probes that must have failed since a member was heard before it can be dead.
 pub(crate) const FAILED_PROBES_MIN: u32 = 3;
-/// The same of a member that this node has not heard of since it started: there are no intervals to go by.
+/// Like `FAILED_PROBES_MIN`, for a member that this node has not heard of since it started: there are no intervals to
+/// go by.
 const FIRST_PROBES_MIN: u32 = 8;
 /// Probes in a row without an answer after which a member can't be asked for anything, whatever others hear of it.
 const UNREACHED_PROBES: u32 = 4;
-/// A member that was heard directly less than so long ago is not believed dead.
+/// A member that was heard directly less than this many milliseconds ago is not believed dead.
 const DIRECT_MS_MIN: u64 = 2_000;
 /// How many suspicion times a member must be silent if there is nobody else to ask.
 const ALONE_SUSPICIONS: u64 = 3;
@@ -41,29 +43,29 @@ const FLAPS_MAX: u32 = 4;
 /// One suspicion is forgotten in this time.
 const FLAP_MS: u64 = 30_000;
 
-/// Why a belief changed.
+/// Why a member's liveness has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
-    /// This node has just started and has not heard of it.
+    /// This node has just started and has not heard of the member.
     Unheard,
-    /// It was heard for the first time.
+    /// The member was heard for the first time.
     Heard,
-    /// It is heard again.
+    /// The member is heard again.
     HeardAgain,
-    /// It has restarted, or has refuted its death.
+    /// The member has restarted, or has refuted its death.
     Returned,
-    /// Nothing was heard for so many milliseconds, and so many probes failed.
+    /// The member has been silent, and probes of it have failed.
     Silent {
-        /// Since it was last heard.
+        /// The time since the member was last heard.
         silence_ms: u64,
-        /// In a row.
+        /// The probes that failed in a row.
         failed_probes: u32,
     },
     /// Two members failed to reach it.
     Witnessed(Witnesses),
     /// There is nobody else to ask, and it is silent for three suspicion times.
     Alone {
-        /// Since it was last heard.
+        /// The time since the member was last heard.
         silence_ms: u64,
     },
 }
@@ -76,9 +78,9 @@ pub struct Watch {
     was_heard: bool,
     /// Declared dead by this node alone: it needs no new incarnation to come back.
     is_dead_alone: bool,
-    /// In this suspicion.
+    /// True once a reconnect was requested during the current suspicion.
     has_reconnected: bool,
-    /// When news of it came last, by any way.
+    /// When news of the member last came, directly or by gossip.
     heard_at: Time,
     /// When its heartbeat was last seen to rise.
     rose_at: Time,
@@ -87,18 +89,18 @@ pub struct Watch {
     /// When it was suspected, and after how long a silence.
     suspected_at: Time,
     suspicion_ms: u64,
-    /// Since it was last heard.
+    /// Probes that failed since the member was last heard.
     failed_probes: u32,
     failed_at: Time,
-    /// Since a message last came directly from it.
+    /// Probes that failed since a message last came directly from the member.
     unreached_probes: u32,
     /// Another member's own probe failed, or succeeded.
     witness: Option<(NodeId, Time)>,
     cleared_at: Option<Time>,
-    /// Suspicions not forgotten yet, and since when the member has done nothing to be remembered.
+    /// Recent suspicions, which damp flapping, and the time from which the next one is being forgotten.
     flaps: u32,
     flapped_at: Time,
-    /// Heard without a long silence since.
+    /// Since when the member has been heard without a long silence.
     steady_since: Option<Time>,
 }
 
@@ -157,7 +159,7 @@ impl Watch {
         self.liveness == Liveness::Suspect || self.unreached_probes > 0 || self.phi_at(now) >= PROBE_PHI
     }
 
-    /// This node was paused for so long: nobody's silence in that time counts.
+    /// This node was paused for `gap_ms`: nobody's silence in that time counts.
     pub(crate) fn forgive(&mut self, gap_ms: u64, now: Time) {
         for time in [
             &mut self.heard_at,
@@ -172,7 +174,8 @@ impl Watch {
         self.witness = None;
     }
 
-    /// Something came from it directly. That keeps it alive; what was late on its way must not bring it back.
+    /// A message came directly from the member. That keeps a live member alive, but a delayed message must not bring
+    /// back a suspect or dead one.
     pub fn on_direct(&mut self, now: Time) {
         self.direct_at = now;
         self.unreached_probes = 0;
@@ -182,7 +185,7 @@ impl Watch {
         }
     }
 
-    /// Its heartbeat has risen.
+    /// The member's heartbeat has risen.
     pub(crate) fn on_rose(&mut self, now: Time) {
         if self.was_heard {
             self.phi.observe(self.rose_at.ms_until(now));
@@ -193,13 +196,13 @@ impl Watch {
         self.note_heard(now, Reason::HeardAgain);
     }
 
-    /// It has restarted. That explains its silence: earlier suspicions say nothing of how steady it is now.
+    /// The member has restarted. That explains its silence: earlier suspicions say nothing of how steady it is now.
     pub(crate) fn on_started(&mut self, now: Time) {
         self.flaps = 0;
         self.on_returned(now);
     }
 
-    /// It is heard of in another incarnation.
+    /// The member is heard of in another incarnation.
     pub(crate) fn on_returned(&mut self, now: Time) {
         if self.liveness == Liveness::Dead {
             self.turn(Liveness::Suspect, Reason::Returned, now);
@@ -207,7 +210,7 @@ impl Watch {
         self.note_heard(now, Reason::Returned);
     }
 
-    /// It has answered a probe of this node.
+    /// The member has answered a probe of this node.
     pub(crate) fn on_answered(&mut self, now: Time) {
         if self.liveness == Liveness::Dead && self.is_dead_alone {
             self.turn(Liveness::Suspect, Reason::HeardAgain, now);
@@ -225,7 +228,7 @@ impl Watch {
         self.unreached_probes = self.unreached_probes.saturating_add(1);
     }
 
-    /// Another member says whether it could reach it.
+    /// `witness` reports whether its own probe reached the member.
     pub(crate) fn on_report(&mut self, witness: NodeId, is_reached: bool, now: Time) {
         if is_reached {
             self.cleared_at = Some(now);
@@ -235,8 +238,8 @@ impl Watch {
         }
     }
 
-    /// Another node has declared it dead. If that node's news of it was older than this node's, the death is believed
-    /// only once the member is late here too. A member that this node hears directly is not dead.
+    /// Another node has declared the member dead. If that node's news of it was older than this node's, the death is
+    /// believed only once the member is late here too. A member that this node hears directly is not dead.
     pub(crate) fn on_called_dead(&mut self, witnesses: Witnesses, is_latest: bool, now: Time) {
         let is_late = is_latest || self.phi_at(now) >= LATE_PHI || !self.was_heard;
         if is_late && self.liveness != Liveness::Dead && self.direct_at.ms_until(now) >= DIRECT_MS_MIN {
@@ -244,7 +247,7 @@ impl Watch {
         }
     }
 
-    /// True once in a suspicion: its connection should be made anew.
+    /// True once in each suspicion: the connection to the member should be made anew.
     pub(crate) fn take_reconnect(&mut self) -> bool {
         let is_due = self.liveness == Liveness::Suspect && self.failed_probes >= FAILED_PROBES_MIN;
         is_due && !std::mem::replace(&mut self.has_reconnected, true)
@@ -376,7 +379,7 @@ impl Watch {
 mod tests {
     use super::*;
 
-    /// Heard every second for so long; the time after.
+    /// Lets the member be heard every second for `seconds`, and returns the time afterwards.
     fn hear(watch: &mut Watch, mut now: Time, seconds: u64) -> Time {
         for _ in 0..seconds {
             now = now.plus_ms(1_000);
@@ -386,7 +389,7 @@ mod tests {
         now
     }
 
-    /// Not heard for so long.
+    /// Lets the member be silent for `seconds`.
     fn miss(watch: &mut Watch, mut now: Time, seconds: u64) -> Time {
         for _ in 0..seconds {
             now = now.plus_ms(1_000);

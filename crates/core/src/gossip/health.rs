@@ -7,7 +7,7 @@ const SCORE_MAX: u32 = 4;
 /// Periods on time after which the score falls by one.
 const CALM_PERIODS: u32 = 2;
 
-/// 0 is healthy.
+/// This node's health score; 0 is healthy.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct LocalHealth {
     score: u32,
@@ -15,7 +15,7 @@ pub(crate) struct LocalHealth {
 }
 
 impl LocalHealth {
-    /// What suspicion is divided by.
+    /// The factor by which the evidence against other members is divided.
     #[must_use]
     pub(crate) fn timeout_factor(&self) -> f64 {
         1.0 + f64::from(self.score)

@@ -94,14 +94,14 @@ pub struct MemberState {
     pub node: NodeId,
     pub incarnation: Incarnation,
     pub heartbeat: u64,
-    /// As of that heartbeat.
+    /// The member's load as of that heartbeat.
     pub load: Load,
     /// Set if it was declared dead in this incarnation.
     pub death: Option<Witnesses>,
 }
 
 impl MemberState {
-    /// Nothing is known yet.
+    /// The state of a member of which nothing is known yet.
     #[must_use]
     pub fn unknown(node: NodeId) -> Self {
         Self {

@@ -8,9 +8,9 @@ use crate::gossip::member::{Freshness, MemberState};
 pub enum GossipMessage {
     /// The sender's own state, and the versions that it has of some other members.
     Digest {
-        /// The sender.
+        /// The sender's own state.
         own: MemberState,
-        /// Others, at most `DIGEST_MEMBERS_MAX`.
+        /// The versions of other members, at most `DIGEST_MEMBERS_MAX`.
         members: Vec<(NodeId, Freshness)>,
     },
     /// States that are newer than the receiver's.
@@ -26,9 +26,9 @@ pub enum GossipMessage {
         nonce: u64,
     },
     ProbeReply {
-        /// Of the probe.
+        /// The nonce of the probe.
         nonce: u64,
-        /// The sender.
+        /// The sender's own state.
         own: MemberState,
     },
     /// An indirect probe: the sender can't reach this member, and asks the receiver to try.
@@ -40,9 +40,9 @@ pub enum GossipMessage {
     /// The result of an indirect probe: the sender's own probe was answered, or failed.
     ProbeReport {
         node: NodeId,
-        /// Of the request.
+        /// The nonce of the request.
         nonce: u64,
-        /// It answered.
+        /// True if the probed member answered.
         is_reached: bool,
     },
 }

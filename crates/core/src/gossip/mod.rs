@@ -38,7 +38,7 @@ pub(crate) const PERIOD_MS: u64 = 1_000;
 /// members, so without that growth a larger cluster's knowledge of each member would be ever staler.
 const FANOUT_MIN: usize = 3;
 const MEMBERS_A_FANOUT: usize = 400;
-/// Members that are told at once of what can't wait for a period; the others hear of it by gossip.
+/// The most members that get urgent news at once, without waiting for a period; the others hear of it by gossip.
 const ANNOUNCED_MAX: usize = 64;
 /// The share of exchanges that are expected to complete, given that each takes three messages.
 const EXCHANGES_DONE: f64 = 0.65;
@@ -63,10 +63,10 @@ pub enum Output {
         to: Liveness,
         reason: Reason,
     },
-    /// A member answers none of this node's probes, whatever others hear of it; or does so again.
+    /// A member has stopped answering this node's probes, whatever others hear of it, or answers them again.
     Reachable {
         node: NodeId,
-        /// It answers.
+        /// True if the member answers.
         is_reachable: bool,
     },
     /// There is nobody to ask about a silent member: its connection must be made anew, so that a broken one is not
@@ -77,13 +77,13 @@ pub enum Output {
 #[derive(Debug)]
 pub struct Gossip {
     table: Table,
-    /// In the order of the table; this node's own is not used.
+    /// The failure detector of each member, in the order of the table; this node's own is not used.
     watches: Vec<Watch>,
     connected: Vec<bool>,
     said_at: Vec<Time>,
     probes: Probes,
     health: LocalHealth,
-    /// Heartbeats by which what one member has heard of another is usually behind what a third has.
+    /// By how many heartbeats one node's news of a member usually lags behind another node's.
     behind_max: u64,
     random: Random,
     next_at: Time,
@@ -143,7 +143,7 @@ impl Gossip {
         self.next_at
     }
 
-    /// What it asks of the node; to be drained after each call.
+    /// The next output for the node. Drain them after each call.
     pub fn take(&mut self) -> Option<Output> {
         self.out.pop_front()
     }
@@ -216,7 +216,7 @@ impl Gossip {
         }
     }
 
-    /// Anything came from a member.
+    /// Notes that some message came directly from a member.
     pub fn on_direct(&mut self, node: NodeId, now: Time) {
         let Some(index) = self.peer(node) else { return };
         self.watch(index, |watch| watch.on_direct(now));

@@ -5,20 +5,20 @@
 //! member of a lossy network every few minutes. So silence is taken to have an exponential tail with the mean and the
 //! deviation observed: P(silence > t) = exp(−(t − mean + deviation) / deviation).
 
-/// A sample counts for this share: what is remembered is about the last 16 intervals. What is expected before the first
-/// counts as much: a few short intervals in a row must not make the detector of a large cluster hasty.
+/// The weight of a sample in the moving average, which so covers about the last 16 intervals. The initial estimate
+/// counts like a full history: a few short intervals in a row must not make the detector of a large cluster hasty.
 const WEIGHT: f64 = 1.0 / 16.0;
 /// A sample above the mean by more than this many deviations counts as that many: one long pause makes the detector
 /// more patient, not blind.
 const OUTLIER_DEVIATIONS: f64 = 5.0;
 /// Deviations below this share of the mean are not believed.
 const DEVIATION_SHARE_MIN: f64 = 0.2;
-/// A quarter of gossip's period. After a pause the news that has waited comes at once, and a mean near 0 would take
-/// minutes to grow back, since every true interval would be an outlier.
+/// The lowest mean interval, a quarter of gossip's period. After a pause the news that has waited comes at once, and a
+/// mean near 0 would take minutes to grow back, since every true interval would be an outlier.
 const MEAN_MS_MIN: f64 = 250.0;
 /// No interval counts as longer than this.
 const INTERVAL_MS_MAX: f64 = 15_000.0;
-/// No silence is waited for longer than that of a deviation of this many milliseconds.
+/// The largest deviation, in milliseconds. It bounds how long a silence is tolerated.
 const DEVIATION_MS_MAX: f64 = 6_000.0;
 /// ln 10, to turn exponents into orders of magnitude.
 const LN_10: f64 = std::f64::consts::LN_10;
@@ -33,7 +33,7 @@ pub struct Phi {
 }
 
 impl Phi {
-    /// Before any interval was seen.
+    /// A detector that has seen no interval yet, and starts from this estimate.
     #[must_use]
     pub fn expecting(mean_ms: f64, deviation_ms: f64) -> Self {
         let variance = deviation_ms * deviation_ms;
@@ -54,7 +54,7 @@ impl Phi {
         self.deviation_ms = bounded(self.variance, self.mean_ms);
     }
 
-    /// φ after so much silence; 0 while it is shorter than usual.
+    /// φ after a silence of `silence_ms`; 0 while that is shorter than usual.
     #[must_use]
     pub fn after(&self, silence_ms: u64) -> f64 {
         let deviation = self.deviation_ms;

@@ -10,9 +10,9 @@ const PROBES_MAX: usize = 256;
 /// Why a probe was sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ProbeReason {
-    /// This node wants to know.
+    /// A probe for this node's own failure detector.
     Own,
-    /// An indirect probe for this node, with the nonce of its request.
+    /// An indirect probe on behalf of the named node, with the nonce of its request.
     Other(NodeId, u64),
 }
 
@@ -24,13 +24,13 @@ pub(crate) struct Probe {
     /// Who wants to know.
     pub asker: ProbeReason,
     pub nonce: u64,
-    /// When it has failed.
+    /// The deadline, after which the probe counts as failed.
     pub until: Time,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Probes {
-    /// In the order of `until`.
+    /// The outstanding probes, in the order of `until`.
     open: Vec<Probe>,
 }
 

@@ -14,8 +14,8 @@ const PROBES_A_PERIOD: usize = 32;
 /// Suspects that others are asked about in a period, and how many others.
 const SUSPECTS_ASKED_ABOUT: usize = 8;
 const HELPERS: usize = 3;
-/// A member that was not heard directly for so long is probed, at most so many in a period: others may hear it although
-/// this node can't. Idle nodes send something every five seconds.
+/// A member that was not heard directly for this long is probed, within a limit for each period: others may hear it
+/// although this node can't. Idle nodes send something every five seconds.
 const DIRECT_SILENCE_MS_MAX: u64 = 8_000;
 const DIRECT_PROBES: usize = 4;
 /// In how many of a hundred periods a dead member is told of its death, so that it can refute it.
@@ -62,7 +62,7 @@ impl Gossip {
     pub(super) fn send_probes(&mut self, now: Time) {
         let count = self.watches.len();
         let (mut probed, mut direct, mut asked) = (0, 0, 0);
-        // Not always the same ones first, if there are too many.
+        // The starting point rotates, so that all members get their turn if there are too many to probe.
         self.turn = (self.turn + 1) % count;
         for step in 0..count {
             let index = (self.turn + step) % count;

@@ -7,9 +7,9 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Witnesses};
 
-/// Members of one digest.
+/// The most members in one digest.
 pub(crate) const DIGEST_MEMBERS_MAX: usize = 64;
-/// Of these, at most so many because something has just happened to them.
+/// The most members that are in a digest because their state has just changed.
 const NEWS_MAX: usize = 16;
 
 /// What happened to an entry.
@@ -21,7 +21,7 @@ pub(crate) enum EntryChange {
     Started,
     /// It has refuted its death.
     Returned,
-    /// It was declared dead, by a node whose last news of it was so many heartbeats behind this node's.
+    /// It was declared dead, by a node whose last news of it was some heartbeats behind this node's.
     CalledDead {
         /// Who failed to reach it.
         witnesses: Witnesses,
@@ -38,7 +38,7 @@ struct Entry {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
-    /// By id.
+    /// The entries, sorted by node id.
     entries: Vec<Entry>,
     own: usize,
     /// Indices in an order that every digest shuffles a little further.
@@ -49,7 +49,7 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Nothing is heard of anybody but this node.
+    /// A table in which only this node has been heard of.
     #[must_use]
     pub(crate) fn new(own: NodeId, boot: u64, members: impl Iterator<Item = NodeId>) -> Self {
         let mut nodes: Vec<NodeId> = members.filter(|&node| node != own).chain([own]).collect();
@@ -90,7 +90,7 @@ impl Table {
         were
     }
 
-    /// Members, this node included.
+    /// The number of members, this node included.
     #[must_use]
     pub(crate) fn len(&self) -> usize {
         self.entries.len()

@@ -20,7 +20,7 @@ pub(crate) const RESERVED_IDS: u32 = 1 << 31;
 
 /// The name of the pool: the consistent bucket that holds all of DynamoDB's tables.
 pub const POOL: &str = "ddb.";
-/// Its id in every cluster, beyond those of the databases.
+/// The pool's id in every cluster, beyond those of the databases.
 pub const POOL_ID: BucketId = BucketId(RESERVED_IDS + 256);
 
 /// The one language whose jobs a consistent bucket runs: DynamoDB's in the pool, and Redis's in all others.
@@ -68,10 +68,10 @@ pub enum StorageClass {
 /// Which commands of a Redis pipeline take effect in the order in which they were sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum PipelineOrder {
-    /// All of them.
+    /// All commands of the connection.
     #[default]
     Connection,
-    /// Those of one slot. The groups of a split bucket then work side by side.
+    /// The commands of one slot. The groups of a split bucket then work side by side.
     Key,
 }
 
@@ -89,7 +89,7 @@ pub struct Bucket {
     pub r: QuorumSize,
     /// The default write quorum.
     pub w: QuorumSize,
-    /// Fixed at creation.
+    /// How concurrent writes are resolved. It is fixed at creation.
     pub conflict: Conflict,
     pub durability: Durability,
     pub storage: StorageClass,
@@ -99,15 +99,16 @@ pub struct Bucket {
     pub value_bytes_max: u32,
     /// Most siblings that a client put may leave.
     pub siblings_max: u32,
-    /// Only a consistent bucket has a limit.
+    /// The size limit and eviction policy. Only a consistent bucket has a limit.
     pub size: Size,
-    /// 0 for a whole bucket. A split one has so many groups at least.
+    /// The least number of groups of a split bucket; 0 for a whole bucket.
     pub groups: u16,
-    /// Only a consistent bucket has another than the default.
+    /// Only a consistent bucket can have an order other than the default.
     pub pipeline_order: PipelineOrder,
-    /// Drawn by the restore that made it, else 0. Seals cover it, so the contexts of its original are refused.
+    /// A random number drawn by the restore that created the bucket, else 0. Seals cover it, so contexts from the
+    /// original bucket are refused.
     pub restore: u64,
-    /// A restore fills it, and no request finds it by its name, which another bucket may have.
+    /// True while a restore fills the bucket. No request finds it by its name, which another bucket may have.
     pub is_hidden: bool,
 }
 
@@ -118,7 +119,7 @@ impl Bucket {
         SIBLINGS_BYTES_MAX.max(2 * u64::from(self.value_bytes_max))
     }
 
-    /// Its name in status and metrics, which no other bucket has.
+    /// The bucket's name in status and metrics, which no other bucket has.
     #[must_use]
     pub fn label(&self) -> String {
         [&*self.name, if self.is_hidden { " (restoring)" } else { "" }].concat()
@@ -212,8 +213,8 @@ pub struct Catalog {
 }
 
 impl Catalog {
-    /// A catalog of these buckets. Two with one id or one name: the later replaces the earlier, so `config` refuses
-    /// them first.
+    /// A catalog of these buckets. Of two with the same id or name the later replaces the earlier, so the configuration
+    /// refuses such pairs first.
     #[must_use]
     pub fn new(buckets: impl IntoIterator<Item = Bucket>) -> Self {
         let mut catalog = Self::default().with_databases(&[(0, "redis".into()), (1, "strong".into())].into());

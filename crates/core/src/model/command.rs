@@ -42,9 +42,10 @@ pub struct Options {
     /// In a split bucket, a pipeline keeps only the order of each slot, and its groups work side by side. The outcome
     /// may then be [`Outcome::Parts`](crate::model::outcome::Outcome::Parts).
     pub by_key: bool,
-    /// The request is one of many that bring data in, as a restore's are. It waits for what clients leave.
+    /// The request is one of many that bring data in, as a restore's are. It gets only the capacity that other clients
+    /// leave.
     pub is_bulk: bool,
-    /// Milliseconds; the default if `None`.
+    /// The timeout in milliseconds; the default if `None`.
     pub timeout_ms: Option<u32>,
 }
 
@@ -108,9 +109,9 @@ pub enum Ttl {
     /// A relative time to live, resolved when the receiving node got it. The moment holds wherever the command runs,
     /// and a later retry counts as the same request although its moment differs.
     Counted {
-        /// What was asked for, in milliseconds.
+        /// The time to live that was asked for, in milliseconds.
         after_ms: u64,
-        /// When that is.
+        /// The resulting time of expiry.
         at: Wall,
     },
 }
@@ -123,8 +124,8 @@ impl Ttl {
         Self::Counted { after_ms, at }
     }
 
-    /// The same with its moment fixed: `Never`, `At` or `Counted`. What is fixed stays as it is, wherever it is run
-    /// next.
+    /// Resolves the time to live to `Never`, `At` or `Counted`. One that is resolved already stays as it is, wherever
+    /// the command runs next.
     #[must_use]
     pub fn fixed(self, bucket_seconds: Option<u64>, now: Wall) -> Self {
         match self {
@@ -136,7 +137,7 @@ impl Ttl {
         }
     }
 
-    /// The moment, if it is fixed and there is one.
+    /// The time of expiry, if it is resolved and there is one.
     #[must_use]
     pub fn moment(self) -> Option<Wall> {
         match self {
@@ -160,7 +161,7 @@ pub enum PutAction {
 /// Which versions a put replaces.
 #[derive(Clone, PartialEq, Debug)]
 pub enum PutContext {
-    /// Those the client has seen.
+    /// The versions that the client has seen.
     Seen(crate::model::causality::ClientContext),
     /// None: in a siblings bucket the new version becomes a sibling of the others.
     Blind,
@@ -177,7 +178,7 @@ pub struct Put {
     pub action: PutAction,
     /// What it replaces.
     pub context: PutContext,
-    /// For retries.
+    /// The client's request id, by which a retry is recognised.
     pub request: Option<ClientRequestId>,
     /// Quorum and deadline.
     pub options: Options,
@@ -210,7 +211,7 @@ pub struct ViewKey {
 pub struct List {
     pub bucket: BucketId,
     pub key: Bytes,
-    /// Only sort keys that start so.
+    /// Only sort keys with this prefix.
     pub prefix: Bytes,
     /// From this sort key on (the cursor of the page before, or the client's own).
     pub start: Bytes,
@@ -306,7 +307,7 @@ pub struct Inspect {
 /// Merge whole records, as an export gave them, at their replicas. They have one outcome, but no atomicity.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Import {
-    /// Of one bucket, and of its kind.
+    /// The records, all of one bucket and of that bucket's conflict policy.
     pub records: Vec<(Target, Record)>,
     /// `w` and deadline.
     pub options: Options,
@@ -360,7 +361,7 @@ impl Command {
         }
     }
 
-    /// The same, or the first key of a call.
+    /// Like [`Self::key`], but for a call its first key.
     #[must_use]
     pub fn first_key(&self) -> Option<Bytes> {
         match self {

@@ -9,7 +9,7 @@ use crate::model::causality::codec;
 use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
 
-/// A record weighs about so many bytes more than its stored form.
+/// A record's weight is about this many bytes more than its stored form.
 const WEIGHT_BYTES: u64 = 96;
 
 /// A request to the store for the hashes of the first page of a range, as background work.
@@ -42,7 +42,7 @@ impl HashRange {
         }
     }
 
-    /// Asks for the records that are missing from these fingerprints too. Without any, nothing needs to be hashed.
+    /// Also asks for the records whose fingerprints are not in `held`. If that is empty, nothing needs to be hashed.
     #[must_use]
     pub fn and_records_beyond(mut self, mut held: Vec<u64>) -> StoreOp {
         if held.is_empty() {

@@ -220,7 +220,7 @@ impl Hash for RecordKey {
 
 impl fmt::Debug for RecordKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Of the hash, enough to tell where on the ring it is.
+        // The hash's top 16 bits are enough to tell where on the ring the key is.
         let (bucket, position, key) = (self.bucket().0, self.hash64() >> 48, self.partition_key());
         write!(f, "b{bucket}/{position:04x}/{}", key.escape_ascii())?;
         if !self.sort_key().is_empty() {

@@ -13,28 +13,28 @@ use crate::model::keyspace::{KeyKind, KeyView, UpdateReply};
 /// A command's result.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Outcome {
-    /// To `Get`.
+    /// The result of `Get`.
     Found(Box<Found>),
-    /// To `Put` and `Clear`.
+    /// The result of `Put` and `Clear`.
     Written(Written),
-    /// To `Update`.
+    /// The result of `Update`.
     Updated(UpdateReply, Answered),
-    /// To `View`.
+    /// The result of `View`.
     View(Box<KeyView>, Answered),
-    /// To `List`.
+    /// The result of `List`.
     Listed(Listed),
-    /// To `Keys`.
+    /// The result of `Keys`.
     Keys(KeysPage),
-    /// To `Batch`: one each, in order.
+    /// The result of `Batch`: one outcome for each command, in order.
     Batch(Vec<Outcome>),
-    /// To `Inspect`.
+    /// The result of `Inspect`.
     Inspected(Inspected),
-    /// To `Call`.
+    /// The result of `Call`.
     Replies(Replies, Answered),
-    /// To a `Call` whose pipeline was divided by group. Each part has the places of its operations in the pipeline, and
-    /// the outcome of a `Call` of them. An operation that has neither a reply nor a failure has not run.
+    /// The result of a `Call` whose pipeline was divided by group. Each part has the positions of its operations in the
+    /// pipeline, and the outcome of a `Call` of them. An operation that has neither a reply nor a failure has not run.
     Parts(Vec<(Vec<usize>, Outcome)>),
-    /// It was refused, failed or is unknown.
+    /// The command was refused or has failed, or its result is unknown.
     Failed(Failure),
 }
 
@@ -107,7 +107,7 @@ pub struct Found {
 /// A put that was acknowledged by its quorum.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Written {
-    /// What the client sent plus its own dot.
+    /// The context that the client sent, plus the put's own dot.
     pub context: ClientContext,
     /// Who answered.
     pub answered: Answered,
@@ -157,8 +157,8 @@ pub struct KeysPage {
     pub counted: u64,
     /// `KeysStart::At` of the next page; `None` only at the end.
     pub next: Option<Bytes>,
-    /// The same place as a cursor of SCAN, `KeysStart::AboveHash`; 0 at the end. `None`: the page ends where no such
-    /// cursor can stand, as among the fields of one hash.
+    /// Where the next page begins, as a cursor of SCAN (`KeysStart::AboveHash`); 0 at the end. `None`: the page ends
+    /// where no such cursor can stand, as among the fields of one hash.
     pub next_hash: Option<u64>,
     /// The weakest quorum of the page's reads.
     pub answered: Answered,
@@ -190,7 +190,7 @@ pub enum InspectedState {
 pub struct Inspected {
     /// In preference order.
     pub replicas: Vec<InspectedCopy>,
-    /// All of them merged.
+    /// The merge of all replicas' records.
     pub merged: Option<Box<Record>>,
 }
 
@@ -259,7 +259,7 @@ pub enum Cause {
         /// When to try again, in milliseconds.
         retry_after_ms: u32,
     },
-    /// Clients hold as much memory as they may, and the answer is long.
+    /// The answer is long, and the memory budget for clients is used up.
     NoMemory,
     /// Too few replicas can answer, and that is known.
     NotEnoughReplicas {
@@ -270,7 +270,7 @@ pub enum Cause {
         /// Effective n.
         n: u8,
     },
-    /// Somebody stayed silent until the deadline.
+    /// Too few replicas answered before the deadline.
     Deadline {
         /// Answers needed.
         needed: u8,

@@ -27,7 +27,7 @@ pub enum QuorumSize {
     EachQuorum,
     /// [`Self::LocalOne`] of a forwarded request, pinned to the data centre that received it.
     OneIn(DcId),
-    /// [`Self::LocalQuorum`] likewise.
+    /// [`Self::LocalQuorum`] of a forwarded request, pinned in the same way.
     QuorumIn(DcId),
 }
 
@@ -221,7 +221,7 @@ enum Answer {
 #[derive(Clone, Debug)]
 pub struct Tally {
     replicas: SmallVec<[(Replica, Answer); 3]>,
-    /// How many of them, at the front, are replicas; the rest are fallbacks.
+    /// How many entries at the front are replicas; the rest are fallbacks.
     n: u8,
     need: Need,
     /// During a change of replicas, those on the other side of the change: they must reach the same quorum.

@@ -9,7 +9,7 @@ use crate::model::summary::Detail;
 /// What a read asks for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ReadWant {
-    /// These records, if they have no more than so many bytes together.
+    /// These records, if together they have no more than `bytes_max` bytes.
     Records {
         /// Their names.
         keys: Vec<RecordKey>,
@@ -18,7 +18,7 @@ pub enum ReadWant {
     },
     /// The first records of a range.
     Range {
-        /// From where to where.
+        /// The range to read.
         range: Range,
         /// Most records.
         records_max: u32,
@@ -55,7 +55,7 @@ impl ReadWant {
         }
     }
 
-    /// Changes how many there may be.
+    /// Sets the limit on the answer's payload bytes.
     pub fn set_bytes_max(&mut self, bytes: usize) {
         match self {
             Self::Records { bytes_max, .. } | Self::Range { bytes_max, .. } => *bytes_max = bytes as u32,
@@ -66,8 +66,8 @@ impl ReadWant {
 /// The size limit of an answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum AnswerLimit {
-    /// So many bytes together: of records that were named, none may be missing.
+    /// A limit on all records together, for reads that name their records: none may be missing from the answer.
     Together(usize),
-    /// So many bytes each: a range ends before a record that has more.
+    /// A limit on each record, for ranges: the answer ends before a record that is larger.
     Each(usize),
 }

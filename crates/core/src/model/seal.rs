@@ -68,17 +68,17 @@ impl Seals {
 
 impl fmt::Debug for Seals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The key is in there, and must not get into a log.
+        // The hashers hold the key, which must not get into a log.
         f.write_str("Seals")
     }
 }
 
-/// The seal for one thing.
+/// Makes and verifies the seals for one key or bucket.
 #[derive(Clone, Copy, Debug)]
 pub struct Seal(Seals);
 
 impl Seal {
-    /// The same for a part of it: a sort key of a partition key.
+    /// Narrows the seal to a part of its subject, such as a sort key of a partition key.
     #[must_use]
     pub fn over(mut self, part: &[u8]) -> Self {
         let hashers = [Some(&mut self.0.own), self.0.other.as_mut()];
@@ -90,7 +90,7 @@ impl Seal {
         self
     }
 
-    /// False if anybody can make it.
+    /// False if anybody can forge the seal, because there is no secret.
     #[must_use]
     pub(crate) fn is_secret(&self) -> bool {
         self.0.is_secret
@@ -117,7 +117,7 @@ fn sealed(mut hasher: SipHasher24, bytes: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// A text of any length makes a key of 128 bits.
+/// Derives a 128-bit key from a secret of any length.
 fn keyed(secret: &str) -> SipHasher24 {
     let key = sip128::SipHasher24::new().hash(secret.as_bytes());
     SipHasher24::new_with_keys(key.h1, key.h2)

@@ -45,9 +45,9 @@ pub enum StoreOp {
     },
     /// Read records in order from a snapshot.
     Scan {
-        /// From where to where.
+        /// The range to read.
         range: Range,
-        /// From which of its ends.
+        /// The end of the range at which the scan begins.
         direction: Direction,
         /// Where the bucket lives.
         class: StorageClass,
@@ -55,8 +55,8 @@ pub enum StoreOp {
         records_max: u32,
         /// Stop after this many payload bytes (at least one record is given).
         bytes_max: usize,
-        /// It is one of many, and nobody waits for it alone: it may take long, and must not hold up anything else.
-        /// Its records may share their memory, so none is kept for long.
+        /// The scan is background work: it may take long, and must not hold up anything else. Its records may share
+        /// their memory, so none is kept for long.
         is_background: bool,
     },
     /// A scan whose page is reduced to its summary.
@@ -82,7 +82,7 @@ pub enum StoreOp {
         group: GroupId,
         /// The entry before the first one.
         after: u64,
-        /// The last one.
+        /// The last entry that is wanted.
         upto: u64,
     },
     /// Verify a part of what is on disk, past every cache.
@@ -113,7 +113,7 @@ impl StoreOp {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct GroupLog {
     pub group: GroupId,
-    /// Its metadata. Small.
+    /// The log's metadata, which is small.
     pub head: Bytes,
     /// A snapshot of the state that its entries have led to, if the group keeps that here; else empty.
     pub snapshot: Bytes,
@@ -136,7 +136,7 @@ pub struct LogChange {
     /// Entries after this one are replaced by `entries`. At least `start`; beyond the end of the log only if equal to
     /// `start`.
     pub after: u64,
-    /// In order.
+    /// The new entries, in order.
     pub entries: Vec<Bytes>,
 }
 
@@ -180,7 +180,7 @@ impl GroupLog {
 pub struct Corruption {
     /// The first name that may be in it.
     pub first: Bytes,
-    /// The last one.
+    /// The last name that may be in it.
     pub last: Bytes,
     /// Which file it is, for people.
     pub file: String,
@@ -270,7 +270,7 @@ pub struct HintMemory {
 pub struct ScrubMemory {
     /// Where the pass that is under way goes on.
     pub position: Option<Bytes>,
-    /// When it, or the last one, began.
+    /// When the current pass, or the last one, began.
     pub begun: Wall,
     /// When the last complete pass ended.
     pub ended: Option<Wall>,
@@ -291,22 +291,23 @@ pub struct PeerMemory {
     pub nonce: u64,
     /// The highest incarnation heard of before that boot.
     pub before: u64,
-    /// Nonces of boots that the peer's disk must know of, or it is not the disk it had; 0 is none. One boot as a rule.
+    /// Nonces of boots that the peer's disk must know of, or it is not the disk it had; 0 marks an empty slot. Usually
+    /// there is only one.
     pub heard: [u64; HEARD_MAX],
 }
 
 /// A store effect's answer.
 #[derive(Clone, PartialEq, Debug)]
 pub enum StoreReply {
-    /// To `Get`.
+    /// The reply to `Get`.
     Record(Option<Arc<Record>>),
-    /// To `Scan`, `Summarize` and `HashRange`.
+    /// The reply to `Scan`, `Summarize` and `HashRange`.
     Page(ScanPage),
-    /// To `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
+    /// The reply to `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
-    /// To `ReadLog`: the entries, up to the first one that is gone.
+    /// The reply to `ReadLog`: the entries, up to the first one that is gone.
     Entries(Vec<Bytes>),
-    /// To `Scrub`.
+    /// The reply to `Scrub`.
     Scrubbed(Scrubbed),
     /// It failed. For a commit: some of it may be on disk, none of it may be relied upon.
     Failed(StoreError),
@@ -346,17 +347,17 @@ impl ScanPage {
 /// Which writes the free disk space allows. The core does the refusing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum DiskSpace {
-    /// Everything.
+    /// All writes are allowed.
     #[default]
     Enough,
-    /// Deletes and replica repair, through which space comes back. Clients' values are refused.
+    /// Only deletes and replica repair are allowed, through which space comes back. Clients' values are refused.
     Scarce,
-    /// Nothing: the remaining space is needed to maintain the existing data.
+    /// No write is allowed: the remaining space is needed to maintain the existing data.
     Gone,
 }
 
 impl DiskSpace {
-    /// True if a write that asks for this is taken.
+    /// True if a write with this need for space is accepted.
     #[must_use]
     pub fn takes(self, space: Space) -> bool {
         match self {
@@ -373,7 +374,7 @@ pub struct StoreHealth {
     pub space: DiskSpace,
     /// Syncs take longer than their limit: this node does not stamp while others can.
     pub slow: bool,
-    /// It has met a damaged file, of which the next scrub will tell.
+    /// The store has met a damaged file, which the next scrub will report.
     pub is_damaged: bool,
 }
 
@@ -398,7 +399,7 @@ pub enum StoreError {
 
 /// The records that a store can show without waiting.
 pub trait AtHand {
-    /// The record, or that there is none; `None` if that may take long, or if the store can't say.
+    /// `Some` with the record, or with its absence; `None` if finding out may take long, or if the store can't say.
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>>;
 
     /// These records will be asked for next. Only speed may depend on it.
@@ -425,8 +426,8 @@ pub struct BootState {
     /// starts.
     pub incarnation: u64,
     /// Nonces of the last boots of this directory, at most `LINEAGE_MAX`, this boot's own at the end: random, and
-    /// durable before the node starts. A number tells nothing of a disk that was replaced by an older copy and booted
-    /// as often.
+    /// durable before the node starts. The boot number alone would not reveal a disk that was replaced by an older copy
+    /// and booted as often.
     pub lineage: Vec<u64>,
     /// Present only after a clean stop, and deleted durably before the node starts.
     pub marker: Option<CleanMarker>,
@@ -442,9 +443,9 @@ pub struct BootState {
     pub hints: Vec<HintMemory>,
     /// GC generations.
     pub generations: Vec<(PartitionId, BucketId, Generation)>,
-    /// The logs of the groups that it is a member of.
+    /// The Raft logs of the groups that the node is a member of.
     pub logs: Vec<GroupLog>,
-    /// Trees as they were kept by the clean stop that left the marker; empty without.
+    /// The Merkle trees as saved by the clean stop that left the marker; empty if there is no marker.
     pub trees: Vec<u8>,
 }
 

@@ -44,7 +44,8 @@ pub struct Summarize {
     pub class: StorageClass,
     pub records_max: u32,
     pub detail: Detail,
-    /// Sorted by placement hash. From each hash on, all up to that clock is cleared. Of equal hashes the last counts.
+    /// The partitions' clears, sorted by placement hash. From each hash on, records up to its clock are cleared. Of
+    /// equal hashes the last counts.
     pub clears: Vec<(u64, Hlc)>,
 }
 

@@ -38,19 +38,19 @@ pub enum AntiEntropyMessage {
     Digests {
         /// Echoed in the reply.
         op: OpId,
-        /// Whose trees.
+        /// The buckets whose trees are compared.
         group: TreeSet,
         /// What the digests are of.
         level: Level,
-        /// By number.
+        /// The digests, each with the number of its partition, block or leaf.
         digests: Vec<(u16, u128)>,
     },
     Differing {
-        /// Of the request.
+        /// The operation of the request.
         op: OpId,
-        /// Those that differ.
+        /// The numbers of the digests that differ.
         numbers: Vec<u16>,
-        /// Those of which the answering node has not counted its records yet: nothing is known.
+        /// The numbers for which the responder has not counted its records yet, so that it can't compare them.
         uncounted: Vec<u16>,
     },
     /// Lists the sender's records in a range, and asks which of the receiver's differ.
@@ -62,11 +62,11 @@ pub enum AntiEntropyMessage {
         entries: Vec<(RecordKey, u128)>,
     },
     Records {
-        /// Of the request.
+        /// The operation of the request.
         op: OpId,
         /// The answer covers the range up to this name; `None`: all of it.
         complete_up_to: Option<Bytes>,
-        /// Records that the asking node lacks, or holds otherwise.
+        /// Records that the asking node lacks, or holds in another version.
         records: Vec<(RecordKey, Arc<Record>)>,
         /// Records that the answering node lacks.
         missing: Vec<RecordKey>,
@@ -75,9 +75,9 @@ pub enum AntiEntropyMessage {
     },
     /// A leaf differs although no record does: both sides are to recompute it.
     Recount {
-        /// Whose tree.
+        /// The buckets whose tree has the leaf.
         group: TreeSet,
-        /// Of which partition.
+        /// The partition whose tree has the leaf.
         partition: PartitionId,
         leaf: u16,
     },

@@ -68,7 +68,7 @@ pub struct Page {
     pub status: Status,
     /// The key after which the page begins, as in the request.
     pub after: Option<Bytes>,
-    /// In the order of their keys.
+    /// The page's entries, in the order of their keys.
     pub entries: Vec<Change>,
     /// No key follows.
     pub is_last: bool,

@@ -150,7 +150,7 @@ pub struct Pulled {
 }
 
 impl ConsistentMessage {
-    /// Which messages leave first.
+    /// The message's priority in the send queue.
     #[must_use]
     pub fn urgency(&self) -> Urgency {
         let message = match self {

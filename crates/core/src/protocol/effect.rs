@@ -36,23 +36,23 @@ pub enum Input {
     /// A connection to a peer came up or went away.
     Peer {
         node: NodeId,
-        /// Reachable or not.
+        /// True if the peer is reachable now.
         up: bool,
     },
     /// A message for which an operation waits was not sent, because that peer's send queue is full.
     Unsent {
-        /// Whom it was for.
+        /// The peer that the message was for.
         node: NodeId,
         op: OpId,
-        /// Which of its reads or writes; 0 if they have no numbers.
+        /// Which of the operation's reads or writes it was; 0 if they have no numbers.
         attempt: u16,
     },
     /// A peer's read is not answered, because that peer's send queue is full.
     Unanswered {
-        /// Who asked.
+        /// The peer that asked.
         node: NodeId,
         op: OpId,
-        /// Which of its reads.
+        /// Which of the operation's reads it was.
         attempt: u16,
     },
     /// A snapshot of the cluster has come from a node that this one does not know as a member.
@@ -89,7 +89,7 @@ pub enum Input {
 pub enum Effect {
     /// Send one message to these nodes; encode it once.
     Send {
-        /// To whom; never this node.
+        /// The receivers; never this node.
         to: SmallVec<[NodeId; 3]>,
         /// A write in it may leave before the local commit is durable.
         envelope: Box<Envelope>,
@@ -122,7 +122,7 @@ pub enum Effect {
 pub enum Notice {
     /// The cluster group has applied or refused a command. The steps of moves are not reported.
     Decided {
-        /// Its entry.
+        /// The index of the command's entry.
         index: u64,
         /// What was asked.
         command: Box<cluster::Command>,
@@ -133,7 +133,7 @@ pub enum Notice {
     RingConflict { node: NodeId },
     /// This node took a new actor epoch, and why.
     NewActorEpoch {
-        /// In a few words.
+        /// The reason, in a few words.
         reason: &'static str,
     },
     /// This node had forgotten something that a peer remembers; it rebuilds.
@@ -151,7 +151,7 @@ pub enum Notice {
     Corruption {
         /// The file, as the store names it.
         file: String,
-        /// False if no other node has replicas: then it stays as it is.
+        /// False if no other node has replicas: then the damage stays.
         can_rebuild: bool,
     },
     /// A scrub has verified everything on disk.
@@ -173,7 +173,7 @@ pub enum Notice {
     /// come back.
     ContextPruned {
         key: crate::model::key::RecordKey,
-        /// Whose entries.
+        /// The actors whose entries were dropped.
         dropped: Vec<crate::base::id::ActorId>,
     },
     /// The store failed; the node serves no writes until it is restarted.
@@ -185,11 +185,11 @@ pub enum Notice {
         to: Liveness,
         reason: Reason,
     },
-    /// A peer answers none of this node's probes, whatever others hear of it, and is asked for nothing; or does so
-    /// again.
+    /// A peer has stopped answering this node's probes, or answers them again. While it is unreachable it is asked for
+    /// nothing, whatever others hear of it.
     Reachable {
         node: NodeId,
-        /// It answers.
+        /// True if the peer answers.
         is_reachable: bool,
     },
     /// This node's clock is this many milliseconds off the median of its peers.

@@ -17,7 +17,7 @@ use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
 
-/// A message with what every message carries.
+/// A message, with the header fields that every message carries.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Envelope {
     /// The sender's ring.
@@ -62,11 +62,11 @@ pub enum Message {
     Cluster(crate::protocol::metadata::ClusterMessage),
     /// Consistent buckets, and messages for subscribers.
     Consistent(crate::protocol::consistent::ConsistentMessage),
-    /// The clients of a node.
+    /// Replication of the client registry.
     Presence(crate::protocol::client_registry::RegistryMessage),
 }
 
-/// Which messages leave first where several wait.
+/// A message's priority, which decides what leaves first where several wait.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Urgency {
     /// Liveness, boots and durability.
@@ -78,7 +78,7 @@ pub enum Urgency {
 }
 
 impl Urgency {
-    /// How many there are.
+    /// The number of priorities.
     pub const COUNT: usize = 3;
 }
 
@@ -190,9 +190,9 @@ impl Message {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Attempt {
     pub op: OpId,
-    /// Which of them.
+    /// The attempt's number within its operation.
     pub number: u16,
-    /// Of the partition, when it was planned.
+    /// The partition's epoch when the attempt was planned.
     pub epoch: Epoch,
 }
 
@@ -201,7 +201,8 @@ pub struct Attempt {
 pub struct Read {
     /// Echoed in the reply.
     pub op: OpId,
-    /// Of the partition when the read was planned; of a range the sum. A replica refuses another than its own.
+    /// The partition's epoch when the read was planned; for a range, the sum of its partitions' epochs. A replica
+    /// refuses an epoch other than its own.
     pub epoch: Epoch,
     /// Which of the operation's reads this is, echoed in the reply: a late answer to one page must not pass for the
     /// next.
@@ -212,9 +213,9 @@ pub struct Read {
 /// A replica's answer to a read.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ReadReply {
-    /// Of the request.
+    /// The operation of the request.
     pub op: OpId,
-    /// Which of its reads.
+    /// The attempt of the request.
     pub attempt: u16,
     /// What it holds.
     pub answer: ReadAnswer,
@@ -236,10 +237,10 @@ pub struct ReadAnswer {
     pub highest: Hlc,
     /// This replica is rebuilding: what it holds is merged, but it counts for no r.
     pub rebuilding: bool,
-    /// The records are left out: they have so many bytes, or of a range the first one has, which is more than was asked
-    /// for.
+    /// If not 0, the records are left out because they exceed the reader's limit. This is their size; for a range, the
+    /// size of the first one.
     pub withheld_bytes: usize,
-    /// If one was asked for. The records are then those of its [`Detail`](crate::model::summary::Detail).
+    /// The summary, if one was asked for. The records are then those of its [`Detail`](crate::model::summary::Detail).
     pub summary: Option<Box<Summary>>,
 }
 
@@ -281,7 +282,8 @@ pub struct WriteRecords {
     /// Which of the operation's writes this is, echoed in the reply: an acknowledgement of an earlier one must not
     /// count for it.
     pub attempt: u16,
-    /// Of the partition when the write was planned: a replica refuses another than its own. Repairs have none.
+    /// The partition's epoch when the write was planned: a replica refuses an epoch other than its own. Repairs have
+    /// none.
     pub epoch: Epoch,
     /// The session token of each receiver, as the sender knew it when the operation started: the message is encoded
     /// once for all of them.
@@ -297,9 +299,9 @@ pub struct WriteRecords {
 /// A replica's answer to a write.
 #[derive(Clone, PartialEq, Debug)]
 pub struct WriteReply {
-    /// Of the request.
+    /// The operation of the request.
     pub op: OpId,
-    /// Which of its writes.
+    /// The attempt of the request.
     pub attempt: u16,
     pub result: WriteResult,
 }
@@ -310,7 +312,7 @@ pub enum WriteResult {
     /// Durable (or applied, in a buffered bucket). In `lww` buckets: the greatest timestamp that now stands there above
     /// one of the records sent.
     Done {
-        /// `None` if what was sent won.
+        /// `None` if the records that were sent won.
         winner: Option<Timestamp>,
     },
     /// The replica's disk is full. Nothing was written.
@@ -335,16 +337,16 @@ pub struct Forward {
     /// The receiver's session token, as the sender knew it: a forward that is older than two rotations, or meant for an
     /// earlier boot of the receiver, is not run.
     pub session: u64,
-    /// An earlier replica may have run it: ask N−W+1 replicas for its client request id first.
+    /// An earlier replica may have run the command: ask N−W+1 replicas for its client request id first.
     pub retry: bool,
-    /// No replica can stamp it, as far as the sender knows: the receiver is to act as a fallback.
+    /// No replica can stamp the write, as far as the sender knows: the receiver is to act as a fallback.
     pub fallback: bool,
 }
 
 /// What became of a forwarded command.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ForwardReply {
-    /// Of the request.
+    /// The operation of the request.
     pub op: OpId,
     pub outcome: Outcome,
 }
@@ -354,8 +356,8 @@ pub struct ForwardReply {
 pub struct Refused {
     /// The operation that asked, if it waits.
     pub op: Option<OpId>,
-    /// Which of its reads or writes, so that a late refusal of a read is not taken for one of the write that followed;
-    /// 0 where there is one alone.
+    /// Which of the operation's reads or writes was refused, so that a late refusal of a read is not taken for one of
+    /// the write that followed; 0 if there is only one.
     pub attempt: u16,
     pub reason: Refusal,
 }
@@ -383,17 +385,19 @@ pub enum Refusal {
 /// A node's first message after a start.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Boot {
-    /// Its boot number.
+    /// The sender's boot number.
     pub incarnation: u64,
     /// Random, new at every boot: tells a repeated message from another boot with the same number (a restored backup).
     pub nonce: u64,
     /// Nonces of the boots that its disk remembers, this one included.
     pub lineage: Vec<u64>,
-    /// It knows that its disk is not the one it had, and its disk says so too: earlier boots may be forgotten.
+    /// The sender knows that its disk is not the one it had, and has recorded that on the disk: earlier boots may be
+    /// forgotten.
     pub settled: bool,
-    /// It wants to hear the same of the receiver.
+    /// The sender asks for the receiver's `Boot` in return.
     pub asks: bool,
-    /// It runs on an older disk, and must learn what tombstone GC has collected since before it deals with anybody.
+    /// The sender runs on an older disk, and must learn what tombstone GC has collected since before it deals with
+    /// anybody.
     pub must_learn: bool,
     /// The GC generations that it has promised, where there are any.
     pub pinned: Vec<(PartitionId, BucketId, u64)>,
@@ -414,10 +418,10 @@ pub struct BootReply {
     pub collected: Option<Generations>,
 }
 
-/// What a node on an older disk is told of what was collected since.
+/// What a node that runs on an older disk is told about the tombstones collected since.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Generations {
-    /// Those above 0.
+    /// The GC generations that are above 0.
     pub known: Vec<(PartitionId, BucketId, u64)>,
     /// The epoch of each partition under which something was last collected.
     pub epochs: Vec<(PartitionId, BucketId, u64)>,
@@ -430,24 +434,24 @@ pub struct Generations {
 pub struct Pull {
     /// Echoed in the reply.
     pub op: OpId,
-    /// Of the partition, as the asking node knows it.
+    /// The partition's epoch, as the asking node knows it.
     pub epoch: Epoch,
-    /// Which bucket, from where to where.
+    /// The bucket and the range of keys that are wanted.
     pub range: Range,
-    /// Fingerprints of the records that the asking node has there. They are not sent.
+    /// Fingerprints of the records that the asking node has in the range. The reply leaves those records out.
     pub held: Vec<u64>,
-    /// The rate at which it pulls, which bounds the size of the page. Release 0.3.0 names none.
+    /// The rate at which the node pulls, which bounds the size of the page. Release 0.3.0 names none.
     pub bytes_per_second: Option<u64>,
 }
 
 /// A page for a rebuilding replica.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PullReply {
-    /// Of the request.
+    /// The operation of the request.
     pub op: OpId,
     /// In key order; damaged records are left out.
     pub records: Vec<(RecordKey, Arc<Record>)>,
-    /// Where to go on; `None` at the end.
+    /// Where the next page begins; `None` at the end.
     pub next: Option<Bytes>,
     /// What the peer holds may not be all that it has acknowledged: its own replica is being rebuilt, or a record in
     /// the range of the page is damaged. The records are good, but the exchange proves nothing.
@@ -456,7 +460,7 @@ pub struct PullReply {
     pub failed: bool,
     /// The peer serves clients.
     pub has_clients: bool,
-    /// The rate that the peer can bear beside them. Release 0.3.0 names none.
+    /// The rate that the peer can bear beside its clients. Release 0.3.0 names none.
     pub bytes_per_second: Option<u64>,
     /// How far tombstone GC has come in the partition: a node that takes over the replica takes over its promises too.
     pub generation: Generation,

@@ -16,18 +16,18 @@ pub enum ClusterMessage {
     },
     /// These entries follow; all of them are committed.
     Entries {
-        /// After which entry.
+        /// The index of the entry before the first one.
         after: u64,
-        /// In order.
+        /// The entries, in order.
         entries: Vec<Entry>,
     },
-    /// The entries are not here any more: this is the snapshot that they have led to.
+    /// The requested entries were trimmed: this is the snapshot that they have led to.
     Snapshot(Bytes),
-    /// Whoever leads is to write this command.
+    /// Asks the leader to propose this command.
     Propose(Bytes),
     /// The sender has no later entries.
     Level {
-        /// This node knows of a leader. The one that asks may have no vote, and hear none itself.
+        /// The sender knows of a leader. The asking node may have no vote, and hear no leader itself.
         is_led: bool,
     },
 }

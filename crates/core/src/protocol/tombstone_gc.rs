@@ -14,8 +14,8 @@ pub enum GcMessage {
         op: OpId,
         partition: PartitionId,
         bucket: BucketId,
-        /// Above 0: the receiver is to pin them under this generation, and make the generation durable before it
-        /// replies.
+        /// If above 0, the receiver is to pin the records under this generation, and make the generation durable before
+        /// it replies.
         generation: u64,
         /// The receiver is to confirm only records that it has held for the whole wait. Needs
         /// [`UPKEEP`](crate::base::features::UPKEEP).
@@ -23,11 +23,11 @@ pub enum GcMessage {
         /// Names and hashes, sorted.
         entries: Vec<(RecordKey, u128)>,
     },
-    /// The sender holds them, except for some.
+    /// The reply to `Ask`: the sender holds the records, except for those in `differing`.
     Answer {
-        /// Of the request.
+        /// The operation of the request.
         op: OpId,
-        /// Those that it holds differently, or not for sure, by their index in the request.
+        /// The records that the sender holds in another version, or can't vouch for, by their index in the request.
         differing: Vec<u16>,
         /// This replica can't be relied on now: nothing was pinned.
         unable: bool,
@@ -46,29 +46,29 @@ pub enum GcMessage {
         generation: u64,
     },
     Clear {
-        /// Of the request.
+        /// The operation of the request.
         op: OpId,
-        /// Nothing is kept, and what was sent can't be taken any more.
+        /// The sender keeps no hint, and the hints that it has sent can't be accepted any more.
         is_clear: bool,
-        /// As in an answer.
+        /// The sender's actor epoch, unless an earlier one may still be in use.
         actor_epoch: Option<ActorEpoch>,
     },
     /// All replicas have pinned: collect the records that are still unchanged.
     Gc {
         partition: PartitionId,
         bucket: BucketId,
-        /// Under which all have pinned.
+        /// The generation under which all replicas have pinned the records.
         generation: u64,
-        /// Those that some replica could not pin, by their index in the request.
+        /// The records that some replica could not pin, by their index in the request.
         spared: Vec<u16>,
     },
-    /// The same for live records: remove the entries of finished actor epochs from their contexts.
+    /// Like `Gc`, for live records: remove the entries of finished actor epochs from their contexts.
     Fold {
         partition: PartitionId,
         bucket: BucketId,
-        /// Under which all have pinned.
+        /// The generation under which all replicas have pinned the records.
         generation: u64,
-        /// Those that some replica could not pin, by their index in the request.
+        /// The records that some replica could not pin, by their index in the request.
         spared: Vec<u16>,
         /// Each node's current actor epoch, as it reported it after it held the records as they are.
         actor_epochs: ActorEpochs,

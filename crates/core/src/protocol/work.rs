@@ -24,7 +24,7 @@ impl Work {
         Self::Transfers,
     ];
 
-    /// As it is written in paths, metrics and on the command line.
+    /// The name used in paths, in metrics and on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -21,11 +21,12 @@ const HEAD_VERSION: u8 = 1;
 /// A member's persistent state, apart from its entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Head {
-    /// Whose log it is.
+    /// The member that owns the log.
     pub member_id: MemberId,
     /// Term and vote as of the last save.
     pub ballot: Ballot,
-    /// The commit index that it knew. A node that acts on committed entries must not forget that they are committed.
+    /// The commit index that the member knew. A node that acts on committed entries must not forget that they are
+    /// committed.
     pub committed: u64,
     /// Where the log begins.
     pub start: Start,

@@ -8,12 +8,12 @@ use crate::base::time::Time;
 use crate::raft::message::{Ballot, Effect, Election, MemberId, Position, Rpc};
 use crate::raft::{Raft, Role, agreed};
 
-/// An election gets at most so many times the usual time.
+/// The largest factor by which backoff lengthens an election's timeout.
 const BACKOFF_MAX: u64 = 5;
 
 impl Raft {
-    /// How many times the usual time the election of this term may take: once more for each that has failed since the
-    /// last leader. A vote waits for two syncs, so on slow disks a fixed timeout would end every election.
+    /// The factor for this term's election timeout. It grows by one for each election that has failed since the last
+    /// leader. A vote waits for two syncs, so on slow disks a fixed timeout would end every election.
     #[must_use]
     pub(crate) fn election_backoff(&self) -> u64 {
         (self.ballot.term.saturating_sub(self.led_term)).clamp(1, BACKOFF_MAX)
@@ -46,7 +46,7 @@ impl Raft {
         } else if let Role::Following(following) = &mut self.role
             && !active(Mutant::LostLeaderNamed)
         {
-            // Else it would tell others for ever of a leader that is gone.
+            // Otherwise this member would keep telling others of a leader that is gone.
             following.leader = None;
         }
     }
@@ -88,7 +88,8 @@ impl Raft {
             Role::Following(_) | Role::PreCandidate { .. } if last < self.log.last() => self.try_soon(now),
             Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => {}
         }
-        // What is committed is in the log of a majority. So one of any majority refuses a leader that lacks it.
+        // A committed entry is in the logs of a majority, so in any majority some member refuses a candidate that lacks
+        // it.
         if last < self.log.last() && !active(Mutant::ShortLogWins) {
             return;
         }

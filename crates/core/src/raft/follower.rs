@@ -34,7 +34,7 @@ impl Append {
         }
     }
 
-    /// Whether a leader of this term can have sent it: terms never decrease.
+    /// Whether a leader of this term can have sent the append: terms never decrease along a log.
     fn is_valid(&self, term: u64) -> bool {
         let terms = self.entries.iter().map(|entry| entry.term);
         once(self.previous.term).chain(terms).chain(once(term)).is_sorted()
@@ -148,7 +148,8 @@ impl Raft {
             return;
         }
         if term > self.ballot.term {
-            // What an older leader has written in their place never counts. Nobody may tell it that this is here.
+            // Whatever an older leader has written at these indices never counts. Moving to the entries' term keeps
+            // this member from acknowledging them to that leader.
             self.ballot = Ballot { term, vote: None };
             self.give_up();
         }
@@ -222,7 +223,7 @@ impl Raft {
         let is_voter = self.log.voters().contains(&self.member_id);
         let kept = match &self.role {
             _ if active(Mutant::TrimsWhileCopying) => u64::MAX,
-            // Nobody counts on this log.
+            // No leader counts on the log of a member that neither votes nor follows one.
             Role::Following(following) if following.leader.is_none() && !is_voter => u64::MAX,
             Role::Following(following) => following.keep_after,
             Role::PreCandidate { .. } | Role::Candidate { .. } => 0,

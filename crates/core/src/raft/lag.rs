@@ -9,9 +9,9 @@ use crate::raft::{ELECTION_TIMEOUT_MS, Raft, Role};
 /// The direction in which the link to another node carries bytes, but no recent message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Lag {
-    /// From that node. A member there that was last heard before this time is silent all the same.
+    /// The link from that node lags. That does not excuse the silence of a member last heard before `excuses_since`.
     Inbound { excuses_since: Time },
-    /// To that node, as it reports.
+    /// The link to that node lags, as the node reports.
     Outbound,
 }
 

@@ -15,7 +15,8 @@ use crate::raft::{ABANDONED_MS, ELECTION_TIMEOUT_MS, HEARTBEAT_MS, Raft, Read, R
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone, Hash))]
 pub(crate) struct Leadership {
-    /// Its first entry. Before that is committed the leader does not know what the terms before it have committed.
+    /// The index of the term's first entry. Until that is committed, the leader does not know what the terms before it
+    /// have committed.
     pub first: u64,
     began_at: Time,
     pub heartbeat: u64,
@@ -23,7 +24,7 @@ pub(crate) struct Leadership {
     confirmed: u64,
     /// The commit index at the last two timed heartbeats, the earlier first.
     pub levels: [u64; 2],
-    /// Bytes of the log up to where it was committed when all members were last told so without delay.
+    /// The log's bytes up to the commit index, as of the last time that this was announced to all members at once.
     announced_bytes: u64,
     pub peers: Vec<Peer>,
     /// The target of a leadership transfer.
@@ -43,24 +44,24 @@ pub(crate) struct Successor {
 #[cfg_attr(test, derive(Clone, Hash))]
 pub(crate) struct Peer {
     pub member_id: MemberId,
-    /// The match index: it has this log on its disk up to here.
+    /// The match index: the follower has this log on its disk up to here.
     pub matched: u64,
     /// The next index to send. All before it is in flight, or was.
     next: u64,
     /// Bytes of the log up to where it has answered. What was sent after that is in flight, even if it was trimmed
     /// since.
     answered_bytes: u64,
-    /// It refused an append: it gets no entries until its log is known to match before `next`.
+    /// The follower refused an append: it gets no entries until its log is known to match before `next`.
     pub is_probed: bool,
-    /// It has no capacity for more entries.
+    /// The follower has no capacity for more entries.
     pub is_full: bool,
-    /// It is due a message now, even if there are no entries for it.
+    /// The follower is due a message now, even if there are no entries for it.
     is_owed: bool,
     /// The last heartbeat that it has answered.
     pub heartbeat: u64,
     /// During its snapshot transfer: the index from which it needs the log.
     pub copying: Option<u64>,
-    /// `None` if it was not heard in this term.
+    /// When the follower was last heard; `None` if not in this term.
     pub heard_at: Option<Time>,
 }
 
@@ -85,7 +86,7 @@ impl Leadership {
 }
 
 impl Peer {
-    /// Whether it may be sent entries now.
+    /// Whether the follower may be sent entries now.
     fn is_open(&self, log: &Log, window_bytes: u64) -> bool {
         let under_way = log.bytes_upto(self.next - 1).saturating_sub(self.answered_bytes);
         !self.is_probed && !self.is_full && under_way < window_bytes
@@ -156,8 +157,8 @@ impl Raft {
         self.log.last().index
     }
 
-    /// Adds an entry to the log and answers its index. It is committed if `Effect::Committed` reaches it while this
-    /// member leads; otherwise nobody knows yet.
+    /// Appends an entry and returns its index. It is committed if `Effect::Committed` reaches it while this member
+    /// leads; otherwise its fate is unknown.
     pub fn propose(&mut self, data: Bytes, out: &mut Vec<Effect>) -> Result<u64, Refusal> {
         self.leadership()?;
         if !self.may_propose() {
@@ -224,7 +225,7 @@ impl Raft {
         self.feed(out);
     }
 
-    /// Sends each member what is next for it.
+    /// Sends each member the entries or the heartbeat that it is due.
     fn feed(&mut self, out: &mut Vec<Effect>) {
         self.feed_with(0, &[], out);
     }
@@ -233,9 +234,9 @@ impl Raft {
         RAFT_APPEND_BYTES_MAX.min(self.window_bytes)
     }
 
-    /// The unloaded entries after one and up to another that a member is to get next. The node reads the first of them
-    /// from its disk. After a restart their sizes are unknown, so the window can't bound them: one batch is under way
-    /// at a time.
+    /// The range `(after, upto]` of unloaded entries that some member needs next. The node reads the first of them from
+    /// its disk. After a restart their sizes are unknown, so the window can't bound them: one batch is under way at a
+    /// time.
     #[must_use]
     pub(crate) fn to_load(&self) -> Option<(u64, u64)> {
         let unloaded = self.log.start().at.index..self.log.unloaded();
@@ -255,7 +256,7 @@ impl Raft {
         fits
     }
 
-    /// As `feed`, with the entries after this one at hand although they are unloaded.
+    /// Like `feed`, but `loaded` supplies the unloaded entries that follow the index `after`.
     fn feed_with(&mut self, after: u64, loaded: &[Entry], out: &mut Vec<Effect>) {
         let (keep_after, batch_bytes_max) = (self.keep_after(), self.batch_bytes_max());
         let start = self.log.start().at;
@@ -264,7 +265,8 @@ impl Raft {
         };
         for peer in &mut leadership.peers {
             if peer.next <= start.index {
-                // What it needs was trimmed. Its log may still have the entry before the first one that is left.
+                // The entries that the follower needs were trimmed. Its log may still have the entry before the first
+                // one that is left.
                 peer.next = start.index + 1;
             }
             loop {
@@ -299,8 +301,8 @@ impl Raft {
         }
     }
 
-    /// After which entry nothing may be trimmed. As long as no entry of this term is committed, nobody knows what is
-    /// needed.
+    /// The index after which nothing may be trimmed. Until an entry of this term is committed, the leader can't know
+    /// what is needed.
     pub(super) fn keep_after(&self) -> u64 {
         match &self.role {
             Role::Leading(leadership) if leadership.first <= self.commit => {
@@ -351,7 +353,7 @@ impl Raft {
         };
         let Some(peer) = leadership.peer_mut(from) else { return };
         peer.heard_at = Some(now);
-        // It may answer an append from before the last backtrack, or from before a later acknowledgement.
+        // The refusal may answer an append from before the last backtrack, or from before a later acknowledgement.
         let is_late = at <= peer.matched || at >= peer.next || (peer.is_probed && at + 1 != peer.next);
         if is_late {
             return;
@@ -383,7 +385,8 @@ impl Raft {
         {
             upto = upto.max(learner.matched.min(self.log.durable()));
         }
-        // Of an earlier term a majority may have an entry, and the next leader still lack it. Of this term it can't.
+        // Only an entry of this term is committed by counting: one of an earlier term may be on a majority, and the
+        // next leader still lack it.
         if upto > self.commit && (upto >= leadership.first || active(Mutant::OldTermCounted)) {
             self.commit = upto;
         }
@@ -394,8 +397,8 @@ impl Raft {
         self.feed(out);
     }
 
-    /// Members hold entries in memory until they know that these are committed. If that is much, they don't wait for
-    /// the next heartbeat.
+    /// Members hold entries in memory until they know that these are committed. If many bytes were committed, the
+    /// leader tells them before the next heartbeat.
     fn announce(&mut self) {
         let Role::Leading(leadership) = &mut self.role else {
             return;

@@ -7,9 +7,9 @@ use bytes::Bytes;
 
 use crate::raft::message::{Ballot, Content, Entry, MemberId, Position, Save, Start};
 
-/// What an entry takes beside its data, in bytes, so that empty ones are bounded too.
+/// An entry's overhead in bytes, counted so that the number of empty entries is bounded too.
 const ENTRY_BYTES: u64 = 64;
-/// What an unloaded entry takes, here and in the store's index.
+/// The bytes of memory that an unloaded entry takes, here and in the store's index.
 const UNLOADED_ENTRY_BYTES: u64 = 160;
 
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub(crate) struct Log {
     /// Bytes of all entries that were trimmed.
     trimmed_bytes: u64,
     entries: VecDeque<Kept>,
-    /// The data of the entries up to here are on the disk alone. It may be before the start.
+    /// The data of the entries up to this index are only on disk. The index may lie before the log's start.
     unloaded: u64,
     /// Indices of the entries that name voters.
     changes: VecDeque<u64>,
@@ -27,7 +27,7 @@ pub(crate) struct Log {
     is_new: bool,
     /// Saves were requested up to here.
     asked: u64,
-    /// Saves that are not done: number, and the last entry that they hold and that still stands.
+    /// The saves in flight: each one's number, and its last entry that has not been truncated since.
     saving: VecDeque<(u64, u64)>,
     durable: u64,
 }
@@ -175,7 +175,7 @@ impl Log {
         self.unloaded.max(self.start.at.index)
     }
 
-    /// What the unloaded entries take in memory.
+    /// The bytes of memory that the unloaded entries take.
     pub(crate) fn unloaded_bytes(&self) -> u64 {
         (self.unloaded() - self.start.at.index) * UNLOADED_ENTRY_BYTES
     }
@@ -192,7 +192,7 @@ impl Log {
         self.voters_at(u64::MAX)
     }
 
-    /// Who voted when this entry was the last one.
+    /// The voters as of the entry with this index.
     pub(crate) fn voters_at(&self, index: u64) -> &[MemberId] {
         let change = self.changes.iter().rev().find(|change| **change <= index);
         match change
@@ -209,7 +209,7 @@ impl Log {
         self.changes.back().map_or(self.start.at.index, |change| *change)
     }
 
-    /// Bytes of the entries after one and up to another, as far as they are still here.
+    /// Bytes of the untrimmed entries in `(after, upto]`.
     pub(crate) fn bytes_between(&self, after: u64, upto: u64) -> u64 {
         self.bytes_upto(upto).saturating_sub(self.bytes_upto(after))
     }
@@ -219,19 +219,20 @@ impl Log {
         self.kept(index).map_or(self.trimmed_bytes, |kept| kept.bytes)
     }
 
-    /// The entries after this one have about so many bytes, or are all there are.
+    /// The index after which the log has about `bytes` bytes; the log's start if it has fewer.
     pub(crate) fn index_keeping(&self, bytes: u64) -> u64 {
         let dropped = self.bytes_upto(self.last().index).saturating_sub(bytes);
         self.start.at.index + self.entries.partition_point(|kept| kept.bytes <= dropped) as u64
     }
 
-    /// The last entry of a batch after this one: it has one, if there is one, and others while they fit.
+    /// The last index of the batch that follows `after`. A batch has at least one entry, if there is any, and more
+    /// while they fit into `bytes_max`.
     pub(crate) fn batch_end(&self, after: u64, bytes_max: u64) -> u64 {
         let fits = |index: &u64| *index == after + 1 || self.bytes_between(after, *index) <= bytes_max;
         (after + 1..=self.last().index).take_while(fits).last().unwrap_or(after)
     }
 
-    /// Such a batch; empty if it begins with an unloaded entry.
+    /// The batch that follows `after`; empty if it begins with an unloaded entry.
     pub(crate) fn batch(&self, after: u64, bytes_max: u64) -> Vec<Entry> {
         if after < self.unloaded() {
             return Vec::new();

@@ -39,7 +39,7 @@ impl Raft {
         // votes. The exception is a removal after which writes need fewer disks than now, and fewer than are wanted.
         let may_purge = voters.len().saturating_sub(1) / 2 >= voters.len().min(wanted.len()) / 2;
         let awaits_purge = |new: &MemberId| may_purge && voters.iter().any(|old| old.node == new.node);
-        // With a member that still lacks something a majority could be one in name only.
+        // A member that has not caught up gets no vote: a majority that includes it could be one in name only.
         let joins = |member_id: &&MemberId| {
             let has_room = voters.len() < RAFT_VOTERS_MAX && !voters.contains(member_id);
             has_room && !awaits_purge(member_id) && self.is_caught_up(leadership, **member_id)
@@ -54,8 +54,8 @@ impl Raft {
                 .collect()
         };
         let smaller = voters.iter().filter(leaves).map(without);
-        // Nobody leaves before all others are there, with their records: it may have the only ones beside this
-        // member's.
+        // No voter is removed before all wanted voters have joined with their records: it may have the only records
+        // beside the leader's.
         let is_there = |member_id: &MemberId| voters.contains(member_id) && self.has_records(leadership, *member_id);
         let may_leave = wanted.iter().all(is_there);
         // A member id whose node now answers under another id has no records, and makes every majority harder to reach.
@@ -145,8 +145,8 @@ impl Raft {
         self.goal.voters.is_empty() || self.goal.voters.contains(&member_id)
     }
 
-    /// At a leader that is not handing over: the voters that could take over. They must answer: nothing is written
-    /// meanwhile.
+    /// At a leader that is not handing over: the voters that could take over. They must be responsive, since nothing is
+    /// written during a transfer.
     pub fn successors(&self, now: Time) -> impl Iterator<Item = MemberId> {
         let can_lead = move |member_id: &MemberId| {
             let Role::Leading(leadership) = &self.role else {

@@ -20,7 +20,7 @@ pub struct MemberId {
 pub struct Position {
     /// The term in which the entry was written.
     pub term: u64,
-    /// Its number, from 1; 0 is before all entries.
+    /// The entry's number, from 1; 0 is before all entries.
     pub index: u64,
 }
 
@@ -36,7 +36,7 @@ pub struct Entry {
 pub enum Content {
     /// The state machine's payload, opaque to this module.
     Data(Bytes),
-    /// Who votes from this entry on. Each term begins with one.
+    /// The voters from this entry on. Each term begins with such an entry.
     Voters(Vec<MemberId>),
 }
 
@@ -45,16 +45,16 @@ pub enum Content {
 pub struct Start {
     /// The last entry that the log does not have.
     pub at: Position,
-    /// Who voted then.
+    /// The voters as of that entry.
     pub voters: Vec<MemberId>,
 }
 
 /// A member's current term and vote.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Ballot {
-    /// The highest term that it knows.
+    /// The highest term that the member knows.
     pub term: u64,
-    /// For whom it voted in it.
+    /// The candidate for which it voted in that term.
     pub vote: Option<MemberId>,
 }
 
@@ -78,7 +78,7 @@ pub enum Rpc {
     },
     /// The vote is granted.
     Vote {
-        /// As in the request.
+        /// The kind of election, as in the request.
         election: Election,
     },
     /// AppendEntries.
@@ -105,9 +105,9 @@ pub enum Rpc {
 pub enum Election {
     /// Finds out whether an election could be won. Binds nobody.
     PreVote,
-    /// For leadership in the message's term.
+    /// A real election, for leadership in the message's term.
     Real,
-    /// The same after a leadership transfer: members that still hear the old leader vote too.
+    /// A real election after a leadership transfer: members that still hear the old leader vote too.
     HandedOver,
 }
 
@@ -116,7 +116,7 @@ pub enum Election {
 pub struct Append {
     /// The position just before the entries in the leader's log.
     pub previous: Position,
-    /// The leader has nothing before that.
+    /// The leader's log begins at `previous`: it has no earlier entries.
     pub is_start: bool,
     pub entries: Vec<Entry>,
     /// The leader's commit index.
@@ -166,7 +166,7 @@ pub enum Effect {
 /// What must become durable atomically.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Save {
-    /// Rises by one.
+    /// The save's sequence number, which rises by one with each save.
     pub number: u64,
     /// Replaces the stored term and vote.
     pub ballot: Ballot,

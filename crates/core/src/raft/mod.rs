@@ -45,7 +45,7 @@ pub use self::ELECTION_TIMEOUT_MS as PATIENCE_MS;
 /// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom
 /// start at once.
 const SILENCE_MS: u64 = ELECTION_TIMEOUT_MS;
-/// The same if the connection to the leader broke: it has most likely died.
+/// The election timeout, in milliseconds, after the connection to the leader broke: the leader has most likely died.
 const BROKEN_MS: u64 = 100;
 /// A leader that is new, or was paused itself, waits this long for a majority, in milliseconds.
 const ABANDONED_MS: u64 = 3_000;
@@ -138,7 +138,7 @@ enum Role {
     Leading(Leadership),
 }
 
-/// What the node was asked for or told already.
+/// What the node has already been asked for or told, so that no effect is emitted twice.
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(Clone, Hash))]
 struct Asked {
@@ -151,7 +151,8 @@ struct Asked {
 }
 
 impl Raft {
-    /// A member that starts; `None` if its disk has lost entries that it had applied: then it needs a new member id.
+    /// Starts a member from its disk; `None` if its disk has lost entries that it had applied: then it needs a new
+    /// member id.
     #[must_use]
     pub fn new(member_id: MemberId, stored: Stored, seed: u64, now: Time) -> Option<Self> {
         let log = Log::new(stored.start, stored.entries);
@@ -181,7 +182,7 @@ impl Raft {
         };
         raft.rest(now);
         if raft.log.voters() == [member_id] {
-            // There is nobody to wait for.
+            // The member needs nobody's vote, so it need not wait for an election timeout.
             raft.deadline = now;
         }
         (commit <= raft.log.last().index).then_some(raft)
@@ -208,7 +209,7 @@ impl Raft {
         self.finish(out);
     }
 
-    /// Whether a message is one of the present term, after this member has moved on to a newer one.
+    /// Moves on to the message's term if that is newer. Returns whether the message is then one of the current term.
     fn minds_term(&mut self, now: Time, from: MemberId, term: u64, rpc: &Rpc, out: &mut Vec<Effect>) -> bool {
         // A leader that asks for votes in its own term has given up, or has restarted.
         if matches!(rpc, Rpc::RequestVote { election, .. } if *election == Election::PreVote)
@@ -281,7 +282,7 @@ impl Raft {
     /// The connection to a node broke.
     pub(crate) fn on_broken(&mut self, now: Time, node: NodeId) {
         if let Role::Leading(leadership) = &mut self.role {
-            // It may return with less than it had acknowledged, if its disk has lied.
+            // The node may return with fewer entries than it had acknowledged, if its disk has lied about a sync.
             let there = leadership.peers.iter_mut().filter(|peer| peer.member_id.node == node);
             there.for_each(|peer| peer.matched = 0);
         }
@@ -306,7 +307,8 @@ impl Raft {
         self.deadline = self.deadline.min(now.plus_ms(wait_ms));
     }
 
-    /// Lowers the bytes of entries that may be in flight to one member. One entry always may.
+    /// Lowers the bytes of entries that may be in flight to one member. A single entry may always be in flight, however
+    /// large.
     pub(crate) fn set_window(&mut self, bytes: u64) {
         self.window_bytes = bytes.clamp(1, RAFT_IN_FLIGHT_BYTES_MAX);
     }
@@ -316,7 +318,7 @@ impl Raft {
         self.send(leader, Rpc::Newer, out);
     }
 
-    /// A member that knows no leader starts a pre-vote by then.
+    /// Makes a member that knows no leader start its pre-vote no later than `by`.
     pub(crate) fn hurry(&mut self, by: Time) {
         if self.leader().is_none() && !matches!(self.role, Role::Candidate { .. }) {
             self.deadline = self.deadline.min(by);
@@ -377,7 +379,7 @@ impl Raft {
         }));
     }
 
-    /// Asks the node for what follows from this step.
+    /// Ends a step: emits the effects that follow from it.
     fn finish(&mut self, out: &mut Vec<Effect>) {
         let is_new_ballot = self.ballot != self.asked.ballot;
         if is_new_ballot || self.log.is_unsaved() {

@@ -32,7 +32,7 @@ impl Raft {
         self.is_quiescent
     }
 
-    /// Stops the timers until then.
+    /// Stops the timers until `until`.
     pub(crate) fn quiesce(&mut self, until: Time) {
         (self.is_quiescent, self.deadline) = (true, until);
     }
@@ -48,7 +48,7 @@ impl Raft {
             if let Role::Following(following) = &mut self.role {
                 following.heard_at = Some(now);
             }
-            // A pre-vote may have woken it. The leader gets time to show that it is there.
+            // A pre-vote may have woken this member. The leader gets time to show that it is alive.
             self.loyal_until = now.plus_ms(2 * HEARTBEAT_MS);
             self.rest(now);
             self.acknowledge(out);

@@ -5,13 +5,13 @@
 use crate::base::time::Time;
 use crate::raft::{MemberId, Raft, Role};
 
-/// A leader is slow if its saves take at least so many milliseconds, and so many times as long as those of another
-/// voter.
+/// A leader is slow if its saves take at least the first number of milliseconds, and the second number of times as long
+/// as another voter's.
 const SLOW_LEADER: (u64, u64) = (80, 4);
-/// The same for a voter beside its leader. The limits are lower, so that no leader hands over to one that would hand
-/// back.
+/// Like `SLOW_LEADER`, for a voter compared with its leader. The limits are lower, so that no leader hands over to one
+/// that would hand back.
 const SLOW_VOTER: (u64, u64) = (40, 2);
-/// A leader that is slow for a shorter time has had a hiccup, in milliseconds.
+/// A leader counts as slow only after this many milliseconds. Anything shorter is a hiccup.
 const SLOW_FOR_MS: u64 = 2_000;
 
 /// The leader's measurements. They start afresh with each term.
@@ -36,9 +36,9 @@ struct Voter {
 #[derive(Debug, Default)]
 struct Stopwatch {
     running: Option<(u64, Time)>,
-    /// The last two times in milliseconds, the later one first.
+    /// The last two measured times in milliseconds, the later one first.
     laps: [Option<u64>; 2],
-    /// When the later one began.
+    /// When the later lap began.
     began_at: Time,
 }
 

@@ -43,7 +43,7 @@ impl Raft {
         self.log.start().at.index
     }
 
-    /// Bytes of the entries after one and up to another.
+    /// Bytes of the entries in `(after, upto]`.
     #[must_use]
     pub(crate) fn bytes_between(&self, after: u64, upto: u64) -> u64 {
         self.log.bytes_between(after, upto)
@@ -55,7 +55,7 @@ impl Raft {
         self.log.unloaded_bytes() + self.log.bytes_between(self.log.unloaded(), self.log.last().index)
     }
 
-    /// Those of them that unloaded entries take.
+    /// The part of [`Raft::bytes`] that unloaded entries take.
     #[must_use]
     pub(crate) fn unloaded_bytes(&self) -> u64 {
         self.log.unloaded_bytes()
@@ -73,7 +73,7 @@ impl Raft {
         self.log.durable()
     }
 
-    /// The entries after this one have about so many bytes, or are all there are.
+    /// The index after which the log has about `bytes` bytes; the log's start if it has fewer.
     #[must_use]
     pub(crate) fn index_keeping(&self, bytes: u64) -> u64 {
         self.log.index_keeping(bytes)

@@ -26,17 +26,17 @@ pub(crate) struct Boots {
     lineage: Vec<u64>,
     /// The write that records on disk what a peer has detected: that this disk has forgotten earlier boots.
     settling: Option<Token>,
-    /// That write is durable.
+    /// True once the write of `settling` is durable.
     settled: bool,
-    /// That write waits until this node knows what was collected since the state that its disk holds.
+    /// The write of `settling` waits until this node knows what was collected since the state that its disk holds.
     learning: bool,
     /// This node keeps asking for GC generations, although it holds nothing that could be older.
     asks_generations: bool,
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
     confirmed: BTreeSet<NodeId>,
-    /// Who may confirm that: the peers in the disk's ring. Every boot of this disk asks the same ones, whoever has
-    /// joined since.
+    /// The peers that may confirm the marker's boot: those in the disk's ring. Every boot of this disk asks the same
+    /// ones, whoever has joined since.
     witnesses: BTreeSet<NodeId>,
     /// Places for which the disk held hints or an unfinished copy, each with the epoch since which it did.
     kept_since: Vec<(PartitionId, BucketId, u64)>,
@@ -324,7 +324,7 @@ fn highest_before(known: &PeerMemory, boot: &Boot) -> u64 {
     }
 }
 
-/// One number of each generation that this disk has promised to tombstone GC.
+/// For each place in which this disk has pinned a GC generation, the counter that `number` selects from it.
 fn numbers(site: &Site, number: fn(&Generation) -> u64) -> Vec<(PartitionId, BucketId, u64)> {
     let promised = site
         .generations

@@ -24,9 +24,9 @@ pub(crate) const PROPOSAL_INTERVAL_MS: u64 = 500;
 /// The interval once no more steps are coming that could share the entry, in milliseconds. The last partitions of a
 /// move have six steps before them.
 const LAST_STEPS_INTERVAL_MS: u64 = 50;
-/// Client traffic is at least so many requests between two housekeepings, half a second apart.
+/// Client traffic is at least this many requests between two housekeepings, half a second apart.
 const BUSY_REQUESTS_MIN: u64 = 25;
-/// A proposal that is not decided after so many milliseconds counts as lost.
+/// A proposal that is not decided after this many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
 /// True if this replica must read the data of one that leaves without a successor.

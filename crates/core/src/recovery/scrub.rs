@@ -23,7 +23,7 @@ use crate::site::Site;
 use crate::site::background::deadline::Deadline;
 use crate::site::background::{Runs, ScrubNeeds};
 
-/// A pass is paced to end within so many hours of a day. The rest of the period is for what the estimate misses.
+/// A pass is paced to end within this many hours of a day. The rest of the period is for what the estimate misses.
 const PASS_HOURS: u64 = 20;
 /// Nothing is read this soon after a boot, when recovery, rebuilds and clients need the disk, in milliseconds.
 const BOOT_PAUSE_MS: u64 = 60_000;
@@ -49,7 +49,7 @@ pub struct ScrubProgress {
     pub is_running: bool,
     /// How far it has come, in thousandths.
     pub done_per_mille: u16,
-    /// When it, or the last one, began.
+    /// When the current pass, or the last one, began.
     pub begun: Option<Wall>,
     /// When the last complete pass ended.
     pub ended: Option<Wall>,
@@ -171,7 +171,7 @@ impl Scrub {
     pub(crate) fn on_damage(&mut self, site: &Site) {
         let last = self.progress.begun.unwrap_or(Wall(0)).0;
         let is_recent = site.now.wall.0.saturating_sub(last) < CALLED_PERIOD_MS;
-        // The store tells of a damaged file once, and only a part of a pass fetches it.
+        // The store reports a damaged file only once, and only in its reply to a part of a pass.
         if self.memory.position.is_none() && (!is_recent || site.health.is_damaged) {
             self.due = self.due.min(site.now.time.plus_ms(PART_MS));
         }

@@ -17,7 +17,7 @@ use crate::site::Site;
 const LISTED_RECORDS_MAX: u32 = 250;
 /// Payload bytes of one such page.
 pub(super) const LISTED_BYTES_MAX: usize = 256 << 10;
-/// Most pages read for peers at a time; the full windows of eight. A further request is refused.
+/// Most pages read for peers at a time; enough for the full windows of eight peers. A further request is refused.
 const ANSWERS_MAX: usize = 64;
 
 /// A page being read for a peer.

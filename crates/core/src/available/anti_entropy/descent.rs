@@ -37,7 +37,7 @@ enum Question {
     Roots,
     Blocks(PartitionId),
     Leaves(PartitionId),
-    /// Whether leaves without a differing record still differ.
+    /// Asks whether leaves that had no differing record still differ.
     Suspects(PartitionId),
 }
 

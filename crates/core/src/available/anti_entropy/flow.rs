@@ -23,7 +23,7 @@ use crate::site::local::Local;
 pub(super) const ANSWER_MS: u64 = 5_000;
 /// Most pages that are being read, compared or made durable: enough to keep both disks and the link busy.
 pub(super) const WINDOW_MAX: usize = 8;
-/// The time that a request took counts towards its pause, up to so many microseconds.
+/// The time that a request took counts towards its pause, up to this many microseconds.
 const CREDIT_US: u64 = 10_000;
 
 pub(super) type Records = Vec<(RecordKey, Arc<Record>)>;
@@ -173,7 +173,7 @@ pub(super) fn bytes_of(records: &Records) -> usize {
     weights.sum()
 }
 
-/// When work that was due at `due` may go on, after so many bytes more.
+/// When work that was due at `due` may go on, after `bytes` more bytes.
 pub(super) fn after_pause(due: Time, bytes: usize, site: &Site) -> Time {
     let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
     let from = due.0.max(site.now.time.0.saturating_sub(CREDIT_US));

@@ -48,7 +48,7 @@ struct Page {
     /// From the page's first name to the end of the run.
     range: Range,
     stage: Stage,
-    /// The peer's token from before the page was read.
+    /// The peer's session token from before the page was read.
     session: u64,
     charged_us: u64,
     deadline: Time,

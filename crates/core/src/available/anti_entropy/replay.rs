@@ -14,13 +14,13 @@ use crate::protocol::anti_entropy::TreeSet;
 use crate::protocol::message::{Attempt, ReadAnswer};
 use crate::site::Site;
 
-/// A batch has so many names for each page of the window: a full page once that is wide open.
+/// A batch has this many names for each page of the window, which makes a full page once the window is wide open.
 const NAMES_PER_STEP: usize = 32;
 
 /// A batch that the local replica reads.
 #[derive(Debug)]
 struct Read {
-    /// The peer's token from before.
+    /// The peer's session token from before the batch was read.
     session: u64,
     charged_us: u64,
     deadline: Time,

@@ -30,7 +30,8 @@ use crate::site::merkle::trees::TreeId;
 const ROUND_MS: u64 = 5_000;
 /// The delay before an exchange with a peer that has come up, in milliseconds: its hints are delivered first.
 const UP_MS: u64 = 1_000;
-/// A peer that has missed so many writes is far behind. Its exchange waits neither for hints nor for writes in flight.
+/// A peer that has missed this many writes is far behind. Its exchange waits neither for hints nor for writes in
+/// flight.
 const FAR_BEHIND_NAMES: usize = 2_048;
 /// Partitions whose roots go into one message.
 const ROOTS_MAX: usize = 512;
@@ -210,7 +211,7 @@ impl AntiEntropy {
         let now = site.now.time;
         loop {
             match &mut self.exchange {
-                // It may have a million records before it.
+                // The exchange is not waited for: it may have a million records left.
                 Some(_) if !may_begin => self.end_early(site),
                 Some(exchange) if exchange.deadline() <= now => {
                     // A batch that can't arrive in time is left to the trees, or it would hold up every exchange.
@@ -333,7 +334,8 @@ impl AntiEntropy {
                         let has_missed = |&partition: &_| !replay::noted(peer, partition, group, site).is_empty();
                         wanted.extend(site.trees.uncounted_of(group).filter(has_missed));
                     }
-                    // All other replicas repair one that was away. In one order, each would send it the same records.
+                    // All other replicas repair one that was away. They shuffle their order, or each would send it the
+                    // same records.
                     for at in 1..wanted.len() {
                         wanted.swap(at, self.random.below(at as u64 + 1) as usize);
                     }

@@ -33,7 +33,7 @@ enum Kind {
     Commands,
     /// The partitions of a clear, which has one outcome.
     Clear,
-    /// The parts of an import, likewise.
+    /// The parts of an import, which has one outcome.
     Import,
 }
 

@@ -16,7 +16,7 @@ use crate::site::key_locks::WaitingUpdate;
 
 /// Most updates in one group: the first is answered no sooner than the last.
 const COALESCED_MAX: usize = 256;
-/// Most bytes that they write, with [`FIELD_BYTES`] for each field.
+/// Most bytes that the updates of a group write, with [`FIELD_BYTES`] for each field.
 const WEIGHT_MAX: usize = 64 << 10;
 /// Most bytes of a string that all of them together copy in one step.
 const COPIED_BYTES_MAX: usize = 4 << 20;

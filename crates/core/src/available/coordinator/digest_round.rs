@@ -23,13 +23,14 @@ use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::memory_budget::Share;
 
-/// Once a merge could have been answered, a round waits twice as long as that took, and so many milliseconds more.
+/// Once a merge could have been answered, a round waits twice as long as that took, and this many milliseconds more.
 const EXTRA_WAIT_MS: u64 = 20;
-/// It waits no longer than the time until its deadline, divided by this, so that the merge still fits.
+/// A round waits no longer than the time until its deadline, divided by this, so that the merge still fits.
 const WAIT_PARTS: u64 = 4;
-/// The spares are asked after so many milliseconds without an agreement.
+/// The spares are asked after this many milliseconds without an agreement.
 const SPARES_AFTER_MS: u64 = 20;
-/// For so many milliseconds after that, rounds ask all replicas at once. Else a slow one would delay every range.
+/// For this many milliseconds after the spares were needed, rounds ask all replicas at once. Else a slow one would
+/// delay every range.
 const ALL_ASKED_MS: u64 = 1_000;
 
 #[derive(Debug)]
@@ -39,7 +40,7 @@ pub(crate) enum Agreement {
     Reached(Merged, u32),
     /// The range must be merged record by record.
     Missed,
-    /// The same, because a replica is slow. It would hold up the next range too.
+    /// The range must be merged record by record, because a replica is slow. That one would hold up the next range too.
     TimedOut,
     Failed(Cause),
 }

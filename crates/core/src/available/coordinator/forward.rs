@@ -47,7 +47,7 @@ pub(crate) struct Forwarding {
     other_ring: OtherRing,
     /// Answers that the write waits for.
     needed: u8,
-    /// A replica may have run it.
+    /// A replica may have run the command.
     may_have_run: bool,
     /// This node is a replica itself, and merely slow.
     may_run_here: bool,
@@ -121,7 +121,7 @@ impl Forwarding {
                 let certainty = Certainty::Unknown;
                 self.end(Failure { certainty, ..failure }, site)
             }
-            // It has no space for the write; the next node may.
+            // The replica has no space for the write; the next node may.
             Event::Forwarded(from, Outcome::Failed(failure))
                 if from == at && self.asks_fallback && is_for_others(&failure) && !self.fallbacks.is_empty() =>
             {
@@ -134,7 +134,7 @@ impl Forwarding {
             }
             // The replica has restarted, or a duplicate came late: an earlier delivery may have run.
             Event::Refused(from, _, Refusal::StaleSession) if from == at => self.on_lost(site),
-            // It did nothing, and another node may be the primary replica by now.
+            // The replica did nothing, and another node may be the primary replica by now.
             Event::Refused(from, _, Refusal::WrongEpoch) if from == at && !self.may_have_run => {
                 wait.end(site);
                 if let Some(cause) = never_comes(from, site) {

@@ -36,7 +36,7 @@ const ATTEMPT: u16 = u16::MAX;
 #[derive(Debug)]
 pub(crate) struct Importing {
     meta: Meta,
-    /// Of the first record.
+    /// The checked target of the first record.
     plan: CheckedTarget,
     size: QuorumSize,
     /// In key order.
@@ -164,7 +164,7 @@ impl Importing {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
         }
-        // A head that comes along hides its fields as one that is there does. It sorts before them.
+        // A head among the imported records hides its fields just as a stored one does. It sorts before them.
         let mut brought_head: Option<(RecordKey, Hlc)> = None;
         for (key, record) in &mut self.records {
             let mut cleared_at = merged.cleared_at(key);
@@ -233,7 +233,7 @@ fn names_of(records: &Records) -> Vec<RecordKey> {
     names
 }
 
-/// Makes a brought record into the one to write. Whatever is not above `cleared_at` is hidden.
+/// Makes an imported record into the one to write. Whatever is not above `cleared_at` is hidden.
 fn reconcile_one(
     record: &mut Arc<Record>,
     held: Option<&Arc<Record>>,

@@ -61,7 +61,7 @@ pub(super) struct KeyRanges {
     window_end: Option<Bytes>,
     round: Option<Round>,
     is_first: bool,
-    /// After digests have missed, so many records are merged before digests are tried again.
+    /// After digests have missed, this many records are merged before digests are tried again.
     records_to_merge: u32,
     /// A slow replica has held up the digests, so the rest of the page is merged.
     has_waited: bool,
@@ -98,7 +98,7 @@ impl KeyRanges {
         }
     }
 
-    /// Begins to read about so many records from `start` on.
+    /// Begins to read about `records_max` records from `start` on.
     pub(super) fn read(&mut self, start: Bytes, records_max: u32, site: &mut Site) -> RangeState {
         (self.start, self.records_max, self.is_first) = (start, records_max, self.round.is_none());
         self.begin(site)

@@ -11,7 +11,7 @@ use crate::site::memory_budget::{Share, Turn};
 
 #[derive(Debug)]
 pub(crate) enum LongAnswers {
-    /// None are expected, or memory is reserved for them.
+    /// No long replies are expected, or memory is reserved for them.
     Welcome(Option<Share>),
     /// Waiting for memory: the bytes that each replica has to send, when to give up, when to check again, and the turn.
     Awaited(usize, Time, Time, Turn),
@@ -73,19 +73,19 @@ impl LongAnswers {
         found
     }
 
-    /// True if memory is reserved for them.
+    /// True if memory is reserved for long replies.
     #[must_use]
     pub(crate) fn are_reserved(&self) -> bool {
         matches!(self, Self::Welcome(Some(_)))
     }
 
-    /// True while they wait for memory.
+    /// True while the long replies wait for memory.
     #[must_use]
     pub(crate) fn are_awaited(&self) -> bool {
         matches!(self, Self::Awaited(..))
     }
 
-    /// True if they are not asked for any more.
+    /// True if long replies are not asked for any more.
     #[must_use]
     pub(crate) fn are_given_up(&self) -> bool {
         matches!(self, Self::GivenUp(_))

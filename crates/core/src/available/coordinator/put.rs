@@ -59,7 +59,7 @@ pub(crate) struct Putting {
 enum Stage {
     Reading(Box<ReadRound>),
     Stamping,
-    /// For the ring: this node has heard of a change and does not act on it yet.
+    /// The put waits for the ring: this node has heard of a change and does not act on it yet.
     Waiting,
     Spreading(Replication),
 }
@@ -195,7 +195,7 @@ impl Putting {
                 let replicas = self.plan.replicas.iter();
                 let reachable = replicas.filter(|replica| site.is_reachable(replica.node)).count() as u8;
                 let lookup = overlap.min(reachable);
-                // It must still find what it replaces.
+                // A read-first put must still find what it replaces.
                 if self.is_read_first() && r.need_or_all(&self.plan.replicas, site.routing.own_dc()).count() >= lookup {
                     r
                 } else {

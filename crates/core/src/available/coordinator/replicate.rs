@@ -39,7 +39,7 @@ pub(crate) enum StampedBy {
 pub(crate) enum ReplicationState {
     /// More acknowledgements are needed.
     Pending,
-    /// w replicas hold it.
+    /// w replicas hold the write.
     Reached,
     /// A replica holds a greater timestamp whose coordinator may not have seen this write. Stamp again above it, or a
     /// write acknowledged before this one began would win.
@@ -121,7 +121,7 @@ impl Replication {
                 tally.fail(replica);
             }
         }
-        // It stamped as a replica, and may have become a fallback since.
+        // This node stamped as a replica, and may have become a fallback since.
         fallbacks.retain(|fallback| fallback.node != site.id);
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
@@ -297,7 +297,8 @@ impl Replication {
 
     /// Assigns the next fallbacks to replicas that, themselves or through a fallback, can't take the write.
     fn replace(&mut self, lost: &[Replica], site: &mut Site) {
-        // Also where a fallback is asked: its refusal may come after this write has its quorum, and is over.
+        // The miss is noted even if a fallback is asked: its refusal may come after this write has reached its quorum
+        // and ended.
         lost.iter().for_each(|replica| self.note_missed(replica.node, site));
         let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
         let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();

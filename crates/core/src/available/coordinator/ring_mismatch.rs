@@ -12,7 +12,7 @@ use crate::site::Site;
 
 #[derive(Debug, Default)]
 pub(crate) struct OtherRing {
-    /// Each with its ring number when it refused.
+    /// The replicas that refused, each with its ring number at that time.
     nodes: SmallVec<[(NodeId, u64); 3]>,
     until: Time,
 }

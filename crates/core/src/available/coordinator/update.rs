@@ -198,7 +198,7 @@ impl Updating {
         if self.share.is_tried || self.coalesced.are_tried() {
             return self.fail(ring_changed(), Certainty::Unknown, site);
         }
-        // They may have been planned on the new ring already.
+        // The coalesced updates may have been planned on the new ring already.
         self.coalesced.put_back(&self.group, site);
         site.unlock(&self.group, self.meta.id);
         let command = Command::Update(self.command.clone());
@@ -206,7 +206,7 @@ impl Updating {
         OperationProgress::Done
     }
 
-    /// Its partition and that one's epoch, if this node is the primary replica there.
+    /// The update's partition and its epoch, if this node is the primary replica there.
     fn led(&self, site: &Site) -> Option<(cluster::PartId, u64)> {
         self.plan.replicas.first().filter(|first| first.node == site.id)?;
         let (partition, bucket) = site.routing.place_of(&self.plan.key);
@@ -217,7 +217,7 @@ impl Updating {
         ))
     }
 
-    /// True if it must end before another replica becomes the primary.
+    /// True if the update must end before another replica becomes the primary.
     #[must_use]
     pub(crate) fn delays_handover(&self, site: &Site) -> bool {
         let is_draining = |(place, epoch)| site.handovers.is_draining(place, epoch, site.now.time);

@@ -460,7 +460,7 @@ impl Hints {
             self.resting.remove(&replica);
             self.taking.remove(&replica);
         }
-        // Until now it may have been read.
+        // Until now a read may have taken the hint, so it counts as sent now.
         self.sent_at.insert(site.routing.place_of(key), site.now.time);
         let token = site.ask_store(StoreOp::PutMeta(Meta::Delivered(replica, key.clone())));
         self.forgetting.insert(token, (replica, key.clone()));

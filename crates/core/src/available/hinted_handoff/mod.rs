@@ -34,11 +34,12 @@ use crate::site::event::Event;
 const PROBE_RECORDS_MAX: usize = 64;
 /// Most records in any other delivery: the replica's thread merges so many in about a millisecond.
 const BATCH_RECORDS_MAX: usize = 250;
-/// A replica is sent several deliveries at once, which share its sync: at most so many, since each is of one partition.
+/// A replica is sent several deliveries at once, which share its sync: at most this many, since each is of one
+/// partition.
 const WAVE_BATCHES_MAX: usize = 16;
-/// No delivery is added to a wave that has so many records.
+/// No delivery is added to a wave that has this many records.
 const WAVE_RECORDS_MAX: usize = 1_000;
-/// The same in bytes.
+/// No delivery is added to a wave that has this many bytes.
 const WAVE_BYTES_MAX: u64 = 1 << 20;
 /// Most payload bytes in one delivery.
 const BATCH_BYTES_MAX: usize = 256 << 10;
@@ -254,7 +255,7 @@ impl Hints {
         self.bytes as u64
     }
 
-    /// Delivered since the start.
+    /// The hints delivered since the node started.
     #[must_use]
     pub fn delivered(&self) -> u64 {
         self.delivered
@@ -436,7 +437,7 @@ fn merged<'a>(records: impl Iterator<Item = &'a Arc<Record>>) -> Option<Arc<Reco
             None => merged = Some(Arc::clone(record)),
             Some(mine) if mine == record => {}
             Some(mine) => {
-                // Kinds of one bucket are the same, so nothing is left out.
+                // All records of a bucket are of one kind, so the merge can't fail.
                 let _ = Arc::make_mut(mine).merge(record);
             }
         }

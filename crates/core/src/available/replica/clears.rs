@@ -266,7 +266,7 @@ impl LocalReplica {
         for id in waiting {
             self.progress_read(id, site, |job| {
                 job.answer.highest = highest;
-                // It holds a record whose clock is unknown, so its answer does not count towards r.
+                // This replica holds a record whose clock is unknown, so its answer does not count towards r.
                 job.answer.rebuilding |= !is_intact;
                 job.failed |= has_failed;
             });

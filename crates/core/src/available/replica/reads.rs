@@ -32,7 +32,7 @@ pub(crate) struct ReadJob {
     pub failed: bool,
     /// The partition moved while a record was loading: the asker must ask the new replicas.
     pub is_late: bool,
-    /// Of a range: records without a clock above this are left out.
+    /// For a range: records without a clock above this are left out.
     pub above: Hlc,
     /// The range of which the store makes a summary.
     pub summarized: Option<Range>,

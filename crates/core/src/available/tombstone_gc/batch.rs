@@ -19,7 +19,7 @@ use crate::site::recent_writes::age_ms;
 pub(super) const LISTED_ENTRIES_MAX: usize = 256;
 /// Most records in a batch of aged ones.
 pub(super) const AGED_ENTRIES_MAX: usize = 4_096;
-/// Such a batch also ends when its names have this many bytes.
+/// A batch of aged records also ends when its names have this many bytes.
 pub(super) const AGED_BYTES_MAX: usize = 512 << 10;
 /// How long replicas' answers are waited for, in milliseconds. For aged records: since the question about hints.
 pub(super) const ANSWER_MS: u64 = 20_000;
@@ -66,7 +66,7 @@ pub(super) struct Batch {
     /// The place's epoch when the batch began. The batch is dropped if that changes.
     pub epoch: Epoch,
     pub replicas: SmallVec<[NodeId; 3]>,
-    /// Who may keep hints for them.
+    /// The nodes that may keep hints for the records.
     pub keepers: SmallVec<[NodeId; 3]>,
     pub kind: Kind,
     /// What the clock said when the scan found these expired.

@@ -42,7 +42,7 @@ pub(super) struct Check {
     /// The place's epoch when the question came.
     pub epoch: Epoch,
     pub asked_at: Time,
-    /// For each entry.
+    /// What the scan has seen of each entry.
     seen: Vec<Seen>,
     /// The head seen last: fields follow it.
     head: Option<(RecordKey, Arc<Record>)>,

@@ -308,7 +308,8 @@ impl Lead {
         if !batch.waiting.is_empty() {
             self.batches.push_back(batch);
         } else if batch.kind == Kind::Aged && batch.highest > batch.generation {
-            // No comparison has told it that a replica has promised more than this node.
+            // Aged batches have no comparison stage, so this node only now learns that a replica has promised a higher
+            // generation.
             (batch.stage, batch.due) = (Stage::Clearing, site.now.time);
             self.batches.push_back(batch);
         } else if batch.is_refused || site.now.time > batch.due {
@@ -515,7 +516,7 @@ mod tests {
         assert_eq!(asked, 1);
     }
 
-    /// The same, when both have asked about hints before either pins.
+    /// Only one batch pins even when both have asked about hints before either pins.
     #[test]
     fn of_two_batches_of_one_place_that_are_cleared_one_pins() {
         let mut site = alone();

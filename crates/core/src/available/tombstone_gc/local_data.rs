@@ -20,6 +20,6 @@ pub trait Copies {
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site);
     /// Removes records that still hash to this.
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
-    /// The same for records that a scan has just shown, of a place that is to become empty.
+    /// Like `gc`, for records that a scan has just shown, of a place that is to become empty.
     fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
 }

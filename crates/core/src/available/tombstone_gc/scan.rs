@@ -18,7 +18,7 @@ use crate::site::Site;
 use crate::site::deaths::{Covered, bytes_in, dies_at};
 use crate::site::recent_writes::Age;
 
-/// A batch of aged records spans at most so many pages, since each replica reads them again before it answers.
+/// A batch of aged records spans at most this many pages, since each replica reads them again before it answers.
 const BATCH_PAGES_MAX: u32 = 16;
 /// How soon a long context is looked at again, in milliseconds.
 const FOLD_AGAIN_MS: u64 = 5 * 60 * 1_000;
@@ -44,9 +44,9 @@ pub(super) struct Finds {
 enum Verdict {
     Aged,
     Listed,
-    /// It is dead, and can be collected from then on.
+    /// The record is dead, and can be collected from this time on.
     Young(Time),
-    /// It is needed, until then or for good.
+    /// The record is needed, until this time or for good.
     Needed(Option<Time>),
 }
 
@@ -60,7 +60,7 @@ pub(super) struct Scan {
     head: Option<(RecordKey, Arc<Record>)>,
     aged: Vec<Candidate>,
     aged_name_bytes: usize,
-    /// The pages since the first of those.
+    /// The pages read since the first record of the aged batch.
     pages: u32,
     /// The latest reading of the clock by which records were found dead.
     pub found_at: Wall,
@@ -178,7 +178,8 @@ impl Scan {
 
     fn end(&self, site: &mut Site) {
         site.deaths.end_scan(self.place);
-        // No head goes where fields were removed during the wait. Without a rest, later fields would keep it for ever.
+        // No head is collected where fields were removed during the wait. Without a pause, later fields would keep the
+        // heads for ever.
         if self.has_aged_fields {
             site.deaths.rest(self.place, site.garbage_at(Wall(0)));
         }

@@ -41,11 +41,11 @@ pub(super) fn read_page(range: Range, site: &mut Site) -> Token {
 #[derive(Debug)]
 pub(super) struct Walk {
     left: VecDeque<Place>,
-    /// It scans everything, whatever is expected.
+    /// The walk scans every place, whether or not garbage is expected there.
     is_whole: bool,
     scans: VecDeque<Scan>,
     reading: Option<(Token, Scan)>,
-    /// It waits for batches to end.
+    /// The walk waits for batches to end.
     is_held: bool,
     has_read: bool,
     /// When the next walk may begin.
@@ -178,7 +178,7 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     away.is_none()
 }
 
-/// Answers the partitions of all buckets whose primary replica this node is, and has their deaths estimated.
+/// Returns the partitions of all buckets whose primary replica this node is, and has their deaths estimated.
 pub(super) fn follow_led_places(site: &mut Site) -> VecDeque<Place> {
     let mut places = VecDeque::new();
     for bucket in site.catalog.iter().filter(|bucket| bucket.mode == Mode::Available) {

@@ -98,7 +98,7 @@ pub struct TaskProgress {
     pub bytes: u64,
 }
 
-/// A change of the job with a given number. For `Begin` that is the number of the job before.
+/// A change of the job that `Command::Job` names by its number. For `Begin` that is the number of the previous job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JobChange {
     Begin(Job),
@@ -107,7 +107,7 @@ pub enum JobChange {
         from: Option<NodeId>,
         to: NodeId,
     },
-    /// With a result, the task is done.
+    /// A worker's report on its task. If it has a result, the task is done.
     Report {
         task: u32,
         worker: NodeId,

@@ -19,16 +19,16 @@ pub struct Bootstrap {
     seeker: Option<Member>,
 }
 
-/// What follows from a round.
+/// What a node without a cluster does after a round of calls to its seeds.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Next {
-    /// It is this member of this cluster.
+    /// The node was admitted: it joins the snapshot's cluster under this id.
     Join(NodeId, Box<Snapshot>),
-    /// It founds a cluster of these members. It is the first of them.
+    /// The node founds a cluster of these members, and is the first of them.
     Found(Vec<Member>),
-    /// It asks again. The text says what it waits for.
+    /// The node calls its seeds again. The text says what it waits for.
     Wait(String),
-    /// It ends. The text says why.
+    /// The node was refused, and stops trying. The text says why.
     GiveUp(String),
 }
 
@@ -42,7 +42,8 @@ impl Bootstrap {
         }
     }
 
-    /// Its reply to a caller. It refuses nobody for good: without a cluster, nothing says which of the two is wrong.
+    /// The reply to a caller while this node has no cluster. It never refuses for good: without a cluster, nothing says
+    /// which of the two nodes is misconfigured.
     pub fn reply(&mut self, caller: &Hello, seals: &Seals, origin: Origin) -> Reply {
         match check(&self.own, caller, seals, origin) {
             Err(rejection) => Reply::Wait(rejection.to_string()),
@@ -56,13 +57,13 @@ impl Bootstrap {
         }
     }
 
-    /// The last member that has looked for a peer here. It is to be asked after those of the list.
+    /// The last cluster member that has called this address in search of a peer. It is to be called after the seeds.
     #[must_use]
     pub fn seeker(&self) -> Option<&Member> {
         self.seeker.as_ref()
     }
 
-    /// The id that a reply gives to this node, and the snapshot that says so.
+    /// If a reply admits this node: the node's id, and the snapshot that lists it.
     #[must_use]
     pub fn admission<'a>(&self, reply: &'a Reply) -> Option<(NodeId, &'a Snapshot)> {
         let Reply::Snapshot(_, snapshot) = reply else {
@@ -74,7 +75,8 @@ impl Bootstrap {
         }
     }
 
-    /// Judges a round: each address in the order of the list, with its reply or with the reason why there is none.
+    /// Decides what follows a round of calls. `round` has each address in the order of the seed list, with its reply or
+    /// with the reason why there is none.
     pub fn on_round(&mut self, round: &[(String, Result<Reply, String>)]) -> Next {
         let replies = || {
             round
@@ -89,7 +91,7 @@ impl Bootstrap {
             Some(_) => None,
             None => Some(self.own.process),
         };
-        // Another member may have proposed this node already.
+        // A refusal is not final while another seed says to wait: that member may have proposed this node already.
         let has_hope = replies().any(|(_, reply)| matches!(reply, Reply::Wait(_)));
         for (address, reply) in replies() {
             if let (Reply::Refused(why), false) = (reply, has_hope) {
@@ -113,7 +115,7 @@ impl Bootstrap {
         }
     }
 
-    /// Counts a node among the founders, or says why this node can't found with it.
+    /// Adds the node that sent `reply` to the founders, or says why this node can't found a cluster with it.
     fn count<'a>(&self, reply: &'a Result<Reply, String>, founders: &mut Vec<&'a Hello>) -> Result<(), String> {
         let (hello, follows) = match reply {
             Ok(Reply::NoCluster(hello, follows)) if is_valid(&hello.member) => (hello, *follows),

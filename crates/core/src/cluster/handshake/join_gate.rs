@@ -7,15 +7,15 @@ use crate::cluster::handshake::{Hello, Origin, Rejection, Standing, check};
 use crate::cluster::{Arrival, Cluster, Command, Member, Refusal, Snapshot};
 use crate::model::seal::Seals;
 
-/// What a member judges by.
+/// The state from which a member decides on a caller.
 #[derive(Clone, Copy, Debug)]
 pub struct JoinGate<'a> {
     pub id: NodeId,
     /// This node's own hello.
     pub own: &'a Hello,
-    /// The cluster as it knows it.
+    /// The cluster state as this node knows it.
     pub cluster: &'a Cluster,
-    /// Its secrets.
+    /// This node's secrets, against which a caller's fingerprint is checked.
     pub seals: &'a Seals,
 }
 
@@ -24,26 +24,26 @@ pub struct JoinGate<'a> {
 pub enum JoinDecision {
     /// The connection becomes the link to this member.
     Link(NodeId),
-    /// Identify this node, and no more.
+    /// Reply with this node's hello, and close the connection.
     Note,
-    /// Send it the snapshot: it is behind, or was removed.
+    /// Send the caller the snapshot: it is behind, or was removed.
     Tell,
-    /// Tell it that it was removed, and nothing else.
+    /// Tell the caller that it was removed, without the snapshot.
     Dismiss,
-    /// It has a newer ring, and has joined since this node's. It may be called back for the snapshot.
+    /// The caller has a newer ring, and has joined since this node's ring. It may be called back for the snapshot.
     Ahead,
-    /// It has an empty directory and is a member: send it the snapshot.
+    /// The caller is a member with an empty directory: send it the snapshot.
     Admit,
-    /// It is a joining node: propose this, and judge again.
+    /// The caller wants to join: propose this command, and judge the caller again.
     Propose(Box<Command>),
 }
 
-/// What a snapshot in a reply means.
+/// What a member concludes from the snapshot in a reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lesson {
-    /// It is old, or not to be believed.
+    /// The snapshot is old, or its sender is not to be believed.
     Nothing,
-    /// It is newer than this node's.
+    /// The snapshot is newer than this node's cluster state.
     News,
     /// This node is no member any more.
     Removed,
@@ -65,7 +65,7 @@ impl JoinGate<'_> {
     /// Judges a caller.
     ///
     /// # Errors
-    /// Why it is turned away. It learns neither the cluster's id nor anything of the secret.
+    /// Why the caller is turned away. It learns neither the cluster's id nor anything of the secret.
     pub fn judge(&self, caller: &Hello, origin: Origin) -> Result<JoinDecision, Rejection> {
         check(self.own, caller, self.seals, origin)?;
         let was_removed = caller.standing.is_some_and(|its| self.cluster.was_removed(its.node));
@@ -85,7 +85,7 @@ impl JoinGate<'_> {
         let is_too_old = self.cluster.features() & !caller.member.features != 0;
         if self.cluster.was_removed(standing.node) {
             let has_secrets = self.cluster.is_secured() && !active(Mutant::RemovedGetsSnapshot);
-            // One that is too old could not decode the snapshot.
+            // A caller whose release is too old could not decode the snapshot.
             return Ok(if has_secrets || is_too_old {
                 JoinDecision::Dismiss
             } else {
@@ -124,7 +124,7 @@ impl JoinGate<'_> {
         }
     }
 
-    /// The other member that sent this hello, if it is one.
+    /// The id of the hello's sender, if that is another current member of this cluster.
     #[must_use]
     pub fn peer(&self, hello: &Hello) -> Option<NodeId> {
         let Standing { cluster, node, .. } = hello.standing?;
@@ -149,7 +149,8 @@ impl JoinGate<'_> {
     /// Whether to believe a node that this one has called, if it says that this one was removed.
     #[must_use]
     pub fn believes(&self, teller: &Hello) -> bool {
-        // After two rescues each side has removed the other. Neither may end the other.
+        // After two rescues each side has removed the other. Neither side may stop the other's nodes, so a removed node
+        // is not believed.
         let has_a_say = |its: Standing| its.cluster == self.cluster.id() && !self.cluster.was_removed(its.node);
         teller.standing.is_some_and(has_a_say)
     }

@@ -37,11 +37,12 @@ pub struct Hello {
     pub seals: u64,
     /// It takes and makes no plain links.
     pub is_tls_only: bool,
-    /// Drawn when its process starts. A node that calls itself under another name recognises this number.
+    /// A random number, drawn when its process starts. By it a node recognises that it has called itself under another
+    /// address.
     pub process: u64,
-    /// `None`: it has no cluster, and asks to join.
+    /// The node's membership; `None` if it has no cluster, and asks to join.
     pub standing: Option<Standing>,
-    /// The member that it means to call. `None`: it asks any member for news.
+    /// The member that the caller means to reach; `None` if it asks any member for a newer cluster state.
     pub to: Option<NodeId>,
 }
 
@@ -50,24 +51,26 @@ pub struct Hello {
 pub struct Standing {
     /// The id that its cluster got when it was founded.
     pub cluster: u64,
-    /// Its own id.
+    /// The member's id.
     pub node: NodeId,
-    /// The number of its ring.
+    /// The epoch of the member's cluster state.
     pub ring: u64,
 }
 
 /// The called node's reply to a [`Hello`].
 #[derive(Clone, PartialEq, Debug)]
 pub enum Reply {
-    /// Messages follow.
+    /// The connection stays open as the link between the two nodes.
     Linked(Hello),
-    /// It is a member of the caller's cluster, and the connection ends here.
+    /// The called node is a member of the caller's cluster, and the connection ends here.
     Noted(Hello),
-    /// The cluster as it knows it: for a caller that has joined, is behind, or was removed.
+    /// The called node's cluster state, for a caller that has joined, is behind, or was removed.
     Snapshot(Hello, Box<Snapshot>),
-    /// The caller was removed from a secured cluster, whose snapshot is not for it.
+    /// The caller was removed. It gets no snapshot, because the cluster is secured or the caller is too old to decode
+    /// one.
     Removed(Hello),
-    /// It has no cluster either. The number is the process that may found one for it, if it has found that one.
+    /// The called node has no cluster either. The number is the [`Hello::process`] of the node that it follows, which
+    /// may found a cluster for it; `None` until that node has answered.
     NoCluster(Hello, Option<u64>),
     /// The caller may ask again. The text is for its operator.
     Wait(String),
@@ -76,7 +79,8 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// What the caller may believe. An older node can't know that it is too old, so the caller must see to that.
+    /// Turns the reply of a node whose protocol is too old into `Wait`. An older node can't know that it is too old, so
+    /// the caller must check.
     #[must_use]
     pub fn checked(self) -> Self {
         match &self {
@@ -108,7 +112,7 @@ pub enum Rejection {
     /// The cluster has this name, and the caller has named another.
     #[error("the cluster is called '{0}', and the caller names another; correct its `cluster` or its `join`")]
     OtherName(String),
-    /// The names are equal, and the ids are not.
+    /// The two clusters have the same name, but different ids.
     #[error(
         "the two nodes belong to different clusters of the same name; to move a node, start it with an empty directory \
          and --join"
@@ -131,7 +135,7 @@ pub enum Rejection {
     /// The caller takes plain links, and would pass on the cluster's secrets.
     #[error("the cluster is secured, and the caller still takes plain links; remove `plain_peers` from its `allow`")]
     TakesPlain,
-    /// The node of this name advertises this address.
+    /// The node of this name advertises this loopback address, but the connection comes over the network.
     #[error(
         "node '{0}' advertises {1}, which other machines can't reach; start it with a --host or --advertise that they \
          can reach"
@@ -168,7 +172,8 @@ pub fn is_node_name(name: &str) -> bool {
     name.len() <= 64 && is_machine_name(name)
 }
 
-/// The same up to the length of a host name. Two spellings that look alike would be two machines.
+/// Like [`is_node_name`], but up to the length of a host name. Other characters are refused, since two spellings that
+/// look alike would be two machines.
 #[must_use]
 pub fn is_machine_name(name: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
@@ -189,7 +194,7 @@ fn is_loopback(address: &str) -> bool {
     split_address(address).is_some_and(|(host, _)| is_local(host))
 }
 
-/// What any two nodes must have in common.
+/// Checks what must hold between any two nodes: cluster name, protocol, a joiner's secret, and valid addresses.
 fn check(own: &Hello, caller: &Hello, seals: &Seals, origin: Origin) -> Result<(), Rejection> {
     if caller.cluster != own.cluster {
         return Err(Rejection::OtherName(own.cluster.clone()));

@@ -56,7 +56,7 @@ fn at_n2<T>(ask: impl FnOnce(JoinGate<'_>) -> T) -> T {
     })
 }
 
-/// The same in a secured cluster.
+/// Like `at_n2`, in a secured cluster.
 fn at_secured_n2<T>(ask: impl FnOnce(JoinGate<'_>) -> T) -> T {
     ask(JoinGate {
         id: NodeId(2),

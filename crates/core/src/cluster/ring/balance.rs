@@ -5,7 +5,7 @@
 //! (`save`). Where the possible loads are those of a flow, as they are for both users, no such cycle is left exactly
 //! when the moves are fewest (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.6).
 
-/// Something whose loads can be exchanged.
+/// An assignment of partitions to nodes whose loads can be balanced by exchanges.
 pub(super) trait Exchange {
     /// The load of each node.
     fn loads(&self) -> &[u32];
@@ -15,10 +15,10 @@ pub(super) trait Exchange {
     fn exchange(&mut self, partition: usize, from: usize, to: usize);
 }
 
-/// Shares that are this close to a whole number are meant to be it.
+/// A share this close to a whole number counts as that number, despite rounding errors.
 const TOLERANCE: f64 = 1e-6;
 
-/// What a node's load may be: its share, rounded down or up.
+/// The loads allowed for a node: its share, rounded down or up.
 #[derive(Clone, Copy)]
 struct Range {
     least: u32,
@@ -43,7 +43,7 @@ struct Step {
     depth: u32,
 }
 
-/// Exchanges until every load is its share rounded down or up.
+/// Applies exchanges until every load is its share rounded down or up.
 pub(super) fn level(state: &mut impl Exchange, shares: &[f64]) {
     let ranges: Vec<Range> = shares.iter().copied().map(Range::of).collect();
     loop {
@@ -69,7 +69,8 @@ pub(super) fn level(state: &mut impl Exchange, shares: &[f64]) {
                 load < ranges[to].least || is_over && load < ranges[to].most
             };
             if let Some(chain) = shortest_chain(state, &excess, from, is_target) {
-                // The last first: each exchange then hands its unit to a node that has just given one away.
+                // The chain is applied from its end: each exchange then hands its unit to a node that has just given
+                // one away.
                 for &(partition, from, to) in chain.iter().rev() {
                     state.exchange(partition, from, to);
                 }
@@ -83,8 +84,8 @@ pub(super) fn level(state: &mut impl Exchange, shares: &[f64]) {
     }
 }
 
-/// Applies cycles of exchanges that save moves, as long as there are any. A cycle may lead through `anybody`: there a
-/// load that was rounded down is rounded up, and another one down.
+/// Applies cycles of exchanges that save moves, as long as there are any. A cycle may lead through the virtual node
+/// `anybody`: there a load that was rounded down is rounded up, and another one down.
 pub(super) fn save(state: &mut impl Exchange, shares: &[f64]) {
     let ranges: Vec<Range> = shares.iter().copied().map(Range::of).collect();
     while let Some(circle) = circle(state, &ranges) {
@@ -94,7 +95,7 @@ pub(super) fn save(state: &mut impl Exchange, shares: &[f64]) {
     }
 }
 
-/// A cycle of exchanges that saves a move, the last one first.
+/// Finds a cycle of exchanges that saves a move. The last exchange comes first.
 fn circle(state: &impl Exchange, ranges: &[Range]) -> Option<Vec<(usize, usize, usize)>> {
     let anybody = ranges.len();
     let mut search = Search {
@@ -127,11 +128,11 @@ fn circle(state: &impl Exchange, ranges: &[Range]) -> Option<Vec<(usize, usize, 
 
 /// Bellman-Ford search for a negative cycle, from all nodes at once.
 struct Search {
-    /// Moves on the cheapest path to each node.
+    /// The cost, in moves, of the cheapest path to each node.
     costs: Vec<i32>,
     /// The last step of that path: from which node, in which partition.
     reached: Vec<Option<(usize, usize)>>,
-    /// Whether a cheaper path to the node has been found since its exits were looked at.
+    /// Whether a cheaper path to the node has been found since its outgoing exchanges were last relaxed.
     is_open: Vec<bool>,
 }
 

@@ -7,15 +7,16 @@ use smallvec::SmallVec;
 use crate::cluster::ring::placement::draw;
 use crate::cluster::ring::spread::{Balance, Located, Topology};
 
-/// Indices of nodes, the first one to ask first.
+/// A partition's fallbacks as indices of nodes, best first.
 pub(super) type Fallbacks = SmallVec<[u16; 3]>;
 
-/// As many as there are replicas, if there are so many other nodes. Each is where the fewest are so far: in another
-/// data centre, else another rack, else on another machine.
+/// Chooses as many fallbacks as there are replicas, if there are enough other nodes. Each goes to the data centre, then
+/// the rack, then the machine with the fewest of the replicas and fallbacks chosen so far.
 pub(super) fn fallbacks_of(topology: &Topology, spread: &Balance, partition: usize, replicas: &[u16]) -> Fallbacks {
     let mut chosen: SmallVec<[u16; 8]> = SmallVec::from_slice(replicas);
     let place = |node: u16| &topology.nodes[usize::from(node)];
-    // Not the hash that broke ties between replicas: every node that is no replica has lost by that one.
+    // This hash differs from the one that broke ties between replicas, which is biased here: every node that is no
+    // replica has lost by it.
     let lot = |node: &Located| draw(!partition, node.id) / f64::from(node.capacity);
     let lots: Vec<f64> = topology.nodes.iter().map(lot).collect();
     for _ in replicas {

@@ -5,12 +5,12 @@ use crate::base::id::{PartitionId, Place};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::storage::Range;
 
-/// How many there are, and so where each begins.
+/// The number of partitions, which determines where each begins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Partitions(u32);
 
 impl Default for Partitions {
-    /// All hashes in one.
+    /// A single partition that holds all hashes.
     fn default() -> Self {
         Self(1)
     }
@@ -20,7 +20,7 @@ impl Partitions {
     /// Cuts the hash space into `count` slices.
     ///
     /// # Panics
-    /// If there are none, or more than ids: the configuration refuses both.
+    /// If `count` is 0 or above 65,536: the configuration refuses both.
     #[must_use]
     pub fn new(count: u32) -> Self {
         assert!((1..=1 << 16).contains(&count), "a ring has 1 to 65,536 partitions");
@@ -32,12 +32,12 @@ impl Partitions {
         self.0
     }
 
-    /// All of them, in order.
+    /// All partitions, in order.
     pub fn all(self) -> impl DoubleEndedIterator<Item = PartitionId> {
         (0..self.0).map(|number| PartitionId(number as u16))
     }
 
-    /// False for a number that a client or peer may name, but that is of no partition.
+    /// True if the partition exists. Clients and peers may name any number.
     #[must_use]
     pub fn has(self, partition: PartitionId) -> bool {
         u32::from(partition.0) < self.0
@@ -74,7 +74,7 @@ impl Partitions {
         RecordKey::new(bucket, self.first_hash(partition), &[], &[])
     }
 
-    /// All that a partition holds of a bucket.
+    /// The range of record keys that a partition holds of a bucket.
     #[must_use]
     pub fn range(self, (partition, bucket): Place) -> Range {
         let next = partition
@@ -101,8 +101,8 @@ impl Partitions {
         partitions.map(|partition| (PartitionId(partition), range.bucket))
     }
 
-    /// The first and the last partition that a range touches: that which it begins in, and the last whose head it goes
-    /// beyond. `None` if there is none between.
+    /// The first and the last partition that a range touches: the one in which it begins, and the last one whose head
+    /// record lies before its end. `None` if it touches none.
     #[must_use]
     pub(crate) fn touched(self, range: &Range) -> Option<(PartitionId, PartitionId)> {
         let bucket = range.bucket;

@@ -12,7 +12,7 @@ use crate::cluster::ring::share::shares_of;
 use crate::cluster::ring::spread::{Balance, ReplicaCounts, Topology};
 use crate::cluster::ring::{RingNode, Wanted};
 
-/// What there is of a partition before it is placed anew.
+/// A partition's current state, from which a new placement starts.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Before {
     /// The nodes that hold it, the primary replica first.
@@ -28,14 +28,14 @@ pub struct Placement {
     nodes: Vec<NodeId>,
     /// Replicas of each partition: never more than there are members.
     copies: usize,
-    /// `partitions × copies` indices.
+    /// The replicas of all partitions, one partition after another: `partitions × copies` indices.
     replicas: Vec<u16>,
-    /// By partition.
+    /// The fallbacks of each partition.
     fallbacks: Vec<Fallbacks>,
 }
 
 impl Placement {
-    /// A placement from nothing.
+    /// Places partitions that no node holds yet.
     ///
     /// # Panics
     /// As [`Placement::after`].
@@ -45,7 +45,7 @@ impl Placement {
     }
 
     /// The placement for these members that copies the least. Balance and spread are those of a new placement, except
-    /// where nodes are barred. One of them is a replica only if there is nobody else.
+    /// where nodes are barred. A barred node becomes a replica only if no other node can.
     ///
     /// # Panics
     /// If there are no members, or two with one id: the cluster refuses both.
@@ -111,7 +111,7 @@ struct Draft {
     replicas: Vec<Vec<u16>>,
     /// The nodes that hold each partition already.
     kept: Vec<Vec<u16>>,
-    /// The nodes that can't receive it.
+    /// The nodes that can't receive each partition.
     barred: Vec<Vec<u16>>,
     tallies: Vec<ReplicaCounts>,
     /// For each member, the partitions that it is a replica of, in no order.
@@ -137,8 +137,8 @@ impl Draft {
         }
     }
 
-    /// Takes over those who have a copy and are still members, as far as the spread and their shares allow: primary
-    /// replicas first, so that no partition changes all of its replicas if it can keep one.
+    /// Keeps the members that already hold a partition as its replicas, as far as the spread and their shares allow:
+    /// primary replicas first, so that no partition changes all of its replicas if it can keep one.
     fn keep(&mut self) {
         let holders = self.kept.iter().map(Vec::len).max().unwrap_or(0);
         for at in 0..holders {

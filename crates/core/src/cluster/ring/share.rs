@@ -22,7 +22,7 @@ pub(super) fn shares_of(topology: &Topology, spread: &Balance, partitions: u32) 
     let mut shares = vec![0.0; topology.nodes.len()];
     for (dc, dc_share) in divide(p * spread.copies as f64, &dcs).into_iter().enumerate() {
         let layer = &spread.racks[dc];
-        // In so many partitions the data centre holds one more than its base.
+        // `raised` is the number of partitions in which the data centre holds one replica more than its base.
         let raised = dc_share - p * spread.dcs.base[dc] as f64;
         let racks: Vec<Claim> = (0..topology.racks_of[dc].len())
             .map(|at| {
@@ -92,15 +92,15 @@ fn capacity_of(topology: &Topology, nodes: &[usize]) -> f64 {
     nodes.iter().map(|&node| f64::from(topology.nodes[node].capacity)).sum()
 }
 
-/// What one of several may take of a total.
+/// One claimant's weight and bounds in [`divide`].
 struct Claim {
     weight: f64,
     least: f64,
     most: f64,
 }
 
-/// Divides `total` in proportion to the weights, within the bounds. Rounds of fixing those that are out of bounds on
-/// the side that is out by more, as CSS flexible boxes are sized (CSS Flexbox 1, §9.7).
+/// Divides `total` in proportion to the weights, within the bounds. Each round fixes the claims that violate their
+/// bounds, on the side with the larger violation, as CSS flexible boxes are sized (CSS Flexbox 1, §9.7).
 fn divide(total: f64, claims: &[Claim]) -> Vec<f64> {
     let mut fixed: Vec<Option<f64>> = vec![None; claims.len()];
     loop {

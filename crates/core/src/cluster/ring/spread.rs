@@ -26,7 +26,7 @@ pub struct Located {
 /// The members and where they are. Racks of one name in different data centres are different racks, and the
 /// same holds for machines in different racks.
 pub struct Topology {
-    /// By id.
+    /// The members, sorted by id.
     pub nodes: Vec<Located>,
     /// The names of the data centres.
     pub dcs: Vec<Arc<str>>,
@@ -117,7 +117,7 @@ impl Topology {
         self.racks_of[dc].iter().map(|&rack| self.nodes_of[rack].len()).sum()
     }
 
-    /// So many replicas over the racks of a data centre.
+    /// Spreads `copies` replicas over the racks of a data centre.
     fn over_racks(&self, dc: usize, copies: usize) -> Layer {
         let racks = &self.racks_of[dc];
         let layer = Layer::new(
@@ -129,7 +129,7 @@ impl Topology {
         layer.least_crowded(&crowding)
     }
 
-    /// So many replicas over the machines of a rack.
+    /// Spreads `copies` replicas over the machines of a rack.
     fn over_machines(&self, rack: usize, copies: usize) -> Layer {
         let sizes = self.machines_of[rack]
             .iter()
@@ -140,17 +140,17 @@ impl Topology {
     }
 }
 
-/// `copies` spread over failure domains: every one takes `level` if it has the nodes, and `extras` of those with nodes
-/// to spare take one more.
+/// Replicas spread over the failure domains of one level: each domain takes its `base`, and `extras` of those with
+/// nodes to spare take one more.
 #[derive(Clone, Debug)]
 pub struct Layer {
     /// Replicas that each domain takes in any case.
     pub base: Vec<usize>,
     /// Whether the domain can take one more.
     pub has_room: Vec<bool>,
-    /// How many of those that can do take one more: fewer than there are, unless none can.
+    /// How many of the domains with room take one more replica. It is less than their number, unless none has room.
     pub extras: usize,
-    /// How many replicas one more than `copies` would find on its machine.
+    /// How many other replicas one further replica would find on its machine.
     crowding: usize,
 }
 
@@ -170,7 +170,7 @@ impl Layer {
         }
     }
 
-    /// Exactly so many in each domain, with no remainder.
+    /// A layer with exactly `base` replicas in each domain, and no extras.
     fn exactly(base: Vec<usize>) -> Self {
         Self {
             has_room: vec![false; base.len()],
@@ -181,7 +181,8 @@ impl Layer {
     }
 
     /// Gives the extras to the domains in which one more replica finds the fewest others on its machine. `crowding`
-    /// says how many, for each domain. Only between equals does a choice remain, also for one further extra.
+    /// says how many, for each domain. Afterwards only equally crowded domains have room, for the remaining extras or
+    /// for a further one.
     fn least_crowded(mut self, crowding: &[usize]) -> Self {
         let mut open = Vec::from_iter((0..self.base.len()).filter(|&at| self.has_room[at]));
         open.sort_by_key(|&at| crowding[at]);
@@ -205,15 +206,15 @@ impl Layer {
     }
 }
 
-/// What the spread of one partition must be.
+/// How the replicas of one partition must be spread over data centres, racks and machines.
 pub struct Balance {
     /// Replicas of each partition.
     pub copies: usize,
-    /// Over data centres.
+    /// The spread of the replicas over the data centres.
     pub dcs: Layer,
-    /// Of each data centre's base over its racks.
+    /// For each data centre, the spread of its base over its racks.
     pub racks: Vec<Layer>,
-    /// Of each rack's base over its machines.
+    /// For each rack, the spread of its base over its machines.
     pub machines: Vec<Layer>,
     /// For each rack of the cluster, whether it can take one more than its base.
     rack_has_room: Vec<bool>,
@@ -260,7 +261,8 @@ impl Balance {
         self.dcs.base[dc] > 0 || self.dcs.has_room[dc]
     }
 
-    /// True if the flow can route the replicas counted in `tally` and this node, which is not among them.
+    /// True if the spread allows `node` as a further replica beside those counted in `tally`, which must not include
+    /// it.
     pub fn admits(&self, topology: &Topology, tally: &ReplicaCounts, node: usize) -> bool {
         let place = &topology.nodes[node];
         let (base, has_room) = self.by_machine[place.machine];

@@ -1,5 +1,5 @@
-//! The ring as the rest of the core sees it: members, replicas of each partition, preference lists. Everything a
-//! request asks is looked up in arrays made once.
+//! The ring as the rest of the core sees it: members, replicas of each partition, preference lists. Every lookup uses
+//! arrays that are built once for each ring.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ pub struct Ring {
     cluster: Arc<Cluster>,
     catalog: Arc<Catalog>,
     partitions: Partitions,
-    /// By id, without those that were removed.
+    /// The members, sorted by id, without those that were removed.
     members: Vec<RingNode>,
     dcs: BTreeMap<NodeId, DcId>,
     layouts: BTreeMap<BucketId, Arc<Layout>>,
@@ -130,14 +130,14 @@ impl Ring {
         &self.members
     }
 
-    /// The one of them with this id.
+    /// The member with this id, unless it was removed.
     #[must_use]
     pub fn member(&self, id: NodeId) -> Option<&RingNode> {
         let index = self.members.binary_search_by_key(&id, |member| member.id);
         index.ok().map(|index| &self.members[index])
     }
 
-    /// The data centre of a node; of one that was removed, any.
+    /// The data centre of a node; an arbitrary one if the node was removed.
     #[must_use]
     pub fn dc_of(&self, node: NodeId) -> DcId {
         self.dcs.get(&node).copied().unwrap_or_default()
@@ -149,7 +149,7 @@ impl Ring {
         available.map(|bucket| bucket.id)
     }
 
-    /// All their partitions.
+    /// The partitions of all available buckets.
     pub fn places(&self) -> impl Iterator<Item = Place> {
         self.available()
             .flat_map(|bucket| self.partitions.all().map(move |partition| (partition, bucket)))
@@ -230,11 +230,10 @@ impl Ring {
     }
 }
 
-/// The ring's version, with a hash of the ring and the buckets: two nodes that disagree about either refuse one
-/// another.
+/// The ring's version, with the cluster's id: nodes of different clusters refuse one another.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RingEpoch {
-    /// Rises with each change.
+    /// The epoch of the cluster state, which rises with each change.
     pub number: u64,
     /// The cluster's id.
     pub hash: u64,

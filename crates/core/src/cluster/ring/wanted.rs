@@ -7,14 +7,14 @@ use crate::base::limits::REPLICAS_MAX;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Wanted {
-    /// So many, spread over the data centres as evenly as these have nodes.
+    /// This many replicas, spread over the data centres as evenly as their nodes allow.
     Copies(u8),
-    /// So many in each of these data centres, and none elsewhere.
+    /// This many replicas in each of these data centres, and none elsewhere.
     ByDc(BTreeMap<Arc<str>, u8>),
 }
 
 impl Wanted {
-    /// The sum.
+    /// The total number of replicas.
     #[must_use]
     pub fn copies(&self) -> u8 {
         match self {
@@ -31,7 +31,7 @@ impl Wanted {
         (1..=REPLICAS_MAX).contains(&self.copies()) && !has_empty
     }
 
-    /// How many of the replicas can be placed, if each data centre has so many nodes.
+    /// How many of the replicas can be placed, given the number of nodes in each data centre.
     #[must_use]
     pub fn placed(&self, sizes: &BTreeMap<&str, usize>) -> u8 {
         let placed = match self {

@@ -6,17 +6,18 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::scaling::{Limits, Times};
 
-/// A longer gap between samples leaves the load in between unknown, in milliseconds.
+/// A gap of more than this many milliseconds beyond the sampling period restarts the history: the load in between is
+/// unknown.
 const GAP_MS_MAX: u64 = 60_000;
-/// The window for scaling out has at most so many samples. Each is the mean of the reports since the one before, so one
-/// busy second keeps no node.
+/// The window for scaling out has at most this many samples. Each is the mean of the reports since the one before, so
+/// one busy second does not prevent a scale-in.
 const SAMPLES_TO_GROW: u64 = 18;
 
 /// One node's report, as fractions of 1.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Load {
     pub node: NodeId,
-    /// The share of its time in which it works.
+    /// The share of time in which the node is busy.
     pub busy: f64,
     /// The share of its disk that is used.
     pub disk: f64,
@@ -27,20 +28,20 @@ pub struct Load {
 struct Sample {
     at: Time,
     levels: Levels,
-    /// Who has most to do, and how much.
+    /// The busiest node, and its busy share.
     busiest: (NodeId, f64),
-    /// Whose disk is the fullest, and how full.
+    /// The node with the fullest disk, and the share that is used.
     fullest: (NodeId, f64),
 }
 
-/// How full the cluster is.
+/// The utilisation of the whole cluster, as fractions of 1.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub(super) struct Levels {
-    /// What the nodes have to do, on average.
+    /// The mean busy share of the nodes.
     pub(super) busy: f64,
-    /// The second fullest disk: one that is fuller than all others calls for no more nodes.
+    /// The usage of the second fullest disk, which decides a scale-out: a single full disk is no reason for more nodes.
     pub(super) disk: f64,
-    /// The fullest disk: it must bear that nodes go.
+    /// The usage of the fullest disk, which decides a scale-in: that disk must have room for the leavers' data.
     pub(super) fullest: f64,
 }
 
@@ -48,7 +49,7 @@ pub(super) struct Levels {
 pub struct History {
     times: Times,
     nodes: usize,
-    /// What the nodes had to do at each moment since the last sample.
+    /// The mean busy share of each round of reports since the last sample.
     busy_since: Vec<f64>,
     samples: VecDeque<Sample>,
 }
@@ -62,8 +63,8 @@ impl History {
         }
     }
 
-    /// Adds the nodes' current reports. `is_calm`: none is unreachable, and no partition moves. Otherwise the history
-    /// starts afresh.
+    /// Adds the nodes' current reports. `is_calm` says that all nodes are reachable and no partition moves; otherwise
+    /// the history starts afresh.
     pub fn add(&mut self, at: Time, loads: &[Load], is_calm: bool) {
         let period_ms = self.times.grow_after_ms / SAMPLES_TO_GROW;
         let since_last = self.samples.back().map(|last| last.at.ms_until(at));
@@ -95,25 +96,25 @@ impl History {
         self.nodes
     }
 
-    /// True if it is long enough for a decision.
+    /// True if the history is long enough for a decision.
     pub(super) fn has_rested(&self) -> bool {
         self.lasts_ms() >= self.times.rest_ms
     }
 
-    /// From the first sample to the last.
+    /// The time from the first sample to the last.
     pub(super) fn lasts_ms(&self) -> u64 {
         let ends = self.samples.front().zip(self.samples.back());
         ends.map_or(0, |(first, last)| first.at.ms_until(last.at))
     }
 
-    /// The samples of the last milliseconds, the last one first.
+    /// The samples of the last `ms` milliseconds, newest first.
     fn last(&self, ms: u64) -> impl Iterator<Item = &Sample> {
         let last = self.samples.back().map_or(Time::default(), |last| last.at);
         let is_late = move |sample: &&Sample| sample.at.ms_until(last) < ms;
         self.samples.iter().rev().take_while(is_late)
     }
 
-    /// The means of the last milliseconds.
+    /// The mean levels of the last `ms` milliseconds.
     pub(super) fn mean(&self, ms: u64) -> Levels {
         let (mut sum, mut count) = (Levels::default(), 0.0);
         for sample in self.last(ms) {
@@ -123,13 +124,14 @@ impl History {
         sum.join(sum, |sum, _| sum / f64::max(count, 1.0))
     }
 
-    /// The highest of the last milliseconds.
+    /// The highest levels of the last `ms` milliseconds.
     pub(super) fn peak(&self, ms: u64) -> Levels {
         let levels = self.last(ms).map(|sample| sample.levels);
         levels.fold(Levels::default(), |peak, level| peak.join(level, f64::max))
     }
 
-    /// A node that alone has been above the limits in the last minutes.
+    /// A node that was the busiest or the fullest throughout the window for scaling out, and above the limit on
+    /// average.
     pub(super) fn outlier(&self, limits: &Limits) -> Option<NodeId> {
         let by_busy = self.last(self.times.grow_after_ms).map(|sample| sample.busiest);
         let by_disk = self.last(self.times.grow_after_ms).map(|sample| sample.fullest);
@@ -137,7 +139,7 @@ impl History {
     }
 }
 
-/// The node that was the highest all the time, if its mean is above `most`.
+/// The node that is the highest in every sample, if its mean is above `most`.
 fn constantly_above(mut highest: impl Iterator<Item = (NodeId, f64)>, most: f64) -> Option<NodeId> {
     let (node, mut sum) = highest.next()?;
     let mut count = 1.0;

@@ -18,28 +18,30 @@ pub use crate::cluster::scaling::scaler::{Action, Order, Scaler, ScalingMode, St
 
 /// A step grows the cluster by at most this factor: the reported load may be wrong.
 const GROWTH_MAX: usize = 3;
-/// Fewer nodes are worth the copying if at least one of so many may go.
+/// A scale-in is worth the copying only if it removes at least one in this many nodes.
 const SHARE_SAVED: usize = 5;
 
-/// How full something may be, as shares of 1.
+/// The utilisation thresholds for one resource, as fractions of 1.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Band {
-    /// Above this, nodes must come.
+    /// Above this utilisation the cluster scales out.
     pub most: f64,
-    /// So full it is to be once they have.
+    /// The utilisation that a scale-out aims at.
     pub goal: f64,
-    /// Nodes may go if it stays below this without them. It is below the goal, so that no step is undone.
+    /// The cluster scales in if utilisation stays below this with fewer nodes. It is below the goal, so that no step is
+    /// undone.
     pub least: f64,
 }
 
 /// How far a decision looks back, in milliseconds. Each time is at least as long as the one before.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Times {
-    /// Nodes come when there has been too much to do on average for so long. Its last third says how many.
+    /// The cluster scales out when the mean load over this window is too high. The window's last third decides by how
+    /// much.
     pub grow_after_ms: u64,
-    /// All nodes must have been there, and nothing have moved, for so long before anything is decided.
+    /// Nothing is decided until all nodes have been reachable, and no partition has moved, for this long.
     pub rest_ms: u64,
-    /// Nodes go when there has never been much to do for so long.
+    /// The cluster scales in when even the peak load has been low for this long.
     pub shrink_after_ms: u64,
 }
 
@@ -53,16 +55,16 @@ impl Default for Times {
     }
 }
 
-/// What holds for a cluster.
+/// The autoscaler's bounds and thresholds for a cluster.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Limits {
     /// Fewest nodes: at least as many as any bucket has copies.
     pub nodes_min: usize,
     /// Most nodes.
     pub nodes_max: usize,
-    /// The share of their time in which nodes work.
+    /// The thresholds for the share of time in which nodes are busy.
     pub busy: Band,
-    /// The share of their disks that is used.
+    /// The thresholds for the share of their disks that is used.
     pub disk: Band,
     /// How far a decision looks back.
     pub times: Times,
@@ -77,7 +79,7 @@ impl Limits {
             nodes_min,
             nodes_max,
             busy: band(0.70, 0.50, 0.40),
-            // A disk fills slowly, and what is full can't take even a repair.
+            // A disk fills slowly, but a full one can't even take a repair.
             disk: band(0.75, 0.60, 0.48),
             times: Times::default(),
         }
@@ -87,16 +89,16 @@ impl Limits {
 /// What should be done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Decision {
-    /// Nothing: all is well, or too little is known.
+    /// Change nothing: the load is within the limits, or the history is too short.
     Stay,
-    /// This node alone has too much to do or to keep. More nodes would not help it; somebody should look at it.
+    /// Only this node is overloaded or too full. More nodes would not help it; an operator should look at it.
     Check(NodeId),
-    /// There should be so many nodes: never "one more", so that who hears it twice does it once.
+    /// Scale to this many nodes. The number is absolute, so a repeated decision does no harm.
     Scale(usize),
 }
 
-/// A caller that follows the decision starts a new history: the load before a change is no measure of the load after
-/// it.
+/// Decides on the number of nodes. A caller that follows the decision starts a new history: the load before a change is
+/// no measure of the load after it.
 #[must_use]
 pub fn decide(history: &History, limits: &Limits) -> Decision {
     if !history.has_rested() {
@@ -140,7 +142,8 @@ impl Band {
         Self { most, goal, least }
     }
 
-    /// How many nodes it takes if so many have been so full for a while, and are so full now.
+    /// The node count that brings the utilisation `now` to the goal, if the `steady` one is too high; otherwise
+    /// `nodes`.
     fn needed(&self, nodes: usize, steady: f64, now: f64) -> usize {
         if steady > self.most {
             (nodes as f64 * now / self.goal).ceil() as usize
@@ -149,7 +152,7 @@ impl Band {
         }
     }
 
-    /// How few would do.
+    /// The fewest nodes that keep the utilisation below `least`, if it is `share` with `nodes` nodes.
     fn enough(&self, nodes: usize, share: f64) -> usize {
         (nodes as f64 * share / self.least) as usize + 1
     }

@@ -16,18 +16,18 @@ use crate::base::time::Time;
 use crate::cluster::scaling::{Decision, History, Limits, Load, decide};
 use crate::cluster::{ChangeRequest, Cluster, Command, LivenessView, Obstacle, Phase};
 
-/// An order that failed is given again after so long, in milliseconds.
+/// An order that failed is repeated after this many milliseconds.
 const AGAIN_MS: u64 = 10_000;
-/// A new leader does nothing for so long, in milliseconds: it may not have applied its whole log. After a pause of that
+/// A new leader does nothing for this many milliseconds: it may not have applied its whole log. After a pause of that
 /// length a leader counts as new: it may have been replaced.
 const NEW_LEADER_MS: u64 = 3_000;
 
-/// What becomes of a decision.
+/// Whether the autoscaler carries out its decisions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ScalingMode {
-    /// It is only reported.
+    /// Decisions are only reported.
     Propose,
-    /// It is carried out.
+    /// Decisions are carried out.
     Apply,
 }
 
@@ -38,34 +38,34 @@ pub enum State {
     Following,
     /// This member does not answer, or is not ready.
     Missing(NodeId),
-    /// A change of the ring is not over. It leads to so many nodes.
+    /// A change of the ring is under way, and leads to this many nodes.
     Changing(usize),
     /// The number of nodes is right, as far as is known.
     Watching,
-    /// This node alone has too much to do or to keep.
+    /// Only this node is overloaded or too full.
     Hot(NodeId),
-    /// There should be so many nodes, and an operator has to see to it.
+    /// The cluster should have this many nodes, and an operator has to make the change.
     Proposing(usize),
 }
 
-/// What the executor is told. Carrying it out twice must do no harm.
+/// An order to the executor, which starts and stops machines. Carrying it out twice must do no harm.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Order {
     /// How many nodes there should be; never fewer than `members`.
     pub nodes: usize,
-    /// These hold data, and must go on running.
+    /// The names of the members. They hold data, and must go on running.
     pub members: BTreeSet<Arc<str>>,
-    /// These were members lately. A node that has just started knows of none.
+    /// The names of recently removed members. A node that has just started knows of none.
     pub removed: BTreeSet<Arc<str>>,
 }
 
 /// What the driver is to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action {
-    /// Propose this to the cluster group. If it gets lost, it comes again.
+    /// Propose this command to the cluster group. If it gets lost, the action is repeated.
     Propose(Command),
-    /// Try this with [`ChangeRequest::preview`], and propose it if there is a plan for it. It comes again only after
-    /// another quiet time.
+    /// Try this with [`ChangeRequest::preview`], and propose it if there is a plan for it. The action is repeated only
+    /// after another quiet period.
     Drain(ChangeRequest),
     /// Tell the executor, and call [`Scaler::on_executed`] if that succeeds.
     Execute(Order),
@@ -79,7 +79,7 @@ pub struct Scaler {
     state: State,
     members: BTreeSet<Arc<str>>,
     removed: BTreeSet<Arc<str>>,
-    /// The number that the executor has last taken from this leader.
+    /// The node count of the last order that the executor has accepted from this leader.
     executed: Option<usize>,
     orders_from: Time,
     acts_from: Time,
@@ -87,7 +87,7 @@ pub struct Scaler {
 }
 
 impl Scaler {
-    /// One that knows nothing yet.
+    /// An autoscaler with an empty history.
     #[must_use]
     pub fn new(mode: ScalingMode, mut limits: Limits, now: Time) -> Self {
         if active(Mutant::NoRest) {
@@ -108,7 +108,7 @@ impl Scaler {
         }
     }
 
-    /// As of the last call of `look`.
+    /// The state as of the last call of [`Scaler::check`].
     #[must_use]
     pub fn state(&self) -> State {
         self.state
@@ -125,7 +125,7 @@ impl Scaler {
         }
         if !is_leading {
             (self.state, self.executed) = (State::Following, None);
-            // The leader has had time to name them.
+            // By now the leader has had time to name the removed members to the executor.
             if self.history.has_rested() {
                 self.removed.clear();
             }
@@ -136,7 +136,7 @@ impl Scaler {
             Decision::Scale(nodes) if nodes > present => Decision::Scale(nodes),
             other => lacks_room(cluster).map_or(other, Decision::Check),
         };
-        // A number does not say in which data centre nodes are to come or go.
+        // A node count does not say in which data centre to add or remove nodes, so with several it is only proposed.
         let dcs: BTreeSet<_> = cluster.living().map(|(_, member)| &member.dc).collect();
         let applies = self.mode == ScalingMode::Apply && dcs.len() == 1;
         self.state = hindrance.unwrap_or(match decision {
@@ -169,7 +169,7 @@ impl Scaler {
         self.removed.retain(|name| !self.members.contains(name));
     }
 
-    /// Every replica of a bucket needs a node.
+    /// The limits, with `nodes_min` raised so that every replica of a bucket has a node.
     fn limits_of(&self, cluster: &Cluster) -> Limits {
         let copies = cluster
             .placements()
@@ -185,7 +185,8 @@ impl Scaler {
     fn order(&mut self, now: Time, cluster: &Cluster) -> Option<Order> {
         let (present, awaited) = (self.members.len(), cluster.nodes_awaited() as usize);
         let nodes = (present + awaited).min(self.limits.nodes_max).max(present);
-        // Without a reason the number is told only after a rest: somebody may be starting nodes by hand.
+        // Unless nodes are awaited or were removed, an order waits for a quiet period: somebody may be starting nodes
+        // by hand.
         let has_shrunk = cluster.is_settled() && !self.removed.is_empty();
         let is_due = awaited > 0 || has_shrunk || self.history.has_rested();
         let is_news = self.executed != Some(nodes) || !self.removed.is_empty();
@@ -211,7 +212,7 @@ pub fn ordinal(name: &str) -> Option<usize> {
         .ok()
 }
 
-/// The node for whose disk a change waits, while nothing moves. More nodes may cure that.
+/// The node whose full disk blocks a change, if nothing moves. More nodes may cure that.
 fn lacks_room(cluster: &Cluster) -> Option<NodeId> {
     let Phase::Blocked(Obstacle::Full { node, .. }) = cluster.phase() else {
         return None;
@@ -251,7 +252,7 @@ fn loads(cluster: &Cluster, liveness: &LivenessView) -> Vec<Load> {
     cluster.living().filter_map(load).collect()
 }
 
-/// It is not tried first: there may be no plan until the nodes have come.
+/// The change request for a scale-out. It is not previewed: there may be no plan until the new nodes have joined.
 fn growth(nodes: usize, cluster: &Cluster) -> Command {
     let leaving = cluster.living().filter(|(_, member)| member.is_leaving()).count();
     Command::ChangeRequest {
@@ -262,7 +263,7 @@ fn growth(nodes: usize, cluster: &Cluster) -> Command {
     }
 }
 
-/// One change request for the whole step. The highest ordinals leave, as in a StatefulSet of Kubernetes; without
+/// The change request for a whole scale-in. The highest ordinals leave, as in a StatefulSet of Kubernetes; without
 /// ordinals, the newest.
 fn shrinkage(nodes: usize, cluster: &Cluster) -> ChangeRequest {
     let mut members: Vec<_> = cluster.living().collect();

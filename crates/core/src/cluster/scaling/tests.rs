@@ -14,7 +14,7 @@ struct World {
     cluster: Cluster,
     planner: Planner,
     liveness: LivenessView,
-    /// Those of two nodes.
+    /// The autoscalers of two nodes.
     scalers: [Scaler; 2],
     leader: usize,
     now: Time,
@@ -220,7 +220,7 @@ fn no_node_leaves_if_the_others_lack_room() {
     assert_eq!(world.ordered(), [4]);
 }
 
-/// Otherwise it would wait for the ring to settle, which only more nodes can bring about.
+/// Otherwise the autoscaler would wait for the ring to settle, which only more nodes can bring about.
 #[test]
 fn a_change_that_waits_for_disk_space_does_not_keep_the_cluster_from_growing() {
     let mut world = World::new(ScalingMode::Apply, &THREE);

@@ -2,11 +2,11 @@
 
 use crate::base::id::ActorId;
 
-/// (actor, counter). Never stamped twice.
+/// One write's identity: an actor and its counter. No dot is stamped twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Dot {
     /// Who stamped it.
     pub actor: ActorId,
-    /// From 1.
+    /// The actor's counter, from 1.
     pub counter: u64,
 }

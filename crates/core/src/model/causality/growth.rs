@@ -9,7 +9,7 @@ use crate::base::time::Wall;
 pub struct Growth(Vec<(ActorId, Wall)>);
 
 impl Growth {
-    /// Moments that are already sorted and unique; `None` if they are not.
+    /// Growth times that are already sorted and unique; `None` if they are not.
     #[must_use]
     pub(crate) fn from_sorted(moments: Vec<(ActorId, Wall)>) -> Option<Self> {
         moments.is_sorted_by(|a, b| a.0 < b.0).then_some(Self(moments))
@@ -21,7 +21,7 @@ impl Growth {
         self.0.is_empty()
     }
 
-    /// All of them, by actor.
+    /// All growth times, sorted by actor.
     #[must_use]
     pub fn as_slice(&self) -> &[(ActorId, Wall)] {
         &self.0
@@ -33,7 +33,7 @@ impl Growth {
         self.slot(actor).ok().map(|at| self.0[at].1)
     }
 
-    /// The actor's entry grew no later than this.
+    /// Records that the actor's entry grew no later than `at`.
     pub fn note(&mut self, actor: ActorId, at: Wall) {
         match self.slot(actor) {
             Ok(slot) => self.0[slot].1 = self.0[slot].1.max(at),
@@ -41,7 +41,7 @@ impl Growth {
         }
     }
 
-    /// The later moment of each actor: associative, commutative, idempotent.
+    /// Takes the later time of each actor. The merge is associative, commutative, idempotent.
     pub fn merge(&mut self, other: &Self) {
         for &(actor, at) in &other.0 {
             self.note(actor, at);

@@ -9,7 +9,7 @@ use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks};
 /// What orders writes: (hybrid logical clock, actor, counter).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Timestamp {
-    /// Decides first.
+    /// The clock reading, which is compared first.
     pub hlc: Hlc,
     /// The tie-break.
     pub dot: Dot,

@@ -11,7 +11,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
 use crate::model::causality::{Context, SiblingsRecord};
 
-/// The same on every node, but for tests.
+/// The bounds on a context's entries. They are the same on every node; only tests change them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ContextLimits {
     /// Entries past which a client put prunes.
@@ -49,7 +49,7 @@ impl SiblingsRecord {
         }
     }
 
-    /// Actors whose entries have grown since the context was this.
+    /// The actors whose entries have grown since the context was `before`.
     #[must_use]
     pub(crate) fn grown_since(&self, before: &Context) -> Vec<ActorId> {
         let mut actors = actors_of(&self.seen);

@@ -9,9 +9,9 @@ use crate::model::causality::{Expiry, LwwRecord, Payload, RequestMark, RequestMa
 /// A whole record. Replication always sends all of it: a version alone would not say what it had replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Record {
-    /// Of a `siblings` bucket.
+    /// The record of a `siblings` bucket.
     Siblings(SiblingsRecord),
-    /// Of an `lww` bucket.
+    /// The record of an `lww` bucket.
     Lww(LwwRecord),
 }
 
@@ -58,14 +58,14 @@ impl Record {
         }
     }
 
-    /// The latest clock that decides anything in it.
+    /// The wall time of the latest clock reading that decides anything in the record.
     #[must_use]
     pub(crate) fn latest(&self) -> Wall {
         let marks = self.marks();
         let replaced = marks.replaced().iter().map(ReplacedRequest::at);
         let stamped = marks.as_slice().iter();
         match self {
-            // A repeat is answered with the order of its mark.
+            // A retry is answered with the `order` of its mark, so that counts too.
             Self::Lww(record) => stamped
                 .map(|mark| mark.order.wall())
                 .chain(replaced)
@@ -83,7 +83,8 @@ impl Record {
             Self::Siblings(record) if is_later => record.marks = RequestMarks::new(),
             Self::Siblings(_) => {}
             Self::Lww(record) => {
-                // The fields of a hash come down to the ceiling, and its head must not hide them there.
+                // The clocks of a hash's fields are lowered to the ceiling, and the head's `cleared_at` must not hide
+                // them there.
                 if record.cleared_at >= ceiling {
                     record.cleared_at = Hlc::ZERO;
                 }

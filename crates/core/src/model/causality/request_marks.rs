@@ -13,8 +13,9 @@ use crate::model::causality::Dot;
 /// One answered request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RequestMark {
-    /// Above all marks that the record had, whatever clocks say: the last one answered is forgotten last. First, so
-    /// that marks sort by it. In an lww record the clock of the write's timestamp, which answers a repeat.
+    /// The mark's rank: above all marks that the record had, whatever clocks say, so the last one answered is forgotten
+    /// last. It is the first field so that marks sort by it. In an lww record it is the clock of the write's timestamp,
+    /// with which a retry is answered.
     pub order: Hlc,
     /// By how much `order` was ahead of the clock of the replica that stamped, in milliseconds.
     pub ahead_ms: u64,
@@ -27,7 +28,8 @@ pub struct RequestMark {
 }
 
 impl RequestMark {
-    /// A mark that is made when the clock says `wall`. One fast clock drags `order` ahead by more than an id counts.
+    /// A mark that is made when the wall clock says `wall`. That time is kept too, since one fast clock can drag
+    /// `order` ahead by more than a request id stays valid.
     #[must_use]
     pub fn new(order: Hlc, wall: Wall, (id, body): (ClientRequestId, u64), dot: Dot) -> Self {
         Self {
@@ -49,7 +51,7 @@ impl RequestMark {
 /// A request whose write was replaced and whose mark was evicted: just enough to recognize a retry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReplacedRequest {
-    /// Copied from its mark. First, so that the last one answered is forgotten last here too.
+    /// Copied from the request's mark. It is the first field, so that the last one answered is forgotten last here too.
     pub order: Hlc,
     /// Copied from its mark.
     pub ahead_ms: u64,
@@ -68,9 +70,9 @@ impl ReplacedRequest {
 /// What a record knows of an incoming request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Earlier<'a> {
-    /// It was answered; of several stampings this is the last.
+    /// The request was answered. If several replicas stamped it, this is the last mark.
     Answered(&'a RequestMark),
-    /// It was answered, and what it wrote was replaced long ago.
+    /// The request was answered, and what it wrote was replaced long ago.
     Replaced,
     /// Another request had its id.
     OtherRequest,
@@ -78,12 +80,12 @@ pub enum Earlier<'a> {
 
 pub(crate) type Dots = SmallVec<[Dot; 2]>;
 
-/// What one request made, wherever it was stamped.
+/// The write that one request made, at all replicas that stamped it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Stampings {
     /// The names of the write: one for each replica that stamped it.
     pub dots: Dots,
-    /// Something replaced it long ago.
+    /// The write was replaced long ago.
     pub is_replaced: bool,
 }
 
@@ -92,7 +94,7 @@ pub(crate) struct Stampings {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RequestMarks(Option<Box<Lists>>);
 
-/// Both oldest first.
+/// The marks and the replaced requests, both oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Lists {
     marks: Vec<RequestMark>,
@@ -163,7 +165,7 @@ impl RequestMarks {
         marked || self.replaced().iter().any(|old| counts(old.at(), wall))
     }
 
-    /// All stampings of the request that was stamped as `dot`; of a write without a request that one alone.
+    /// All stampings of the request that was stamped as `dot`. For a write without a request id, that is only `dot`.
     #[must_use]
     pub(crate) fn stampings_of(&self, dot: Dot) -> Stampings {
         let Some(own) = self.as_slice().iter().find(|mark| mark.dot == dot) else {
@@ -198,7 +200,7 @@ impl RequestMarks {
         Hlc::at(wall).max(last)
     }
 
-    /// These marks, or none if one has an order that no clock leads to: no new mark could be put above it.
+    /// Drops all marks if one has an impossibly high order: no new mark could be put above it.
     #[must_use]
     pub fn healed(self) -> Self {
         let last = self.as_slice().last().map(|mark| mark.order);
@@ -222,7 +224,7 @@ impl RequestMarks {
         }
     }
 
-    /// True if there are no more than a record keeps, whichever writes are live.
+    /// True if there are no more marks than a record keeps, whichever writes are live.
     #[must_use]
     pub(crate) fn fit(&self) -> bool {
         self.as_slice().len() <= REQUEST_MARKS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX

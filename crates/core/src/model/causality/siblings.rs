@@ -38,7 +38,7 @@ pub struct SiblingsRecord {
     pub siblings: SmallVec<[(Dot, Version); 1]>,
     /// Answered client request ids.
     pub marks: RequestMarks,
-    /// When the entries of `seen` last grew, where they are many.
+    /// When the entries of `seen` last grew. It is recorded only for long contexts.
     pub growth: Growth,
 }
 
@@ -309,7 +309,7 @@ mod tests {
             deleted.put(&seen, dot(second, 2), version("next"));
             deleted.merge(&unheard);
             assert_eq!(dots(&deleted), [dot(second, 2)]);
-            // At a replica that knows the other name alone.
+            // The put runs at a replica that knows only the write's other dot.
             unheard.put(&seen, dot(first, 2), version("next"));
             assert_eq!(dots(&unheard), [dot(first, 1), dot(first, 2)]);
             unheard.merge(&heard);

@@ -30,9 +30,9 @@ type Raw = SmallVec<[u8; 128]>;
 /// What a client has seen of a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum ClientContext {
-    /// Of a `siblings` bucket: exactly these dots.
+    /// The context in a `siblings` bucket: exactly these dots.
     Dots(Context),
-    /// Of an `lww` bucket: the highest clock seen.
+    /// The context in an `lww` bucket: the highest clock seen.
     Clock(Hlc),
 }
 

@@ -39,7 +39,7 @@ pub struct Chain<'a> {
     /// What is read of the key, with what has been written since.
     pub gathered: &'a mut Gathered,
     pub wall: Wall,
-    /// The bucket's bound.
+    /// The bucket's limit on the length of a value.
     pub value_bytes_max: u32,
     /// By sort key: the registers to merge into the record there.
     pub writes: BTreeMap<Bytes, LwwRecord>,

@@ -22,7 +22,7 @@ const EXISTENCE_RECORDS_MAX: u32 = 8;
 /// A key's merged records, as far as they were asked for.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Gathered {
-    /// Under the empty sort key.
+    /// The key's head: the record under the empty sort key.
     pub head: Option<Arc<LwwRecord>>,
     /// By field name (without the prefix byte); absent fields are left out.
     pub fields: BTreeMap<Bytes, Arc<LwwRecord>>,
@@ -32,7 +32,7 @@ pub struct Gathered {
     pub whole: bool,
     /// Where an unfinished range read continues.
     pub next: Option<Bytes>,
-    /// The highest clock of what was passed over.
+    /// The highest clock of the fields that [`Self::pass_over`] has dropped.
     pub passed: Hlc,
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
             let bytes_max = EXISTENCE_RECORDS_MAX as usize * RECORD_BYTES_EXPECTED;
             whole_key(&Position::default(), EXISTENCE_RECORDS_MAX, bytes_max)
         }
-        // The head and so many fields.
+        // The range has the head and a limited number of fields.
         Want::AllFields(position) => {
             let fields_max = position.fields_max.unwrap_or(u32::MAX).min(STEP_RECORDS_MAX);
             whole_key(position, fields_max + 1, position.part_bytes_max())
@@ -188,7 +188,7 @@ pub(crate) fn decides(gathered: &Gathered, want: &Want, wall: Wall) -> bool {
 #[must_use]
 pub(crate) fn want_of(update: &Update) -> Want {
     match update {
-        // Whatever was there goes.
+        // The update replaces whatever was there.
         Update::Set {
             expiry: ExpiryChange::Clear | ExpiryChange::At(_),
             return_old: false,

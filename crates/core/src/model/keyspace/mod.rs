@@ -46,7 +46,8 @@ pub enum Want {
     AllFields(Position),
 }
 
-/// Where a read of all fields of a key goes on. All its parts are judged by the head that the first one has found.
+/// The cursor of a read of all fields of a key, which comes in parts. All parts are judged by the head that the first
+/// one has found.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Position {
     /// The name of a field's record; `None`: at the head.
@@ -70,14 +71,14 @@ impl Position {
         }
     }
 
-    /// The same for a part of at most so many fields.
+    /// This position, with the next part limited to `fields` fields.
     #[must_use]
     pub fn limited(self, fields: usize) -> Self {
         let fields_max = u32::try_from(fields).ok();
         Self { fields_max, ..self }
     }
 
-    /// The same without the fields before this one. A read that has not found the head yet skips nothing.
+    /// This position, skipping the fields before `field`. A read that has not found the head yet skips nothing.
     #[must_use]
     pub fn skipping_to(self, field: Bytes) -> Self {
         let first_field = self.from.is_some().then_some(field);
@@ -164,7 +165,7 @@ pub enum Update {
     SetRange {
         /// Where to write; the gap is filled with zero bytes.
         offset: u32,
-        /// What; if empty, nothing changes.
+        /// The bytes to write; if empty, nothing changes.
         data: Bytes,
     },
     /// GETDEL; answers the old string.
@@ -175,7 +176,7 @@ pub enum Update {
     Del,
     /// EXPIRE and its kin; answers whether the expiry was set.
     Expire {
-        /// When; a moment that has passed deletes the key.
+        /// The time of expiry; one that has passed deletes the key.
         at: Wall,
         condition: ExpireIf,
     },

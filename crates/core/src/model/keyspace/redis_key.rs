@@ -22,7 +22,7 @@ pub struct RedisKey {
 }
 
 impl RedisKey {
-    /// It is gone if it has expired by now.
+    /// Deletes the key if it has expired by now.
     pub(crate) fn pass_time(&mut self, wall: Wall) {
         if self.expires_at.is_some_and(|at| at <= wall) {
             *self = Self::default();
@@ -54,7 +54,7 @@ impl RedisKey {
         self.pass_time(wall);
     }
 
-    /// Does what is asked, and answers.
+    /// Applies an update and returns its reply.
     ///
     /// # Errors
     /// `WrongType` and `ValueTooLarge`. Then nothing has changed.

@@ -132,7 +132,7 @@ impl Key<'_> {
         }
     }
 
-    /// When the key that exists expires.
+    /// When the key expires, if it exists.
     fn expires_at(&self) -> Option<Wall> {
         self.head.expires_at.filter(|_| self.exists)
     }

@@ -22,7 +22,7 @@ use crate::protocol::wire::WireError;
 const SESSION_BYTES: usize = 12;
 const CLEARED_BYTES: usize = 14;
 
-/// Byte strings.
+/// Encodes a list of byte strings.
 pub(super) fn push_items<'a>(items: impl IntoIterator<Item = &'a [u8]>) -> Bytes {
     let mut out = Vec::new();
     for item in items {
@@ -31,7 +31,7 @@ pub(super) fn push_items<'a>(items: impl IntoIterator<Item = &'a [u8]>) -> Bytes
     Bytes::from(out)
 }
 
-/// Byte strings, as slices of the frame.
+/// Decodes a list of byte strings, as slices of the frame.
 pub(super) fn items(list: &Bytes) -> Result<Vec<Bytes>, Malformed> {
     let mut cursor = Cursor::new(list);
     let mut items = Vec::new();
@@ -45,7 +45,7 @@ pub(super) fn push_keys(keys: &[RecordKey]) -> Bytes {
     push_items(keys.iter().map(RecordKey::as_bytes))
 }
 
-/// Names, each checked.
+/// Decodes a list of record keys, and checks each.
 pub(super) fn keys(list: &Bytes) -> Result<Vec<RecordKey>, Malformed> {
     let mut cursor = Cursor::new(list);
     let mut keys = Vec::new();
@@ -55,7 +55,7 @@ pub(super) fn keys(list: &Bytes) -> Result<Vec<RecordKey>, Malformed> {
     Ok(keys)
 }
 
-/// Records under their names.
+/// Encodes a list of records with their keys.
 pub(super) fn push_records(records: &[(RecordKey, Arc<Record>)]) -> Bytes {
     let payload: usize = records
         .iter()
@@ -73,7 +73,7 @@ pub(super) fn push_records(records: &[(RecordKey, Arc<Record>)]) -> Bytes {
     Bytes::from(out)
 }
 
-/// Records under their names; values are slices of the frame.
+/// Decodes a list of records with their keys. Values are slices of the frame.
 pub(super) fn records(list: &Bytes) -> Result<Vec<(RecordKey, Arc<Record>)>, WireError> {
     let mut cursor = Cursor::new(list);
     let mut records = Vec::new();
@@ -85,7 +85,7 @@ pub(super) fn records(list: &Bytes) -> Result<Vec<(RecordKey, Arc<Record>)>, Wir
     Ok(records)
 }
 
-/// Session tokens by receiver.
+/// Encodes the session token of each receiver.
 pub(super) fn push_sessions(sessions: &[(NodeId, u64)]) -> Bytes {
     let mut out = Vec::with_capacity(sessions.len() * SESSION_BYTES);
     for (node, token) in sessions {
@@ -95,7 +95,7 @@ pub(super) fn push_sessions(sessions: &[(NodeId, u64)]) -> Bytes {
     Bytes::from(out)
 }
 
-/// Session tokens by receiver.
+/// Decodes the session token of each receiver.
 pub(super) fn sessions(list: &Bytes) -> Result<SmallVec<[(NodeId, u64); 3]>, Malformed> {
     let mut cursor = Cursor::new(list);
     let mut sessions = SmallVec::with_capacity(list.len() / SESSION_BYTES);
@@ -105,7 +105,7 @@ pub(super) fn sessions(list: &Bytes) -> Result<SmallVec<[(NodeId, u64); 3]>, Mal
     Ok(sessions)
 }
 
-/// `cleared_at` by partition and bucket.
+/// Encodes `cleared_at` by partition and bucket.
 pub(super) fn push_cleared(cleared: &[(PartitionId, BucketId, Hlc)]) -> Bytes {
     let mut out = Vec::with_capacity(cleared.len() * CLEARED_BYTES);
     for (partition, bucket, hlc) in cleared {
@@ -116,7 +116,7 @@ pub(super) fn push_cleared(cleared: &[(PartitionId, BucketId, Hlc)]) -> Bytes {
     Bytes::from(out)
 }
 
-/// `cleared_at` by partition and bucket.
+/// Decodes `cleared_at` by partition and bucket.
 pub(super) fn cleared(list: &Bytes) -> Result<Vec<(PartitionId, BucketId, Hlc)>, Malformed> {
     let mut cursor = Cursor::new(list);
     let mut cleared = Vec::with_capacity(list.len() / CLEARED_BYTES);

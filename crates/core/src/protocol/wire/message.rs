@@ -281,7 +281,7 @@ fn unpack_want(read: v1::Read) -> Result<ReadWant, WireError> {
         },
         None => ReadWant::Records {
             keys: lists::keys(&read.key_list)?,
-            // A node of an older version names none.
+            // A node of an older version sends no limit.
             bytes_max: if read.bytes_max == 0 { u32::MAX } else { read.bytes_max },
         },
     })
@@ -414,12 +414,12 @@ pub(super) fn unpack_range(range: v1::Range) -> Range {
     }
 }
 
-/// A number that fits into a byte.
+/// Checks that an attempt's number is in range.
 fn attempt(number: u32) -> Result<u16, WireError> {
     u16::try_from(number).map_err(|_| WireError::Malformed)
 }
 
-/// A number for each partition of a bucket, in the layout of what cleared it.
+/// Encodes a number for each partition of a bucket, in the layout of the `cleared` list.
 fn pack_numbers(numbers: &[(PartitionId, BucketId, u64)]) -> Bytes {
     let numbers: Vec<_> = numbers.iter().map(|entry| (entry.0, entry.1, Hlc(entry.2))).collect();
     lists::push_cleared(&numbers)

@@ -85,7 +85,7 @@ fn frames_have_these_bytes_for_ever() {
     );
 }
 
-/// The node that it is about would have to take a higher number, and there is none.
+/// The node in question would have to take a higher boot number, and there is none.
 #[test]
 fn a_number_that_nobody_counts_to_is_no_number_of_a_boot() {
     let reply = |highest_before| {

@@ -15,10 +15,10 @@ const OUTSTANDING: u32 = 3;
 const CLEAR: u32 = 4;
 const GC: u32 = 5;
 const FOLD: u32 = 6;
-/// A kind of its own: an older node would ignore a new field, and confirm young records.
+/// An aged request is a message kind of its own: an older node would ignore a new field, and confirm young records.
 const ASK_AGED: u32 = 7;
 
-/// Node and actor epoch.
+/// The bytes of a node's id and its actor epoch.
 const ACTOR_EPOCH_BYTES: usize = 12;
 
 pub(super) fn pack(message: &GcMessage) -> v1::TombstoneGc {

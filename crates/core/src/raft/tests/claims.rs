@@ -271,7 +271,7 @@ fn a_silent_member_is_not_sent_what_it_could_not_use() {
     assert!(bytes as u64 <= RAFT_IN_FLIGHT_BYTES_MAX, "{bytes} bytes were sent");
 }
 
-/// It was away for long. That it is known now where its log ends is no reason to send it all at once.
+/// The member was away for long. Once the leader knows where its log ends, it still must not send everything at once.
 #[test]
 fn a_member_that_lacks_much_gets_it_in_portions() {
     let mut world = settled();

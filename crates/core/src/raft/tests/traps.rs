@@ -35,7 +35,7 @@ pub(crate) fn an_entry_of_an_old_term_is_not_committed_by_counting() {
     let mut world = World::new(5, 5);
     world.stand(0);
     world.talk(&[0, 1, 2, 3, 4]);
-    // So large that it travels alone.
+    // The entry is so large that it travels alone.
     world
         .propose(0, vec![0; RAFT_APPEND_BYTES_MAX as usize])
         .expect("it leads");

@@ -215,7 +215,7 @@ impl World {
         }
     }
 
-    /// The same, and no message is lost.
+    /// Like `talk_of`, but no message is lost.
     pub(crate) fn talk(&mut self, nodes: &[usize]) {
         self.talk_of(nodes, |_| true);
     }
@@ -225,7 +225,7 @@ impl World {
         self.pass_ms_of(ms, nodes, |_| true);
     }
 
-    /// The same, and what is not wanted is lost.
+    /// Like `pass_ms`, but messages that are not wanted are lost.
     pub(crate) fn pass_ms_of(&mut self, ms: u64, nodes: &[usize], is_wanted: impl Fn(&Message) -> bool) {
         let until = self.now.plus_ms(ms);
         while self.now < until {

@@ -8,11 +8,11 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
-/// A page has queued if it took this much longer than twice the quickest of its source, in microseconds.
+/// A page has queued if it took this much longer than twice the quickest page from its source, in microseconds.
 const QUEUED_US: u64 = 20_000;
-/// Without clients a queue only matters once pages may time out.
+/// The threshold without clients, where a queue only matters once pages may time out.
 const QUEUED_US_UNFELT: u64 = 1_000_000;
-/// A page that has not queued adds the rate divided by this.
+/// After a page that has not queued, the rate grows by itself divided by this.
 const GROWTH_PARTS: u64 = 32;
 
 /// A page that has arrived.

@@ -56,7 +56,7 @@ struct Pulling {
     deadline: Time,
     /// The rate that sizes the page at both nodes.
     bytes_per_second: u64,
-    /// The records that this node has there, and their weight.
+    /// The records that this node has in the page's range, and their weight.
     own_records: usize,
     own_bytes: u64,
     /// The local read has shown that this node has no record in the range.
@@ -100,9 +100,9 @@ pub struct Rebuild {
     begun: BTreeMap<BucketId, Begun>,
     /// Replicas that are not asked before then.
     refused: BTreeMap<NodeId, Time>,
-    /// Keeps all pages within what the clients of both nodes leave.
+    /// Paces all pages to the capacity that the clients of both nodes leave.
     share: Pacer,
-    /// Keeps them below the operator's ceiling, except for catching up: writes need both sides until that is done.
+    /// Keeps pages below the operator's ceiling, except for catching up: writes need both sides until that is done.
     ceiling: Pacer,
     /// The rate that the source of the last page can bear.
     of_source: Option<u64>,
@@ -380,7 +380,8 @@ impl Rebuild {
         self.share.end(pulling.share_us, pause_us);
     }
 
-    /// What the clients leave of this node, of the last source and of the network, in bytes a second.
+    /// The rate that clients leave for transfers at this node, at the last source and on the network, in bytes a
+    /// second.
     fn rate(&self, site: &Site) -> u64 {
         let of_source = self.of_source.filter(|_| !active(Mutant::SourceNotSpared));
         let of_others = of_source.unwrap_or(u64::MAX).min(self.link.bytes_per_second);

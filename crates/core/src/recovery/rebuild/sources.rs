@@ -27,9 +27,9 @@ pub enum Aim {
 /// Why a replica can't give what is needed of it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Shortfall {
-    /// It can't be asked.
+    /// The replica is unreachable.
     Away,
-    /// Its own copy is not complete: what it gives proves nothing.
+    /// The replica's own copy is not complete, so reading it does not prove that nothing is missing.
     Incomplete,
 }
 
@@ -57,7 +57,7 @@ impl Shortfall {
 pub(super) struct Sources {
     /// How many more complete copies are needed.
     needed: usize,
-    /// How many copies are to be read if all goes well, and how much of them is.
+    /// How many copies are to be read if all goes well, and how much of that was read.
     copies: f64,
     read: f64,
     /// This replica is read before all others, and its complete copy is enough.
@@ -75,7 +75,7 @@ struct Source {
     next: Option<Bytes>,
     /// A page came from a copy that is not complete.
     is_partial: bool,
-    /// It is not asked before then.
+    /// The replica is not asked before this time.
     due: Time,
 }
 
@@ -122,7 +122,7 @@ impl Sources {
         self.needed == 0 || self.sources.is_empty()
     }
 
-    /// This share of one copy was read.
+    /// Records that this fraction of one copy was read.
     pub(crate) fn note_read(&mut self, share: f64) {
         self.read += share;
     }
@@ -132,7 +132,7 @@ impl Sources {
         (1.0 - self.read / self.copies.max(1.0)).max(0.0)
     }
 
-    /// Whom to ask now, and from where on.
+    /// The replica to ask now, and the name from which to read on.
     pub(crate) fn next(&self, is_free: impl Fn(NodeId) -> bool, site: &Site) -> Option<(NodeId, Option<Bytes>)> {
         let mut wanted = self.sources.iter().filter(|source| {
             self.leaver

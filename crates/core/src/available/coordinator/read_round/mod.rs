@@ -38,13 +38,13 @@ pub(crate) enum RoundState {
     Pending,
     /// The answer may be given.
     Ready,
-    /// It can't be given.
+    /// The read has failed.
     Failed(Cause),
 }
 
 #[derive(Debug)]
 struct WriteBack {
-    /// How many answers it rests on.
+    /// How many answers the write-back rests on.
     answers: usize,
     records: Records,
     holders: Tally,

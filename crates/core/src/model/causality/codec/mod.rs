@@ -362,7 +362,7 @@ mod tests {
         assert_eq!(decode(&sealed(empty)), Err(CodecError::Malformed), "no moment");
         let mut twice = body(&good);
         let last = twice.len() - 1;
-        // The second moment is of the first actor too.
+        // The second growth time names the first actor too.
         twice[last - 2] = 0;
         assert_eq!(decode(&sealed(twice)), Err(CodecError::Malformed), "not sorted");
         let mut stranger = timed_siblings();

@@ -77,7 +77,7 @@ pub(super) fn push(record: &Record, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads form and body; the cursor is at the start of `bytes`, and the version has been looked at.
+/// Reads form and body; the cursor is at the start of `bytes`, and the version has been checked.
 pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<Record, Malformed> {
     let _version = cursor.u8()?;
     let form = cursor.u8()?;
@@ -213,7 +213,7 @@ pub(super) fn read_lww(
     })
 }
 
-/// Form and body of a siblings record; gives its table of actors.
+/// Writes the form and body of a siblings record, and returns its table of actors.
 pub(super) fn push_siblings(record: &SiblingsRecord, marks_form: Form, out: &mut Vec<u8>) -> Actors {
     out.push(0);
     let dots = record.siblings.iter().map(|sibling| sibling.0);
@@ -231,7 +231,8 @@ pub(super) fn push_siblings(record: &SiblingsRecord, marks_form: Form, out: &mut
     actors
 }
 
-/// Reads the body of a siblings record. The caller sees to it that nothing follows and that every actor was of use.
+/// Reads the body of a siblings record. The caller must check that nothing follows and that every actor of the table is
+/// used.
 pub(super) fn read_siblings(
     bytes: &Bytes,
     cursor: &mut Cursor<'_>,
@@ -362,7 +363,7 @@ fn read_actor(cursor: &mut Cursor<'_>) -> Result<ActorId, Malformed> {
 /// Every actor that the context or `more` names, sorted, once.
 pub(crate) fn actors_of(context: &Context, more: impl Iterator<Item = Dot>) -> Actors {
     let mut actors: Actors = context.vector().iter().map(|entry| entry.0).collect();
-    // A record usually names in dots only whom its vector names already.
+    // The actors of a record's dots are usually in its vector already.
     for dot in context.dots().iter().copied().chain(more) {
         if let Err(at) = actors.binary_search(&dot.actor) {
             actors.insert(at, dot.actor);

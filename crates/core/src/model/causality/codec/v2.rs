@@ -32,7 +32,7 @@ pub(super) fn push_moments(record: &SiblingsRecord, actors: &v1::Actors, out: &m
     }
 }
 
-/// Reads form and body; the cursor is at the start of `bytes`, and the version has been looked at.
+/// Reads form and body; the cursor is at the start of `bytes`, and the version has been checked.
 pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<SiblingsRecord, Malformed> {
     let _version = cursor.u8()?;
     if cursor.u8()? != SIBLINGS {
@@ -46,7 +46,7 @@ pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<SiblingsReco
     Ok(record)
 }
 
-/// Reads the moments of a record, with which it ends.
+/// Reads the growth times, which end the record.
 pub(super) fn read_moments(
     cursor: &mut Cursor<'_>,
     record: &mut SiblingsRecord,
@@ -54,7 +54,7 @@ pub(super) fn read_moments(
 ) -> Result<(), Malformed> {
     let count = cursor.count(MOMENT_BYTES_MIN)?;
     let mut moments = Vec::with_capacity(count);
-    // A moment alone does not justify an actor in the table: something else must name it.
+    // A growth time alone does not justify an actor in the table: something else must name it.
     let is_used = !table.used.contains(&false);
     for _ in 0..count {
         let actor = v1::read_index(cursor, &table.actors, &mut table.used)?;

@@ -22,7 +22,7 @@ pub(super) fn push(record: &Record, out: &mut Vec<u8>) {
     }
 }
 
-/// Reads form and body; the cursor is at the start of `bytes`, and the version has been looked at.
+/// Reads form and body; the cursor is at the start of `bytes`, and the version has been checked.
 pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<Record, Malformed> {
     let _version = cursor.u8()?;
     let form = cursor.u8()?;

@@ -48,7 +48,7 @@ pub(crate) struct History {
     pub(crate) replicas: Vec<SiblingsRecord>,
     contexts: Vec<Context>,
     asked: Vec<Asked>,
-    /// By the client's id: which of `asked`.
+    /// For each request id, the request's index in `asked`.
     requests: BTreeMap<u8, usize>,
 }
 

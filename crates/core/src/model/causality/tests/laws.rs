@@ -55,7 +55,7 @@ proptest! {
         laws(a, b, c, SiblingsRecord::merge)?;
     }
 
-    /// Whatever was lost, late or repeated on the way, and wherever requests were repeated.
+    /// This must hold whatever was lost, late or repeated on the way, and wherever requests were retried.
     #[test]
     fn replicas_that_heard_everything_hold_each_write_that_nobody_replaced_once(
         history in history(),

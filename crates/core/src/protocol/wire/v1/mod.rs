@@ -106,7 +106,7 @@ pub(super) struct Read {
     pub(super) above: u64,
     #[prost(uint64, tag = "8")]
     pub(super) epoch: u64,
-    /// Of a summary; 0 if records are wanted.
+    /// The detail of the summary that is wanted; 0 if records are wanted.
     #[prost(uint32, tag = "9")]
     pub(super) detail_code: u32,
     #[prost(uint64, tag = "10")]
@@ -133,7 +133,7 @@ pub(super) struct ReadReply {
     pub(super) highest: u64,
     #[prost(uint64, tag = "9")]
     pub(super) withheld_bytes: u64,
-    /// Of a summary: 16 bytes. Otherwise empty.
+    /// The 16 bytes of a summary's digest; empty if there is no summary.
     #[prost(bytes = "bytes", tag = "10")]
     pub(super) digest: Bytes,
     #[prost(uint32, tag = "11")]
