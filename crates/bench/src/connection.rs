@@ -32,7 +32,7 @@ pub(crate) enum Link {
     Down { retry_ns: u64 },
     /// The handshake of TCP is under way since this time.
     Connecting {
-        /// Since when.
+        /// When the handshake began.
         since_ns: u64,
     },
     /// The greeting's replies are awaited.
@@ -47,11 +47,11 @@ struct Flight {
     kind: Kind,
     key: u64,
     intended_ns: u64,
-    /// The write of a read-modify-write is on its way; before, its read.
+    /// For a read-modify-write: true once its write is in flight, false during its read.
     writing_back: bool,
 }
 
-/// The write that a read-modify-write's read has earned.
+/// The write of a read-modify-write whose read was answered.
 #[derive(Debug)]
 struct WriteBack {
     key: u64,
@@ -59,7 +59,7 @@ struct WriteBack {
     context: Vec<u8>,
 }
 
-/// What a connection works with besides itself: its worker's parts.
+/// The state that a worker shares among its connections.
 pub(crate) struct Workbench<'a, P> {
     pub protocol: &'a P,
     pub tls: Option<&'a Tls>,
@@ -68,16 +68,16 @@ pub(crate) struct Workbench<'a, P> {
     /// Measurements.
     pub recorder: Recorder,
     pub values: &'a Values,
-    /// Which errors HTTP and RESP gave are named here, reused.
+    /// A reused buffer for the name of an HTTP or RESP error.
     pub error_name: String,
 }
 
 /// One connection.
 pub(crate) struct Connection {
-    /// The node that it is with, and those that it turns to, one after the other, when it loses one.
+    /// The nodes to connect to. After a loss the connection moves on to the next one.
     nodes: Vec<SocketAddr>,
     stream: Option<Socket>,
-    /// How far it is.
+    /// The state of the connection.
     pub link: Link,
     out: Vec<u8>,
     written: usize,
@@ -86,7 +86,7 @@ pub(crate) struct Connection {
     input_end: usize,
     flight: VecDeque<Flight>,
     write_backs: Vec<WriteBack>,
-    /// Since when nothing came although something is awaited.
+    /// Since when a reply has been awaited without any bytes arriving.
     waiting_since_ns: u64,
     backoff_ns: u64,
     connected_before: bool,
@@ -347,7 +347,7 @@ impl Connection {
         });
     }
 
-    /// Encodes the writes that reads have earned.
+    /// Encodes the writes of the read-modify-writes whose reads were answered.
     pub(crate) fn append_write_backs<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
         if self.flight.is_empty() {
             self.waiting_since_ns = now_ns;

@@ -1,4 +1,4 @@
-//! What durable results stand on: a directory's file system and how many times a second it can really sync.
+//! The disk behind a durable benchmark: a directory's file system, and how many times a second it can really sync.
 //!
 //! A benchmark of durable writes on a file system in memory says nothing, so such directories are refused.
 
@@ -13,7 +13,7 @@ use serde::Serialize;
 /// How long syncs are measured.
 const MEASURE: Duration = Duration::from_secs(1);
 
-/// Each sync follows an append of so many bytes, as a commit log does.
+/// Each sync follows an append of this many bytes, as a commit log does.
 const APPEND_BYTES: usize = 4096;
 
 /// A directory's disk.

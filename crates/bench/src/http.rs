@@ -44,7 +44,7 @@ impl Http {
         }
     }
 
-    /// The same with a key in each request.
+    /// Adds an authentication key to each request.
     pub(crate) fn with_key(mut self, key: Option<&[u8]>) -> Http {
         let Some(key) = key else { return self };
         for suffix in [&mut self.get_suffix, &mut self.set_suffix] {

@@ -5,7 +5,7 @@
 //! the run.
 
 #![warn(unreachable_pub)]
-// Its loop is made of epoll.
+// The workers' event loop uses epoll.
 #![cfg(target_os = "linux")]
 
 mod args;
@@ -66,7 +66,7 @@ const BAD_USAGE: u8 = 2;
 pub struct Login<'a> {
     /// How nodes are verified; `None` for plain text.
     pub tls: Option<Arc<rustls::ClientConfig>>,
-    /// Without TLS, it goes only to this machine.
+    /// The authentication key. Without TLS, it is sent only to this machine.
     pub key: Option<&'a [u8]>,
 }
 

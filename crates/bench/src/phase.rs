@@ -59,13 +59,13 @@ pub(crate) struct Phase<'a, P> {
 /// What ends a phase.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum End {
-    /// So much measured time.
+    /// This much measured time.
     After(Duration),
-    /// So many measured operations.
+    /// This many measured operations.
     Operations(u64),
 }
 
-/// What the books said at one moment.
+/// The CPU time of the generator and of the servers at one moment.
 struct Books {
     own: Cpu,
     servers: Vec<Cpu>,
@@ -164,8 +164,8 @@ impl<P: Protocol> Phase<'_, P> {
         })
     }
 
-    /// The connections of one worker: every `threads`th, so that each worker reaches every node. Each has all nodes,
-    /// from the one on that it begins with.
+    /// The connections of one worker: every `threads`th, so that each worker reaches every node. Each connection gets
+    /// the list of all nodes, rotated to begin with its own.
     fn nodes_of(&self, worker: usize) -> Vec<Vec<SocketAddr>> {
         let from = |index: usize| {
             let mut nodes = self.addresses.to_vec();
@@ -180,7 +180,7 @@ impl<P: Protocol> Phase<'_, P> {
         self.rate.map_or(0, |rate| (worker as f64 * 1e9 / rate) as u64)
     }
 
-    /// Shows progress until all workers are done, and reads the books when the measurement begins and ends.
+    /// Shows progress until all workers are done, and reads the CPU times when the measurement begins and ends.
     fn watch(
         &self,
         epoch: Instant,
@@ -191,7 +191,7 @@ impl<P: Protocol> Phase<'_, P> {
         let mut progress = Progress::new(self.name);
         let mut before = None;
         let mut after = None;
-        // A server that was killed has no books any more; what it used is then unknown, but the run goes on.
+        // A server that was killed has no entry in `/proc` any more. What it used is then unknown, but the run goes on.
         let read = || {
             Books::read(self.server_pids).unwrap_or_else(|_| Books {
                 own: own_cpu(),

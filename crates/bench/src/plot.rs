@@ -151,7 +151,7 @@ fn draw_latency(svg: &mut String, recorder: &Recorder) {
         );
         return;
     }
-    // One sample beyond the last percentile drawn would be its own percentile.
+    // The axis ends at about the highest percentile that the number of samples can resolve.
     let nines_max = (most as f64).log10().clamp(2.0, 6.0).ceil();
     let lowest = kinds
         .iter()

@@ -1,4 +1,5 @@
-//! What processes used: our own CPU time, and the CPU time and peak memory of server processes, from Linux's books.
+//! Resource usage: the generator's own CPU time, and the CPU time and peak memory of server processes, as Linux reports
+//! them.
 
 use std::io;
 
@@ -7,9 +8,9 @@ use serde::Serialize;
 /// CPU time in seconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 pub(crate) struct Cpu {
-    /// In programs.
+    /// In user mode.
     pub user_seconds: f64,
-    /// In the kernel on their behalf.
+    /// In kernel mode.
     pub system_seconds: f64,
 }
 

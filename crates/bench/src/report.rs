@@ -32,7 +32,7 @@ pub(crate) struct Latency {
 }
 
 impl Latency {
-    /// A summary, or `None` of nothing.
+    /// Summarizes a histogram; `None` if it is empty.
     pub(crate) fn of(histogram: &Histogram<u64>) -> Option<Latency> {
         if histogram.is_empty() {
             return None;
@@ -282,7 +282,7 @@ impl Measured {
     }
 }
 
-/// All of it.
+/// The whole report of a run.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Report {
     /// Which version of torc generated the load.
@@ -433,7 +433,7 @@ fn append_errors(text: &mut String, errors: &[ErrorReport]) {
     }
 }
 
-/// A number with its thousands apart.
+/// A number with separators between its thousands.
 pub(crate) fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

@@ -66,7 +66,7 @@ impl Resp {
         }
     }
 
-    /// The same with `AUTH` before all else.
+    /// Adds `AUTH` at the start of the greeting.
     pub(crate) fn with_key(mut self, key: Option<&[u8]>) -> Resp {
         let Some(key) = key else { return self };
         let rest = std::mem::take(&mut self.greeting);

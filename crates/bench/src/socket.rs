@@ -41,7 +41,7 @@ impl Socket {
         };
         let name = names.get(&node).cloned().unwrap_or_else(|| node.ip().into());
         let mut tls = ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
-        // The pipeline bounds what is written.
+        // rustls needs no buffer limit: the pipeline's depth bounds what is written.
         tls.set_buffer_limit(None);
         let tls = Some(Box::new(tls));
         Ok(Socket { tcp, tls })
@@ -49,7 +49,7 @@ impl Socket {
 }
 
 impl Read for Socket {
-    /// Gives less than fits only if the socket is empty, or has ended.
+    /// Fills less than the buffer only if the socket is empty, or has ended.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some(tls) = &mut self.tls else {
             return self.tcp.read(buffer);

@@ -99,7 +99,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Nothing was given back since the budget was used up.
+    /// True unless a key was given back, and waits to be tried again.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.retries.is_empty()
     }

@@ -154,7 +154,7 @@ fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
     // All are due in the first 100 ms. A busy machine only makes them wait longer.
     let open = slow_of_200(Some(2_000.0));
     assert!(open >= 200, "{open}");
-    // The connection has one under way. Every stall of the machine adds one more.
+    // The closed loop has only one operation in flight during the stall. Every stall of the machine adds one more.
     let closed = slow_of_200(None);
     assert!((1..100).contains(&closed), "{closed}");
 }
@@ -350,7 +350,7 @@ fn a_read_modify_write_writes_the_key_it_read_with_the_context_it_got() {
                 );
                 return Some(format!("{head}{body}").into_bytes());
             }
-            // Plain sets don't occur in this mix's other half: reads. So every write must carry its own key's context.
+            // This mix has only reads and read-modify-writes, so every write must carry its own key's context.
             let fits = text.contains(&format!("\r\ntorc-context: c{key}\r\n"));
             let reply = if fits {
                 "HTTP/1.1 204 No Content\r\n\r\n"

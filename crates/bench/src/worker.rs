@@ -25,10 +25,10 @@ use super::value::Values;
 /// How often timeouts and pauses are looked at.
 const TICK_NS: u64 = 20_000_000;
 
-/// Stands for the timer where other events have the index of a connection.
+/// The timer's token in epoll events. All other tokens are indices of connections.
 const TIMER: u64 = u64::MAX;
 
-/// A run that a number of operations should end is given up when nothing was answered for so many timeouts.
+/// A run that a number of operations should end is given up when nothing was answered for this many timeouts.
 const SILENT_TIMEOUTS_MAX: u64 = 3;
 
 /// What is done so far, for the progress bar: one cache line per worker.
@@ -58,7 +58,8 @@ pub(crate) struct Pace {
     pub timeout_ns: u64,
 }
 
-/// Runs one worker to its end and gives back its measurements. `nodes`: for each connection, those that it may be with.
+/// Runs one worker to its end and gives back its measurements. `nodes` lists, for each connection, the nodes that it
+/// may connect to.
 pub(crate) fn work<P: Protocol>(
     protocol: &P,
     tls: Option<&Tls>,
@@ -100,7 +101,7 @@ pub(crate) fn work<P: Protocol>(
 struct Worker<'a, P> {
     epoll: OwnedFd,
     timer: OwnedFd,
-    /// For when the timer is set.
+    /// The time for which the timer is set.
     timer_ns: Option<u64>,
     connections: Vec<Connection>,
     schedule: Option<Schedule>,
@@ -155,7 +156,7 @@ impl<P: Protocol> Worker<'_, P> {
         if self.timer_ns.replace(deadline_ns) == Some(deadline_ns) {
             return Ok(());
         }
-        // Zero would switch it off.
+        // A wait of zero would disarm the timer.
         let wait_ns = deadline_ns.saturating_sub(now_ns).max(1);
         let once = Itimerspec {
             it_interval: Timespec::default(),

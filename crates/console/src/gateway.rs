@@ -26,13 +26,13 @@ use torc_host::http_response::respond;
 
 use crate::pages::{self, Host};
 
-/// A browser opens six.
+/// The most connections at a time. A browser opens six.
 const CONNECTIONS_MAX: usize = 256;
-/// More than any route of a node takes from the console.
+/// The largest request body: more than any route of a node takes from the console.
 const BODY_BYTES_MAX: usize = 16 << 20;
 const ACCEPT_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// What answers the requests that have the key.
+/// Answers the requests that carry the gateway's key.
 pub trait Backend: Send + Sync + 'static {
     const HOST: Host;
 
@@ -47,7 +47,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// With port 0 the system chooses.
+    /// Listens on a port of loopback. With port 0 the system chooses one.
     ///
     /// # Errors
     /// The port is taken.
@@ -105,7 +105,7 @@ async fn answer<B: Backend>(backend: &B, key: &Secret, request: Request<Incoming
     };
     let reply = backend.answer(&head, body.to_bytes()).await;
     if reply.status == StatusCode::UNAUTHORIZED {
-        // The page would take it for a refusal of its own key.
+        // The page would take the cluster's refusal for a refusal of the gateway's key.
         let text = "the cluster refuses torc's key, or wants one; start `torc console` with a --profile that works";
         return Problem::new(Code::Forbidden, text).reply();
     }

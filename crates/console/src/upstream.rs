@@ -13,12 +13,12 @@ use torc_core::model::outcome::Certainty;
 use torc_frontends::http::{Code, HttpReply, Problem};
 use torc_host::http_client::{Answer, Connection, Credentials, Endpoint};
 
-/// Longer than a request's usual deadline, and than a relay between nodes.
+/// How long to wait for a node's answer: longer than a request's usual deadline, and than a relay between nodes.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
-/// A node may be just closing a connection that has been idle for longer.
+/// A connection that has been idle for longer is not reused: the node may be just closing it.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(3);
 const IDLE_CONNECTIONS_MAX: usize = 32;
-/// The longest value, as JSON, and siblings beside it.
+/// The largest answer: enough for the longest value as JSON, with siblings beside it.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 const REQUEST_HEADERS: [&str; 6] = [
     "accept",
@@ -81,7 +81,7 @@ impl Upstream {
                 Ok(answer) => return reply_of(answer),
                 Err(problem) => problem,
             };
-            // Noted at once: the browser may give up before the last node is asked.
+            // The preference is updated at once: the browser may give up before the last node is asked.
             if nodes.len() > 1 {
                 self.state().preferred = Some(nodes[(at + 1) % nodes.len()].clone());
             }

@@ -7,7 +7,7 @@ pub fn one_line(text: impl AsRef<[u8]>) -> String {
     escaped(text.as_ref(), &[])
 }
 
-/// The same for text of several lines.
+/// Like [`one_line`], for text of several lines.
 pub fn plain_lines(text: &str) -> String {
     escaped(text.as_bytes(), &['\n'])
 }

@@ -9,7 +9,7 @@ use torc_core::access::Secret;
 
 const FORM: &str = "write the lines `aws_access_key_id = ID` and `aws_secret_access_key = KEY`";
 
-/// Takes numbered lines.
+/// Parses the file's lines, each with its line number.
 pub(super) fn parse(lines: &[(usize, Secret)]) -> anyhow::Result<Credentials> {
     let (mut profiles, mut profile) = (BTreeMap::<_, BTreeMap<_, _>>::new(), "default".to_owned());
     for (number, line) in lines {

@@ -22,12 +22,12 @@ use crate::files::secrets;
 use crate::http_client;
 use crate::tls::pem;
 
-/// How long somebody who waits for an answer waits for the target.
+/// The timeout of a request to the target while a client or an operator waits for the answer.
 pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
-/// A listing reads so many manifests, the cluster's own first.
+/// A listing reads at most this many manifests, the cluster's own first.
 const MANIFESTS_MAX: usize = 200;
 
-/// No connection is made yet.
+/// Opens the target. No connection is made yet.
 ///
 /// # Errors
 /// There is no target, or a file of the settings can't be used.
@@ -76,7 +76,7 @@ pub fn block_on<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Error::Refused(format!("cannot start a runtime: {error}")))?;
     let result = runtime.block_on(request);
-    // A folder may hang.
+    // The runtime is not waited for, since a call on a mounted folder may hang.
     runtime.shutdown_background();
     result
 }
@@ -98,13 +98,16 @@ pub async fn open_aside(config: &BackupConfig) -> Result<Archive> {
     }
 }
 
+/// Reads a file of S3 credentials.
+///
 /// # Errors
 /// The file holds no credentials for S3. The caller names it.
 pub fn read_credentials(path: &Path) -> anyhow::Result<Credentials> {
     credentials::parse(&secrets::read_lines(path)?)
 }
 
-/// `None` if there is no authority to trust. The system's count too: a role's credentials come from a public server.
+/// The TLS configuration for the target; `None` if there is no authority to trust. The system's authorities count too:
+/// a role's credentials come from a public server.
 fn trust(ca_file: &Path) -> anyhow::Result<Option<Arc<ClientConfig>>> {
     let mut roots = None;
     if let Some(path) = given(ca_file) {
@@ -114,7 +117,7 @@ fn trust(ca_file: &Path) -> anyhow::Result<Option<Arc<ClientConfig>>> {
     Ok(http_client::Credentials::new(roots, None).tls().ok())
 }
 
-/// Equal at nodes that have the same target and key.
+/// A hash that is equal at nodes that have the same target and key.
 ///
 /// # Errors
 /// There is no target, or the keys can't be read.
@@ -123,8 +126,10 @@ pub fn fingerprint(config: &BackupConfig) -> Result<u64> {
     Ok(XxHash3_64::oneshot(parts.map(String::as_str).join("\n").as_bytes()))
 }
 
+/// Reads the keys of `backup.key_file`.
+///
 /// # Errors
-/// There is no target, or they can't be read.
+/// There is no target, or the keys can't be read.
 pub fn keys(config: &BackupConfig) -> Result<Keys> {
     if config.to.is_empty() {
         let text = "this node has no target for backups; set `backup.to` at every node, and restart them";

@@ -9,7 +9,7 @@ use anyhow::ensure;
 #[derive(Debug)]
 pub struct Account {
     uid: u32,
-    /// Its own group first.
+    /// The account's groups, its primary group first.
     groups: Vec<u32>,
 }
 

@@ -27,7 +27,7 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     unopened.or_else(unwritable).into_iter().chain(unsuitable).collect()
 }
 
-/// For a node that does not run. One that runs knows its space better.
+/// Checks the free disk space for a node that is not running. A running node knows its needs better.
 pub(super) fn check_space(config: &Config) -> Option<Finding> {
     let disk = rustix::fs::statvfs(nearest_existing(&config.dir)).ok()?;
     let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), config.free_space_min.0);
@@ -37,11 +37,11 @@ pub(super) fn check_space(config: &Config) -> Option<Finding> {
     }
 }
 
-/// A finding if less room is left than `needed` once more, and a tenth of the data.
+/// A finding if the free space is less than twice `needed_bytes` plus a tenth of the data.
 pub fn low_space(free_bytes: u64, needed_bytes: u64, data_bytes: u64) -> Option<Finding> {
     let (free, needed) = (free_bytes >> 20, needed_bytes >> 20);
     let cause = format!("{free} MiB are free on the disk, and below {needed} MiB values are refused");
-    // A store that has not looked at its disk yet knows no need.
+    // A store that has not measured its disk yet reports a need of 0.
     let is_low = needed_bytes > 0 && free_bytes < needed_bytes.saturating_mul(2).saturating_add(data_bytes / 10);
     is_low.then(|| table::DISK_LOW.found(cause))
 }
@@ -56,7 +56,7 @@ fn nearest_existing(dir: &Path) -> &Path {
     dir.ancestors().find(|it| it.exists()).unwrap_or(Path::new("."))
 }
 
-/// The numbers are those of statfs(2).
+/// The name of the directory's file system, if that is unsuitable. The magic numbers are those of statfs(2).
 #[cfg(target_os = "linux")]
 fn unsuitable_kind(dir: &Path) -> Option<&'static str> {
     match rustix::fs::statfs(dir).ok()?.f_type as u32 {

@@ -31,7 +31,7 @@ impl Config {
                  stop it, empty its directory and start it again. If not, take them out of `join`"
             ))
         } else {
-            // New nodes with the same list come to this one, so its data may well be the cluster's.
+            // New nodes with the same `join` list will join this one, so its data may well be the cluster's.
             Some(format!(
                 "this node is the only member of its cluster: {others} of `join` have yet to join it. If they run and \
                  do not join, they may be in another cluster: see \"Founding and joining\" in \

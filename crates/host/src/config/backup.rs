@@ -107,7 +107,7 @@ impl BackupConfig {
                     refuse("`backup.to` is in S3", "that needs one source of credentials", advice);
                 }
             }
-            // It is not shown: a URL may hold a password.
+            // The target is not repeated in the message: a URL may hold a password.
             _ => refuse(
                 "`backup.to`",
                 "it names no target",

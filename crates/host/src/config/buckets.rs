@@ -69,7 +69,7 @@ impl BucketConfig {
         };
         match bucket.mode {
             Mode::Available => bucket,
-            // The other settings ask for less than every consistent bucket gives.
+            // A consistent bucket ignores the other settings: it gives more than any of them asks for.
             Mode::Consistent => Bucket {
                 n: bucket.n,
                 ttl_seconds: bucket.ttl_seconds,

@@ -15,7 +15,8 @@ impl Config {
             return self.advertise.clone();
         }
         let host = match self.advertise.as_str() {
-            // A node that stays alone needs no better one. Joining nodes from other machines are told what is missing.
+            // A node that stays alone needs no better address. Nodes that join from other machines are told what is
+            // missing.
             "" if is_unspecified(&self.host) => "localhost",
             "" => &self.host,
             host => host,
@@ -23,7 +24,7 @@ impl Config {
         join_host(host, self.base_port)
     }
 
-    /// The same for clients.
+    /// `host:base_port` under which clients find this node.
     pub fn advertised_to_clients(&self) -> String {
         match self.client_advertise.as_str() {
             "" => self.advertised(),

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// No duration needs more, and `humantime` panics on a longer text that adds up to 2⁶⁴ seconds.
+/// The longest text accepted. No duration needs more, and `humantime` panics on a longer text that adds up to 2⁶⁴
+/// seconds.
 const TEXT_BYTES_MAX: usize = 26;
 
 /// What a bare number counts.
@@ -42,7 +43,7 @@ impl Unit {
     pub fn parse(self, text: &str) -> Result<Duration, String> {
         let ((name, length), text) = (self.name_and_length(), text.trim());
         let duration = if let Ok(count) = text.parse::<f64>() {
-            // The largest whole number, which scripts give for "never", is a little more as a float.
+            // The largest integer, which scripts give for "never", rounds up as a float, and so is clamped.
             let seconds = (count * length.as_secs_f64()).min(i64::MAX as f64);
             Duration::try_from_secs_f64(seconds).ok().filter(|_| count.is_finite())
         } else if text

@@ -50,7 +50,8 @@ impl Config {
     /// Takes this node's settings from its entry, and makes `join` of all entries unless it is set. `origins` names
     /// what was set.
     pub(super) fn adopt_members(&mut self, origins: &BTreeMap<String, Origin>, problems: &mut Vec<Problem>) {
-        // The first of `join` founds, and all must agree on who that is, whatever the order of their files.
+        // The first node of `join` founds the cluster, and all nodes must agree on which that is, whatever the order in
+        // their files.
         self.members.sort_by(|one, other| one.name.cmp(&other.name));
         self.validate_members(problems);
         match self.members.iter().find(|member| member.name == self.name) {

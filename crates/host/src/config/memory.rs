@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 
 use super::{ByteSize, Config};
 
-/// What the process takes beyond `memory_max`, with some to spare.
+/// The memory that the process takes beyond `memory_max`, with some to spare.
 const ON_TOP_BYTES: u64 = 192 << 20;
 const MEMORY_BYTES_MIN: u64 = 32 << 20;
 /// Above `memory.high` the kernel throttles a process almost to a halt, so that binds as `memory.max` does.
 const LIMITS_V2: &[&str] = &["memory.max", "memory.high"];
-/// The soft limit of version 1 binds only while the whole machine is short, and that with swap is never the lower one.
+/// Of cgroup v1 only the hard limit counts: the soft limit binds only while the whole machine is short of memory, and
+/// the limit that includes swap is never the lower one.
 const LIMITS_V1: &[&str] = &["memory.limit_in_bytes"];
 
 /// The machine's memory; `None` where the system does not say.
@@ -22,9 +23,9 @@ pub fn machine_bytes() -> Option<u64> {
 /// The memory limits of a process, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Limits {
-    /// The lowest of its cgroup and of those above it.
+    /// The lowest limit of the process's cgroup and of those above it.
     lowest: u64,
-    /// Its own cgroup has one. Otherwise it shares the limit with others.
+    /// True if the process's own cgroup has a limit. Otherwise it shares the limit with others.
     has_own: bool,
 }
 
@@ -42,7 +43,8 @@ pub fn cgroup_limit_bytes() -> Option<u64> {
     limits().map(|limits| limits.lowest)
 }
 
-/// The default of `memory_max` under a cgroup's limit. One that is shared, such as a slice's, can only lower it.
+/// The default of `memory_max` under a cgroup's limit. A limit that is shared, such as a systemd slice's, can only
+/// lower the default.
 pub(super) fn default_max() -> Option<ByteSize> {
     let limits = limits()?;
     Some(share_of(limits.lowest)).filter(|share| limits.has_own || share.0 < Config::default().memory_max.0)
@@ -89,15 +91,15 @@ fn limits_in(root: &Path, membership: &str, machine_bytes: u64) -> Option<Limits
     })
 }
 
-/// Version 1 tells the lowest limit above a cgroup, also of those that a container can't see.
+/// The lowest limit above a cgroup. cgroup v1 reports it, including the limits of cgroups that a container can't see.
 fn inherited_limit(group: &Path) -> Option<u64> {
     let text = std::fs::read_to_string(group.join("memory.stat")).ok()?;
     text.lines()
         .find_map(|line| line.strip_prefix("hierarchical_memory_limit ")?.parse().ok())
 }
 
-/// The `memory_max` of a node that may use so much: half, since the kernel's page cache counts against a limit too.
-/// Where the usual default fits, it is never less than that, or memory buckets might not fit after an upgrade.
+/// The `memory_max` of a node that may use `limit_bytes`: half, since the kernel's page cache counts against a limit
+/// too. Where the usual default fits, it is never less than that, or memory buckets might not fit after an upgrade.
 pub fn share_of(limit_bytes: u64) -> ByteSize {
     let (fitting, usual) = (limit_bytes.saturating_sub(ON_TOP_BYTES), Config::default().memory_max.0);
     let bytes = if fitting >= usual {

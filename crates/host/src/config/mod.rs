@@ -270,7 +270,8 @@ impl Config {
         Seals::new(&self.secret, &self.secret_other)
     }
 
-    /// The same in a cluster that may have drawn a secret of its own, which counts unless `secret` is set.
+    /// Like [`Self::seals`], in a cluster that may have drawn a secret of its own. That one counts unless `secret` is
+    /// set.
     #[must_use]
     pub fn seals_in(&self, cluster: &Cluster) -> Seals {
         match cluster.access().and_then(|access| access.secret()) {

@@ -29,7 +29,7 @@ pub struct ScalingConfig {
 pub enum Executor {
     /// A line for `sh`.
     Command(String),
-    /// It gets a POST.
+    /// A URL that gets a POST.
     Webhook(Uri),
     /// The scale subresource of a StatefulSet, behind `kubectl proxy`.
     KubernetesProxy(Uri),
@@ -57,7 +57,7 @@ impl Default for ScalingConfig {
 }
 
 impl ScalingConfig {
-    /// `None`: off.
+    /// The autoscaler's mode; `None` if it is off.
     pub fn mode(&self) -> Option<ScalingMode> {
         match self.mode.as_str() {
             "propose" => Some(ScalingMode::Propose),
@@ -81,7 +81,7 @@ impl ScalingConfig {
         }
     }
 
-    /// The one that is named, if any.
+    /// The executor that the settings name, if any.
     pub fn executor(&self) -> Option<Executor> {
         let command = (!self.command.is_empty()).then(|| Executor::Command(self.command.clone()));
         let webhook = plain_url(&self.webhook).map(Executor::Webhook);

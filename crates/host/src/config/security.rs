@@ -67,7 +67,7 @@ impl Config {
         given(&self.token_file).is_some() || given(&self.tls.peer_cert_file).is_some()
     }
 
-    /// True if it has only a password, and so opens no peer port.
+    /// True if the node has only a password, and so opens no peer port.
     pub fn must_be_alone(&self) -> bool {
         self.is_secured() && !self.has_peer_tls()
     }
@@ -76,7 +76,7 @@ impl Config {
         self.allow.contains(&exception)
     }
 
-    /// True if it takes and makes no plain links.
+    /// True if the node neither accepts nor opens plain links.
     pub fn is_tls_only(&self) -> bool {
         self.is_secured() && !self.allows(Allow::PlainPeers)
     }
@@ -108,7 +108,7 @@ impl Config {
             ("tls.peer_cert_file", &mut self.tls.peer_cert_file),
             ("tls.peer_key_file", &mut self.tls.peer_key_file),
         ] {
-            // Later errors name the path.
+            // Later errors show the path, so a secret that was given in its place must be caught here.
             let text = path.as_os_str().as_encoded_bytes();
             if (Token::parse(text).is_ok() || text.starts_with(b"-----")) && !path.exists() {
                 let what = format!("`{field}` looks like the content of a file");

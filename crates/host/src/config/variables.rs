@@ -3,7 +3,7 @@
 use super::fields::{FIELDS, variable};
 use super::layers::nearest;
 
-/// Read by the command line.
+/// The variables that are no settings of a node, but that the command line reads.
 const OTHERS: [&str; 3] = ["TORC_ADDR", "TORC_CONFIG", "TORC_PROFILE"];
 
 /// Names the variables of this process that begin with `TORC_` and set nothing. They are no problem: others may have

@@ -57,7 +57,7 @@ fn set_file_owner(owner: Account, writes_anywhere: bool) -> anyhow::Result<()> {
 
     #[allow(unsafe_code)]
     unsafe extern "C" {
-        // Both return the previous id, whether they succeed or not.
+        // Both calls return the previous id, whether they succeed or not.
         safe fn setfsuid(uid: u32) -> u32;
         safe fn setfsgid(gid: u32) -> u32;
     }
@@ -75,7 +75,7 @@ fn set_file_owner(owner: Account, writes_anywhere: bool) -> anyhow::Result<()> {
     setfsgid(owner.gid);
     // The kernel has cleared root's rights over files along with the change.
     let mut kept = capabilities(None)?;
-    // A container's root lacks the right that is only for reading.
+    // In a container, root lacks `CAP_DAC_READ_SEARCH`, the capability that is only for reading.
     kept.effective = match writes_anywhere || !rights.effective.contains(CapabilitySet::DAC_READ_SEARCH) {
         true => rights.effective,
         false => kept.effective | CapabilitySet::DAC_READ_SEARCH,

@@ -16,7 +16,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// `None` if the file belongs to root.
+    /// The account that owns a file; `None` if that is root.
     pub fn owning(file: &Metadata) -> Option<Self> {
         let (uid, gid) = (file.uid(), file.gid());
         (uid != 0).then_some(Self { uid, gid })
@@ -58,7 +58,7 @@ impl Account {
 pub const WRITTEN: Access = Access::READ_OK.union(Access::WRITE_OK);
 pub const FOLDER: Access = WRITTEN.union(Access::EXEC_OK);
 
-/// Whose a file is that this process may not read, and what to do; `None` if its folder is closed too.
+/// Says who owns a file that this process may not read, and what to do; `None` if its folder is inaccessible too.
 pub fn why_unreadable(path: &Path) -> Option<String> {
     let (rights, uid) = (rights_of(&fs::metadata(path).ok()?), geteuid().as_raw());
     let path = shell_word(&path.to_string_lossy());

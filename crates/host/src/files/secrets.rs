@@ -11,10 +11,10 @@ use torc_core::access::{KeyHash, Secret};
 
 use crate::files::permissions;
 
-/// There is no slow hash and no lockout, so a shorter password could be guessed.
+/// The shortest key. There is no slow hash and no lockout, so a shorter password could be guessed.
 const KEY_CHARS_MIN: usize = 16;
 const KEY_BYTES_MAX: usize = 1_024;
-/// More than a bundle of all public certificate authorities.
+/// The largest file that is read: more than a bundle of all public certificate authorities.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// 256 random bits, as 64 hex digits.
@@ -106,7 +106,7 @@ pub fn read_keys(path: &Path) -> anyhow::Result<Vec<Secret>> {
         Ok(key)
     };
     let lines = read_lines(path)?;
-    // Its first line would be a password that everybody knows.
+    // A PEM file is refused: its first line would be a password that everybody knows.
     let is_pem = lines.iter().any(|(_, line)| line.expose().starts_with(b"-----BEGIN "));
     ensure!(
         !is_pem,
@@ -115,7 +115,7 @@ pub fn read_keys(path: &Path) -> anyhow::Result<Vec<Secret>> {
     lines.into_iter().map(check).collect()
 }
 
-/// A path as errors show it. People give a key where the name of its file is asked for.
+/// A path as errors show it. People sometimes give a key in place of its file's name, and that must not be repeated.
 pub fn shown(path: &Path) -> String {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     match name.len() >= 32 && name.iter().all(u8::is_ascii_hexdigit) && !path.exists() {

@@ -1,4 +1,4 @@
-//! Whom a client trusts, and the key that it shows. The key goes only to a verified server, or to this machine.
+//! A client's trusted authorities and its key. The key goes only to a verified server, or to this machine.
 
 use std::io;
 use std::net::IpAddr;

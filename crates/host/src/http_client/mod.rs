@@ -25,10 +25,10 @@ use torc_core::access::Secret;
 pub use credentials::{Credentials, server_name};
 pub use endpoint::Endpoint;
 
-/// For the connection and its TLS handshake together.
+/// The timeout for the connection and its TLS handshake together.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// More than the event of the largest transaction.
+/// The longest line of an event stream: more than the event of the largest transaction.
 const LINE_BYTES_MAX: usize = 1 << 30;
 
 /// An answer, whatever its status.
@@ -92,7 +92,7 @@ impl Connection {
 
     async fn connect(endpoint: &Endpoint, credentials: &Credentials) -> Result<Self, ConnectError> {
         match endpoint {
-            // The socket knows its caller by the uid.
+            // No key is sent over the Unix socket, which knows its caller by the uid.
             Endpoint::Unix(path) => {
                 let stream = UnixStream::connect(path).await.map_err(ConnectError::Socket)?;
                 Self::over(stream, "localhost", None).await

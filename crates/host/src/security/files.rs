@@ -17,7 +17,7 @@ use crate::tls::peers::Realm;
 use crate::tls::token::Token;
 use crate::tls::{self, pem};
 
-/// Whom a node takes for a peer, and what it shows to them.
+/// The certificates by which a node recognises its peers, and those that it shows to them.
 #[derive(Clone, Debug, Default)]
 pub struct PeerTrust {
     of_tokens: Option<Arc<Realm>>,

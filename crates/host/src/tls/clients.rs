@@ -15,7 +15,7 @@ pub const DAY_SECONDS: u64 = 86_400;
 /// 2025-01-01, in seconds since 1970: no right clock shows an earlier day.
 const A_PAST_DAY: u64 = 1_735_689_600;
 const AUTHORITY_DAYS: u64 = 20 * 365 + 5;
-/// A node issues a new certificate every day.
+/// How many days a node's certificate is valid. The node issues a new one every day.
 const CERTIFICATE_DAYS: u64 = 30;
 
 /// A new authority. P-256 is the curve that every client knows. `now` is in seconds since 1970.

@@ -20,11 +20,11 @@ use crate::tls::{pem, provider};
 /// One way in which nodes prove themselves to one another.
 #[derive(Debug)]
 pub struct Realm {
-    /// Both ends must have it in their certificates.
+    /// The name that both ends must have in their certificates.
     pub name: ServerName<'static>,
     pub server: Arc<ServerConfig>,
     pub client: Arc<ClientConfig>,
-    /// What this node shows.
+    /// The certificate that this node shows, with its key.
     pub own: Arc<CertifiedKey>,
     roots: Arc<RootCertStore>,
     verifier: Arc<NamedCaller>,

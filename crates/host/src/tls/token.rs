@@ -16,7 +16,7 @@ use crate::tls::{END_OF_TIME, authority_params, certified, date, fingerprint, le
 /// The name in all certificates that come from a token. No host has it (RFC 6761).
 pub const PEER_NAME: &str = "peer.torc.invalid";
 const DIGITS: usize = 64;
-/// A rotation needs two.
+/// The most tokens in a file. A rotation needs two.
 const TOKENS_MAX: usize = 8;
 /// These two can never change: nodes of different releases must derive the same authority.
 const SALT: &[u8] = b"torc";
@@ -29,7 +29,7 @@ const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 
 pub struct Token(Secret);
 
 impl Token {
-    /// A new one.
+    /// Draws a new token.
     ///
     /// # Errors
     /// The system has no randomness.
@@ -40,7 +40,7 @@ impl Token {
     /// Reads a token. A passphrase is refused: anybody could test guesses against any node's certificate, offline.
     ///
     /// # Errors
-    /// Why it is none, without the text.
+    /// Why the text is no token. The error does not repeat it.
     pub fn parse(text: &[u8]) -> anyhow::Result<Self> {
         let advice = "a token is 64 random hex digits, from `torc token new FILE` or `openssl rand -hex 32`";
         ensure!(
@@ -72,7 +72,7 @@ impl Token {
         Secret::new([self.0.expose(), b"\n"].concat())
     }
 
-    /// Names it without revealing it.
+    /// Identifies the token without revealing it.
     pub fn fingerprint(&self) -> String {
         fingerprint(&self.key())
     }
