@@ -8,7 +8,7 @@ use serde_json::Value;
 use ureq::http::{Request, Response};
 use ureq::{Agent, RequestBuilder};
 
-/// Longer than any request of the load is allowed to take at the server.
+/// The timeout for an answer: longer than any request of the load is allowed to take at the server.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// What every request of DynamoDB's protocol has. The signature has the form of one, and is not valid.
@@ -64,7 +64,7 @@ impl Client {
             .timeout_recv_body(Some(ANSWER_TIME_MAX))
             .timeout_connect(Some(Duration::from_secs(1)))
             .http_status_as_error(false)
-            // 300 is several siblings, not another place.
+            // The status 300 means several siblings, not a redirect.
             .max_redirects(0)
             .max_redirects_will_error(false)
             .max_idle_connections_per_host(2)
@@ -121,7 +121,7 @@ impl Client {
         Ok(serde_json::from_str(&answer.body)?)
     }
 
-    /// The same with more headers, whatever its answer is.
+    /// Like [`Self::dynamodb`] with more headers, whatever its answer is.
     ///
     /// # Errors
     /// As [`Self::get`].
@@ -193,7 +193,8 @@ fn read(answer: Result<Response<ureq::Body>, ureq::Error>) -> Result<Answer, Str
     })
 }
 
-/// Kinds are counted; addresses and numbers would make each its own.
+/// Names the kind of an error. Kinds are counted, so addresses and numbers are left out: they would make each error a
+/// kind of its own.
 fn kind_of(error: &ureq::Error) -> String {
     match error {
         ureq::Error::Timeout(_) => "timeout".to_owned(),

@@ -11,7 +11,7 @@ use crate::server::Server;
 const HEALING_TIME_MAX: Duration = Duration::from_secs(60);
 
 pub struct Leader {
-    /// Its place in the lists of the [`Server`].
+    /// The leader's index in the lists of the [`Server`].
     pub node: usize,
     term: u64,
     bucket: &'static str,
@@ -38,7 +38,7 @@ impl Leader {
         }
     }
 
-    /// Checks that it is dead and that another node has taken over, and starts it again.
+    /// Checks that the leader is dead and that another node has taken over, and starts it again.
     pub fn revive(&self, server: &mut Server) -> anyhow::Result<()> {
         ensure!(
             group(server, self.node, self.bucket).is_none(),

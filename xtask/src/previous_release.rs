@@ -12,7 +12,7 @@ const BUILD_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Release 0.3.0.
 pub const COMMIT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
 
-/// Builds it as the tests are built, once, and says where the program is.
+/// Builds the previous release once, as the tests are built, and returns the path of its program.
 pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = root.join("target/releases").join(COMMIT);
     let program = folder.join("torc");

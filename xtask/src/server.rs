@@ -32,7 +32,7 @@ const PORTS: u16 = 80;
 pub enum Durability {
     /// After its sync: Redis `appendfsync always`, Torc `synced`.
     Always,
-    /// Before: Redis `appendfsync everysec`, Torc `buffered`.
+    /// Before its sync: Redis `appendfsync everysec`, Torc `buffered`.
     EverySecond,
 }
 
@@ -67,13 +67,13 @@ pub enum Kind {
     TorcOfShards(u16),
     /// `torc dev` with three nodes.
     TorcDev,
-    /// The same, and each node can be told to fail.
+    /// Like `TorcDev`, and each node can be told to fail.
     TorcDevThatFails,
     /// Three nodes with `--redis consistent`.
     TorcDevAsRedis,
-    /// The same with `redis_cluster`.
+    /// Like `TorcDevAsRedis`, with `redis_cluster`.
     TorcDevAsRedisCluster,
-    /// The same with `--secure`.
+    /// Like `TorcDevAsRedisCluster`, with `--secure`.
     TorcDevSecured,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
@@ -94,7 +94,7 @@ pub struct Server {
     kind: Kind,
     program: PathBuf,
     folder: PathBuf,
-    /// Of a Redis, beside its address and folder.
+    /// The arguments of a Redis, beside its address and folder.
     arguments: Vec<String>,
     base_port: u16,
     children: Vec<Child>,
@@ -124,12 +124,12 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "release").map(|()| root.join("target/release/torc"))
 }
 
-/// Builds it as packages have it, which takes much longer: for measurements.
+/// Builds `torc` as packages have it, which takes much longer: for measurements.
 pub fn build_as_shipped(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "dist").map(|()| root.join("target/dist/torc"))
 }
 
-/// Builds it as the tests do.
+/// Builds `torc` as the tests do.
 pub fn build_quickly(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "dev").map(|()| root.join("target/debug/torc"))
 }
@@ -151,7 +151,7 @@ impl Server {
         Ok(server)
     }
 
-    /// The same for a Redis, whose arguments decide its durability.
+    /// Like `start`, for a Redis, whose arguments decide its durability.
     pub fn start_with(kind: Kind, program: &Path, folder: &Path, arguments: Vec<String>) -> anyhow::Result<Server> {
         let mut server = Server {
             kind,
@@ -218,7 +218,7 @@ impl Server {
         rustix::process::kill_process(pid, Signal::KILL).context("cannot kill the node")
     }
 
-    /// Starts it again, as a person would.
+    /// Starts a killed node again, as a person would.
     pub fn start_node(&mut self, index: usize) -> anyhow::Result<()> {
         let config = self.folder.join(format!("n{}/torc.toml", index + 1));
         let child = children::start(serve(&self.program, &config)?.envs(self.kind.variables()), "torc serve")?;
@@ -346,7 +346,7 @@ impl Server {
             .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"))
             .args((self.kind == Kind::TorcDevSecured).then_some("--secure"))
             .envs(self.kind.variables());
-        // They make backups only on request.
+        // These clusters get a target for backups, but make them only on request.
         if matches!(self.kind, Kind::TorcDevThatFails | Kind::TorcDevAsRedis) {
             let backups = self.folder.join("backups");
             std::fs::create_dir_all(&backups)?;
@@ -360,7 +360,7 @@ impl Server {
         }
         let mut child = children::start(command.stdout(Stdio::piped()), "torc dev")?;
         let stdout = child.stdout.take().context("torc dev has a stdout")?;
-        // Kept first, so that a cluster that never gets ready is ended too.
+        // The child is recorded first, so that a cluster that never gets ready is ended too.
         self.children.push(child);
         let (sender, lines) = std::sync::mpsc::channel();
         std::thread::spawn(move || {

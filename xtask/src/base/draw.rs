@@ -5,17 +5,17 @@
 pub struct Draw(u64);
 
 impl Draw {
-    /// Another stream of numbers for each `stream`.
+    /// A generator for a seed. Each `stream` gives other numbers.
     pub fn new(seed: u64, stream: u64) -> Self {
         Self(seed ^ stream.wrapping_mul(0x9e37_79b9_7f4a_7c15))
     }
 
-    /// One of them; there must be one.
+    /// A random element; `all` must not be empty.
     pub fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
         all[self.below(all.len() as u64) as usize]
     }
 
-    /// Less than `bound`.
+    /// A random number below `bound`.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut word = self.0;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// Colours that stand out from both.
+/// Colours that stand out on both a light and a dark page.
 pub const GREY: &str = "#808890";
 pub const BLUE: &str = "#2f8fd0";
 pub const RED: &str = "#e05a3a";

@@ -10,7 +10,7 @@ const ROW_HEIGHT: f64 = 24.0;
 /// Room for the number at the end of a panel.
 const LABEL_WIDTH: f64 = 60.0;
 
-/// None if Torc has run alone.
+/// Draws the chart as SVG; `None` if Torc has run alone.
 pub fn draw(title: &str, standings: &[Standing]) -> Option<String> {
     let most = standings.iter().filter_map(Standing::ratio).reduce(f64::max)?.max(1.0);
     let (cases, pipelines) = standing::axes(standings);

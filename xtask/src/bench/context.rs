@@ -34,7 +34,7 @@ impl Bench {
         generator.fill(&server)
     }
 
-    /// Torc's and those of the rivals, which are installed if need be.
+    /// The versions of Torc and of the rivals, which are installed if need be.
     pub fn versions(&self, rivals: &[Rival]) -> anyhow::Result<Vec<String>> {
         let torc = children::said(Command::new(&self.program).arg("--version"));
         let rivals = rivals.iter().map(|rival| rival.version(&self.root));

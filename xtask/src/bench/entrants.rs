@@ -32,7 +32,7 @@ pub enum Role {
 pub struct Entrant {
     pub name: String,
     pub server: Server,
-    /// The one that it is measured in.
+    /// The Redis database in which the server is measured.
     pub database: u8,
 }
 
@@ -85,7 +85,7 @@ impl Entrant {
         Self::start_as(bench, name, role, durability, torc, more)
     }
 
-    /// The same for one of several in a role. The name is also that of its folder.
+    /// Like `start`, for one of several servers in the same role. The name is also that of its folder.
     pub fn start_as(
         bench: &Bench,
         name: String,

@@ -197,7 +197,7 @@ pub struct SizeOptions {
 
 impl Options {
     pub(super) fn wants(&self, part: Part) -> bool {
-        // The others have nothing of Redis's to be checked against.
+        // The other parts have nothing of Redis's to be checked against.
         let is_possible = !self.self_check || part == Part::Single;
         is_possible && self.only.map_or(part != Part::Size, |only| only == part)
     }
@@ -215,7 +215,7 @@ impl Options {
         }
     }
 
-    /// That of the parts that have none of their own.
+    /// The pace of the parts that have none of their own.
     pub(super) fn common_pace(&self) -> Pace {
         // Differences of a few percent need many runs.
         let (rounds, seconds) = if self.only == Some(Part::Security) {
@@ -239,7 +239,7 @@ impl Options {
         Rival::value_variants().iter().copied().filter(is_wanted).collect()
     }
 
-    /// For a part that has only this rival: it, or none.
+    /// The rivals of a part that can use only this one: `only` if it is selected, else none.
     pub(super) fn rival(&self, only: Rival) -> Vec<Rival> {
         self.rivals().into_iter().filter(|rival| *rival == only).collect()
     }

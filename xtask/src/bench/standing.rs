@@ -15,7 +15,7 @@ pub struct Standing {
     pub pipeline: u64,
     torc: Runs,
     others: Vec<Runs>,
-    /// The place in `others` of the one that ratios are over.
+    /// The index in `others` of the server whose rate is the denominator of the ratios.
     reference: Option<usize>,
 }
 

@@ -80,7 +80,8 @@ impl ValkeyBenchmark {
     }
 }
 
-/// Its last line has the test, the rate, and then milliseconds: mean, least, p50, p95, p99 and most.
+/// Parses the output of `valkey-benchmark`. Its last line has the test, the rate, and then milliseconds: mean, least,
+/// p50, p95, p99 and most.
 fn read(said: &str, operations: u64) -> anyhow::Result<Answered> {
     ensure!(!said.contains("Error"), "valkey-benchmark met an error: {said}");
     let cells = Vec::from_iter(said.lines().last().unwrap_or_default().split(','));

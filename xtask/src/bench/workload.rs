@@ -11,7 +11,7 @@ const LIMITER: &str = "local count = redis.call('INCR', KEYS[1]) \
                        if count == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end \
                        return count";
 const BEGIN_WINDOWS: &str = "for at = 2, #ARGV do redis.call('SET', ARGV[at], 1, 'PX', ARGV[1]) end return 0";
-/// It outlasts the runs. Otherwise a slower server would begin more windows for each call.
+/// The limiter's window, which outlasts the runs. Otherwise a slower server would begin more windows for each call.
 const WINDOW_MS: u64 = 3_600_000;
 
 /// Elements of one command while filling. Kvrocks syncs each command of a pipeline by itself, so they are large.
@@ -27,10 +27,10 @@ const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ012
 pub enum Workload {
     Get,
     Set,
-    /// Of the fields of one hash.
+    /// `HSET` of the fields of one hash.
     Hset,
     Incr,
-    /// To one list, which grows.
+    /// `LPUSH` to one list, which grows.
     Lpush,
     /// New scores for the members of one sorted set.
     Zadd,

@@ -32,7 +32,7 @@ use self::scenarios::meter::{self, Meter};
 use self::scenarios::{calm, rotation, rounds, securing, stages, upgrade, wave};
 use crate::{children, server};
 
-/// Runs it with the flags of `words`, and with those that name programs.
+/// Runs `cargo xtask chaos` with the flags of `words`, and with those that name programs.
 pub fn check(root: &Path, words: &str, programs: &[(&str, &Path)]) -> anyhow::Result<()> {
     #[derive(Parser)]
     struct Line {
@@ -46,7 +46,7 @@ pub fn check(root: &Path, words: &str, programs: &[(&str, &Path)]) -> anyhow::Re
     run(root, &Line::try_parse_from(words.chain(programs))?.options)
 }
 
-/// Runs it, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
+/// Runs the chaos test, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
     let is_calm = options.calm || options.wave;

@@ -23,7 +23,7 @@ pub struct Run<'a> {
 }
 
 struct State {
-    /// The latest of each step and part.
+    /// The latest record of each step and part.
     records: Vec<Record>,
     /// Where outcomes are stored, or why they are not.
     history: anyhow::Result<History>,

@@ -14,7 +14,7 @@ const KIND_TIME_MAX: Duration = Duration::from_secs(3 * 60 * 60);
 #[derive(Debug, PartialEq, Eq)]
 struct SeedKind {
     name: String,
-    /// How many a long search has.
+    /// How many seeds of this kind a long search runs.
     seeds: u64,
 }
 

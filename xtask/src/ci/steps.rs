@@ -180,7 +180,7 @@ fn prometheus(root: &Path) -> anyhow::Result<String> {
 }
 
 fn s3(root: &Path) -> anyhow::Result<String> {
-    // The test finds it there.
+    // The test finds the program where this installs it.
     packages::from_conda_forge(root, "seaweedfs=4.18", "bin/weed")?;
     process_tests(root, "s3", &["--ignored", "backups::s3::"], 1)
 }

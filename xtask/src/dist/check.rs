@@ -110,7 +110,7 @@ fn run_one(root: &Path, artifacts: &Path, name: &str, path: OsString) -> anyhow:
         stage_previous(root, &folder.join("previous"))?;
     }
     if program == "source" {
-        // Out here, because cargo may need the network.
+        // This runs outside the check's namespaces, because cargo may need the network.
         let words = ["install", "--locked", "--path", "crates/server", "--root"];
         children::run(children::cargo(root).args(words).arg(&folder), BUILD_TIME_MAX)?;
     }

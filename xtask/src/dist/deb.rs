@@ -9,7 +9,7 @@ use super::{Release, SUMMARY, VERSION, architecture, licences, read, stage};
 /// Debian demands an address, and the project has none.
 const MAINTAINER: &str = "Torc maintainers <maintainers@torc.invalid>";
 
-/// Makes it, and gives its name.
+/// Makes the package, and returns its file name.
 pub fn make(release: &Release) -> anyhow::Result<String> {
     let top = release.scratch.join("deb");
     stage_files(release, &top.join("usr"))?;

@@ -18,7 +18,7 @@ const NAME: &str = "localhost/torc:latest";
 const USER: u32 = 65_532;
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// Makes it, and gives its name.
+/// Makes the image, and returns its file name.
 pub fn make(release: &Release) -> anyhow::Result<String> {
     let (layout, file) = (release.scratch.join("image"), release.scratch.join("layer.tar"));
     make_layer(release, &file)?;
@@ -149,7 +149,7 @@ fn package_of(library: &str) -> anyhow::Result<String> {
     Ok(owner.split(": ").next().unwrap_or_default().to_owned())
 }
 
-/// Those of the package. This machine's own bundle may hold private authorities too.
+/// The root certificates of Debian's package. This machine's own bundle may hold private authorities too.
 fn root_certificates() -> anyhow::Result<String> {
     let files = read(Command::new("dpkg-query").args(["--listfiles", "ca-certificates"]))?;
     let mut bundle = String::new();

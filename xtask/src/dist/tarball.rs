@@ -2,7 +2,7 @@
 
 use super::{Release, VERSION, architecture, stage};
 
-/// Makes it, and gives its name.
+/// Makes the tarball, and returns its file name.
 pub fn make(release: &Release) -> anyhow::Result<String> {
     let name = format!("torc-{VERSION}-linux-{}", architecture()?);
     let top = release.scratch.join(&name);

@@ -42,7 +42,7 @@ pub struct Tools {
 }
 
 impl Tools {
-    /// What comes from PyPI and npm.
+    /// Installs the tools that come from PyPI and npm.
     pub fn install(root: &Path) -> anyhow::Result<Self> {
         let (sources, folder) = (root.join("xtask/dynamodb"), root.join("target/dynamodb"));
         ensure_all(&[("python3", "python3"), ("node", "nodejs"), ("npm", "npm")])?;

@@ -42,11 +42,11 @@ const PROXY: &str = "proxy";
 const PAGE: &str = include_str!("../../../docs/guide/connect.md");
 
 const TIME_MAX: Duration = Duration::from_secs(120);
-/// Clients work for so long after each event. The primary has followed the next leader by then.
+/// Clients work for this long after each event. The primary has followed the next leader by then.
 const CALM_TIME: Duration = Duration::from_secs(3);
 
 struct Trial<'a> {
-    /// They end before the nodes.
+    /// The clients are declared first, so that they end before the nodes.
     subjects: Vec<Subject>,
     server: Server,
     torc: &'a Path,
@@ -200,7 +200,7 @@ impl Trial<'_> {
         }
     }
 
-    /// An event that has a name must cost no error.
+    /// Ends an event. If `harmless` names it, the clients must have seen no error.
     fn end_event(&mut self, harmless: Option<&str>) -> anyhow::Result<()> {
         self.until_all_go_on()?;
         for (subject, row) in self.subjects.iter().zip(&mut self.rows) {
@@ -235,7 +235,7 @@ impl Trial<'_> {
     }
 }
 
-/// Gives its address too.
+/// Starts HAProxy, and returns it with its address.
 fn start_proxy(server: &Server, folder: &Path) -> anyhow::Result<(Running, String)> {
     let block = PAGE
         .split("```haproxy\n")

@@ -152,7 +152,7 @@ fn kill_leaders(
     Ok(())
 }
 
-/// Says which node was killed.
+/// Runs one program, and returns which node it has killed.
 fn take_turn(server: &mut Server, bucket: &'static str, mut command: Command, tools: &Tools) -> anyhow::Result<usize> {
     let mut urls: Vec<_> = server
         .addresses

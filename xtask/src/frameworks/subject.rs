@@ -16,7 +16,7 @@ use anyhow::Context;
 
 use crate::children;
 
-/// Between two operations.
+/// The pause between two operations.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// What it does with a number.

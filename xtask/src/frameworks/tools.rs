@@ -46,7 +46,7 @@ pub struct Tools {
 }
 
 impl Tools {
-    /// Python and JavaScript.
+    /// Installs the libraries for Python and JavaScript.
     pub fn install(root: &Path) -> anyhow::Result<Self> {
         let (sources, folder) = (root.join("xtask/frameworks"), root.join("target/frameworks"));
         ensure_all(FOR_ALL)?;
@@ -143,7 +143,7 @@ impl Tools {
             Some("java") => {
                 let mut command = Command::new("java");
                 let classes = format!("{0}:{0}/*", self.built(program));
-                // Four of them run beside the nodes.
+                // The JVM is kept small, since four of them run beside the nodes.
                 command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", &classes]);
                 command.args(source.file_stem());
                 command

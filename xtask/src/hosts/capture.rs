@@ -23,7 +23,7 @@ pub struct Capture {
     file: PathBuf,
 }
 
-/// By sender and receiver.
+/// The captured streams, by sender and receiver.
 #[derive(Default)]
 pub struct Traffic(BTreeMap<(SocketAddrV4, SocketAddrV4), Stream>);
 
@@ -83,7 +83,7 @@ impl Traffic {
         traffic
     }
 
-    /// `None` unless it is TCP over IPv4.
+    /// Adds an Ethernet frame; `None` unless it is TCP over IPv4.
     fn add(&mut self, frame: &[u8]) -> Option<()> {
         let ip = frame
             .get(14..)

@@ -8,13 +8,13 @@ use super::network::{Host, Network};
 use super::{HTTP_PORT, RESP_PORT};
 use crate::children;
 
-/// Each key and each value begins so.
+/// Each key and each value begins with a mark, which the search of the traffic looks for.
 pub const KEY_MARK: &str = "marked-key-9f3c1a";
 pub const VALUE_MARK: &str = "marked-value-52be7d";
-/// In the shared folder.
+/// The file of the cluster's CA, in the shared folder.
 pub const CA: &str = "ca.pem";
 pub const PROFILE: &str = "profile.toml";
-/// An available and a consistent one.
+/// An available and a consistent bucket.
 const BUCKETS: [&str; 2] = ["default", "strong"];
 
 #[derive(Clone, Copy, Debug)]
@@ -98,7 +98,7 @@ impl Clients<'_> {
         self.redis_with(node, &format!("-p {RESP_PORT}"), lines)
     }
 
-    /// The same with these flags of redis-cli, which name the port.
+    /// Like `redis`, with these flags of redis-cli, which name the port.
     pub fn redis_with(self, node: &Host, flags: &str, lines: &str) -> anyhow::Result<String> {
         let mut command = self
             .network

@@ -14,7 +14,7 @@ use super::{RESP_PORT, USER, WAIT_TIME_MAX, await_rest, set_up};
 use crate::base::retry::patiently;
 
 const SERVICES: [&str; 3] = ["torc", "torc@2", "torc@3"];
-/// An available, a consistent and a split one.
+/// An available, a consistent and a split bucket.
 const BUCKETS: [&str; 3] = ["default", "strong", "split"];
 const BATCH_KEYS: usize = 50;
 /// Batches that must succeed whole, before the loss and after it. They reach every bucket at every node of a host.

@@ -71,7 +71,7 @@ pub fn step(root: &Path) -> anyhow::Result<String> {
     run(root, &Options::default()).map(|()| String::new())
 }
 
-/// The same with `--machines`.
+/// The step of `cargo xtask ci --all` that runs with `--machines`.
 pub fn machines_step(root: &Path) -> anyhow::Result<String> {
     let options = Options {
         torc: None,

@@ -28,7 +28,7 @@ pub struct Network {
     /// [`SHARED`], as this task sees it.
     pub folder: PathBuf,
     pub nodes: [Host; 3],
-    /// It has the bridge.
+    /// The host of the clients, which also has the bridge.
     pub clients: Host,
 }
 
@@ -40,7 +40,7 @@ pub struct Host {
 }
 
 impl Network {
-    /// `folder` is emptied.
+    /// Creates the hosts. `folder` is emptied.
     pub fn new(folder: &Path, program: &Path) -> anyhow::Result<Self> {
         if folder.exists() {
             std::fs::remove_dir_all(folder)?;
@@ -109,7 +109,7 @@ impl Host {
         command
     }
 
-    /// It has to succeed. Gives back what it printed.
+    /// Runs a command that has to succeed, and returns what it printed.
     pub fn run(&self, words: &str) -> anyhow::Result<String> {
         children::said(&mut self.command(words)).with_context(|| format!("at {}", self.name))
     }

@@ -54,7 +54,7 @@ pub fn ensure(programs: &[Program]) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same for pairs of a command and its package.
+/// Like [`ensure`], for pairs of a command and its package.
 pub fn ensure_all(programs: &[(&'static str, &'static str)]) -> anyhow::Result<()> {
     let programs = programs.iter().map(|&(command, package)| Program { command, package });
     ensure(&programs.collect::<Vec<_>>())

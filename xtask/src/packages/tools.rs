@@ -10,9 +10,9 @@ use crate::packages;
 #[derive(Clone, Copy)]
 pub enum Tool {
     Debian(&'static str, &'static str),
-    /// Installed below `target`, if there is a `micromamba`.
+    /// A package of conda-forge. It is installed below `target`, if there is a `micromamba`.
     Conda(&'static str, &'static str),
-    /// The same, but another version on the path does not do.
+    /// Like `Conda`, but another version on the path does not do.
     Exact(&'static str, &'static str),
 }
 

@@ -72,7 +72,7 @@ pub struct Exception {
     pub skip: bool,
 }
 
-/// The file.
+/// The content of `xtask/redis-suite.toml`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expectations {

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 /// How a test ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// As it should.
+    /// The test passed.
     Passed,
-    /// Otherwise; the first lines of the suite's message.
+    /// The test failed, with the first lines of the suite's message.
     Failed(String),
     /// The server or the test did not answer in time.
     Hung,

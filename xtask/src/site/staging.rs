@@ -56,7 +56,7 @@ pub fn stage<'a>(root: &Path, tree: &'a [Source], folder: &Path) -> anyhow::Resu
     Ok(pages)
 }
 
-/// Returns what the copy's name has gained.
+/// Copies a file, and returns the suffix that was added to its name.
 fn copy(root: &Path, path: &str, folder: &Path) -> anyhow::Result<&'static str> {
     let is_shown = SHOWN_AS_THEY_ARE.iter().any(|ending| path.ends_with(ending));
     let suffix = if is_shown { "" } else { ".txt" };
@@ -67,7 +67,7 @@ fn copy(root: &Path, path: &str, folder: &Path) -> anyhow::Result<&'static str> 
     Ok(suffix)
 }
 
-/// A line for each; `None` if there is no such folder.
+/// A line for each file below a folder; `None` if there is no such folder.
 fn files_below(tree: &[Source], folder: &str) -> Option<String> {
     let files = tree.iter().filter(|file| Path::new(&file.path).starts_with(folder));
     let list: String = files.flat_map(|file| [file.path.as_str(), "\n"]).collect();

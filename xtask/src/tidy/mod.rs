@@ -41,7 +41,7 @@ pub struct Violation {
 /// Whether a violation fails the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
-    /// It does.
+    /// It fails the run.
     Error,
     /// It is only printed.
     Warning,

@@ -7,11 +7,11 @@ use std::process::Command;
 
 use anyhow::Context;
 
-/// It is removed when dropped, which has to be after its processes have ended.
+/// A cgroup with a memory limit. It is removed when dropped, which has to be after its processes have ended.
 pub struct Cgroup(PathBuf);
 
 impl Cgroup {
-    /// Makes one below `parent`, or else below this task's own, whose limits then still hold.
+    /// Makes a cgroup below `parent`, or else below this task's own, whose limits then still hold.
     pub fn make(parent: Option<&Path>, name: &str, limit_bytes: u64) -> anyhow::Result<Self> {
         let parent = match parent {
             Some(parent) => parent.to_owned(),
@@ -24,12 +24,12 @@ impl Cgroup {
         let set = |names: [&str; 2], value| cgroup.set(names[0], value).or_else(|_| cgroup.set(names[1], value));
         set(["memory.max", "memory.limit_in_bytes"], limit_bytes)
             .with_context(|| format!("cannot limit the memory of a cgroup in {}", parent.display()))?;
-        // A kernel without swap has neither.
+        // A kernel without swap has neither file.
         let _ = set(["memory.swap.max", "memory.swappiness"], 0);
         Ok(cgroup)
     }
 
-    /// Only what the process touches from now on counts towards the limit.
+    /// Moves a process into the cgroup. Only the memory that it touches from now on counts towards the limit.
     pub fn add(&self, pid: u32) -> anyhow::Result<()> {
         let moved = self.set("cgroup.procs", pid.into());
         moved.with_context(|| format!("cannot move a server into {}", self.0.display()))

@@ -9,14 +9,14 @@ use super::load::Measurement;
 pub struct Side {
     /// The median of each number by itself.
     pub median: Measurement,
-    /// Of the throughput.
+    /// The spread of the throughput over the runs.
     pub spread: f64,
     /// Each run.
     pub runs: Vec<Measurement>,
 }
 
 impl Side {
-    /// There is at least one run.
+    /// Summarizes the runs; there must be at least one.
     pub fn of(runs: Vec<Measurement>) -> Side {
         let by = |pick: fn(&Measurement) -> f64| median(runs.iter().map(pick).collect());
         let median = Measurement {
@@ -36,13 +36,13 @@ impl Side {
     }
 }
 
-/// (Highest − lowest) over the median: how far runs can be trusted. There is at least one.
+/// (Highest − lowest) over the median: how far runs can be trusted. There must be at least one value.
 pub fn spread(values: &[f64]) -> f64 {
     let of = |pick: fn(f64, f64) -> f64| values.iter().copied().fold(values[0], pick);
     (of(f64::max) - of(f64::min)) / median(values.to_vec())
 }
 
-/// The middle one, or the mean of the middle two; there is at least one.
+/// The middle value, or the mean of the middle two; there must be at least one.
 pub fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;

@@ -24,7 +24,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// The reply has to be a status, a number, or a string of one line.
+    /// Sends a command. The reply has to be a status, a number, or a string of one line.
     pub fn ask(&mut self, words: &[impl AsRef<str>]) -> anyhow::Result<String> {
         self.0.get_mut().write_all(encode(words).as_bytes())?;
         let line = self.line()?;
@@ -48,7 +48,7 @@ impl Connection {
         Ok(failed)
     }
 
-    /// The reply has to be an array of numbers.
+    /// Sends a command whose reply has to be an array of numbers.
     pub fn ask_numbers(&mut self, words: &[&str]) -> anyhow::Result<Vec<u64>> {
         self.0.get_mut().write_all(encode(words).as_bytes())?;
         let line = self.line()?;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
-/// A server is at rest once it runs for less than a tenth of this time.
+/// The sampling interval. A server is at rest once it uses the CPU for less than a tenth of it.
 const LOOK_EVERY: Duration = Duration::from_millis(30);
-/// The compactions after a load of gigabytes take this long.
+/// The longest wait for rest: the compactions after a load of gigabytes take this long.
 const REST_TIME_MAX: Duration = Duration::from_secs(300);
 
-/// What some processes have used so far.
+/// The CPU time that some processes have used so far.
 #[derive(Default)]
 pub struct Reading {
     threads: BTreeMap<u32, Thread>,
@@ -25,10 +25,11 @@ struct Thread {
     ran_ns: u64,
 }
 
-/// What they used between two readings.
+/// The CPU time that the processes used between two readings.
 #[derive(Debug, Default)]
 pub struct Spent {
-    /// With threads that have ended, and children such as the one that rewrites an append-only file. Exact to a tick.
+    /// The total, with threads that have ended, and children such as the one that rewrites an append-only file. Exact
+    /// to a tick.
     pub all_us: f64,
     /// The threads that still live, exact to a microsecond.
     pub threads_us: f64,

@@ -32,9 +32,9 @@ pub struct Disk {
     pub file_system: String,
     /// Appends with fdatasync of one thread in a second.
     pub fdatasync_per_second: f64,
-    /// Their median.
+    /// The median time of an append with its fdatasync.
     pub fdatasync_p50_us: f64,
-    /// Their 99th percentile.
+    /// The 99th percentile of that time.
     pub fdatasync_p99_us: f64,
 }
 
@@ -45,7 +45,7 @@ pub struct Measurement {
     pub operations_per_second: f64,
     /// Server CPU time of one operation.
     pub server_cpu_us: f64,
-    /// The generator's.
+    /// The generator's CPU time for one operation.
     pub client_cpu_us: f64,
     /// Latency.
     pub p50_us: f64,

@@ -11,14 +11,14 @@ use crate::server::Server;
 pub struct Pace {
     /// Runs of each server in each case.
     pub rounds: usize,
-    /// The length of one.
+    /// The length of one run.
     pub seconds: f64,
 }
 
 /// What a load generator says of a run in which nothing has failed.
 #[derive(Debug, Deserialize)]
 pub struct Answered {
-    /// All that the server worked on, measured or not.
+    /// All operations that the server worked on, measured or not.
     pub operations: u64,
     pub operations_per_second: f64,
     pub p50_us: f64,
@@ -29,13 +29,13 @@ pub struct Answered {
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub struct Run {
     pub operations_per_second: f64,
-    /// Of all of the server's processes, until they are at rest again.
+    /// The CPU time of all of the server's processes, until they are at rest again.
     pub cpu_us: f64,
-    /// Of Torc's core thread, or of Valkey's main thread.
+    /// The CPU time of Torc's core thread, or of Valkey's main thread.
     pub main_us: f64,
-    /// Of Torc's WAL writer.
+    /// The CPU time of Torc's WAL writer.
     pub writer_us: f64,
-    /// Of the load generator.
+    /// The CPU time of the load generator.
     pub generator_us: f64,
     pub p50_us: f64,
     pub p99_us: f64,
@@ -47,7 +47,7 @@ pub struct Runs {
     pub server: String,
     /// The median of each number by itself.
     pub median: Run,
-    /// Of the rates.
+    /// The spread of the rates over the runs.
     pub spread: f64,
     pub runs: Vec<Run>,
 }
@@ -62,7 +62,7 @@ impl Pace {
         let mut runs = vec![Vec::new(); servers.len()];
         for round in 0..self.rounds {
             let mut order = Vec::from_iter(0..servers.len());
-            // A machine that gets faster or slower favours no server.
+            // Every other round is reversed, so that a machine that gets faster or slower favours no server.
             if round % 2 == 1 {
                 order.reverse();
             }
@@ -74,7 +74,7 @@ impl Pace {
         Ok(named.map(|(server, runs)| Runs::of(server, runs)).collect())
     }
 
-    /// For the text above a table.
+    /// Describes the pace, for the text above a table.
     pub fn sentence(self) -> String {
         format!(
             "Medians of {} alternating runs of about {} s.",
@@ -103,7 +103,7 @@ impl Run {
 }
 
 impl Runs {
-    /// There is at least one run.
+    /// Summarizes a server's runs; there must be at least one.
     pub fn of(server: &str, runs: Vec<Run>) -> Self {
         let all = |pick: fn(&Run) -> f64| Vec::from_iter(runs.iter().map(pick));
         // Flushes and rewrites fall into a minority of the runs, which a median would leave out.

@@ -21,16 +21,16 @@ const KEYS: u64 = 1_000_000;
 const PIPELINE: u64 = 16;
 /// The ttl is this many times what a probe with a tenth of the keys predicts, since that meets no compactions.
 const TTL_MARGIN: f64 = 2.0;
-/// The reading that parts writing from deleting is taken this long before the first key can expire.
+/// The CPU reading that separates the writing from the deleting is taken this long before the first key can expire.
 const READING_MARGIN: Duration = Duration::from_millis(200);
 const COUNT_EVERY: Duration = Duration::from_millis(200);
-/// A sweep that has deleted nothing for so long has stopped.
+/// A sweep that has deleted nothing for this long has stopped.
 const STALL_TIME_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Serialize)]
 pub struct Expiry {
     keys: u64,
-    /// With the name of its server.
+    /// The runs of each server, with the server's name.
     lives: Vec<(String, Vec<Life>)>,
 }
 
@@ -82,7 +82,7 @@ fn write(generator: &ValkeyBenchmark, entrant: &Entrant, keys: u64, ttl: Duratio
 
 fn live(generator: &ValkeyBenchmark, entrant: &Entrant, keys: u64, ttl: Duration) -> anyhow::Result<Life> {
     let (pids, mut connection) = (&entrant.server.pids, entrant.connect()?);
-    // It reads one record, and counts a key that has expired until that is deleted.
+    // `DBSIZE` reads one record, and counts a key that has expired until that is deleted.
     let mut count = || anyhow::Ok(connection.ask(&["DBSIZE"])?.parse::<u64>()?);
     let empty = Reading::at_rest(pids)?;
     let first_expiry = Instant::now() + ttl;

@@ -11,7 +11,7 @@ use crate::server::{Durability, Kind, Server};
 const SECONDS: u64 = 60;
 const KILLED_AFTER: Duration = Duration::from_secs(20);
 const STARTED_AFTER: Duration = Duration::from_secs(40);
-/// Which of the three.
+/// The index of the node that is killed.
 const NODE: usize = 1;
 /// Operations a second: well below what two processors can do, so that only the failure can change what is done.
 const RATE: u64 = 2_000;
@@ -26,7 +26,7 @@ pub struct Failover {
     pub killed_at: f64,
     /// When it was started again.
     pub started_at: f64,
-    /// What its clients saw.
+    /// What the clients saw over time.
     pub series: Series,
 }
 
@@ -57,7 +57,7 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Failove
 }
 
 impl Failover {
-    /// All of it in words.
+    /// The result as a sentence.
     pub fn sentence(&self) -> String {
         let (done, failed): (u64, u64) = (self.series.completed.iter().sum(), self.series.failed.iter().sum());
         format!(

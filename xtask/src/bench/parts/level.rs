@@ -22,15 +22,15 @@ const CONNECTIONS: u64 = 48;
 const PIPELINE: u64 = 16;
 const TTL_SECONDS: &str = "10";
 const SPLIT_GROUPS: u16 = 6;
-/// The highest rate is measured for so long.
+/// The highest rate is measured for this long.
 const PROBE_TIME: Duration = Duration::from_secs(15);
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 /// The share of the highest rate that is written.
 const SHARE: f64 = 0.25;
-/// A run counts only if the nodes took this much of that.
+/// A run counts only if the nodes took this share of the rate that was asked for.
 const TAKEN_MIN: f64 = 0.95;
-/// Compactions make the curves saw teeth. One is level if its peak in the second half is at most this many times its
-/// peak in the first.
+/// Compactions give the curves a sawtooth shape. A curve is level if its peak in the second half is at most this many
+/// times its peak in the first.
 const GROWTH_MAX: f64 = 1.15;
 
 impl Life {
@@ -148,7 +148,7 @@ fn sample(server: &Server, length: Duration) -> Vec<Sample> {
     samples
 }
 
-/// Writes at most so many new keys a second until `wait` returns, and says how many a second the nodes took.
+/// Writes at most `keys_per_second` new keys a second until `wait` returns, and says how many a second the nodes took.
 fn write_beside(server: &Server, life: Life, keys_per_second: f64, wait: impl FnOnce()) -> anyhow::Result<f64> {
     let writers = Writers {
         life,

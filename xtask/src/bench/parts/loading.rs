@@ -13,9 +13,9 @@ use crate::server::{Durability, Kind, Server};
 const KEYS: u64 = 2_000_000;
 const VALUE_BYTES: u64 = 1_000;
 const MEMORY_MAX_MIB: u64 = 256;
-/// The readers are measured in windows of so many seconds, for as long as the load lasts.
+/// The readers are measured in windows of this many seconds, for as long as the load lasts.
 const WINDOW_SECONDS: f64 = 5.0;
-/// Merges have ended if the directory keeps its size for so long.
+/// Merges have ended if the directory keeps its size for this long.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
 
 /// What one load cost.
@@ -43,7 +43,7 @@ pub fn measure(bench: &Bench, result: &mut Option<Loading>) -> anyhow::Result<()
         while !writes.is_finished() {
             reads.push(generator.read_beside(&server, reads.len())?);
         }
-        // It has outlasted the load.
+        // The last window has outlasted the load.
         reads.pop();
         writes.join().expect("it returns its errors")
     })?;
@@ -67,7 +67,7 @@ pub fn measure(bench: &Bench, result: &mut Option<Loading>) -> anyhow::Result<()
 }
 
 impl Loading {
-    /// Its section of the report.
+    /// Appends this part's section to the report.
     pub fn append(&self, text: &mut String) {
         let p99s = Vec::from_iter(self.reads.iter().map(|reads| format!("{:.1}", reads.p99_us / 1e3)));
         let _ = writeln!(

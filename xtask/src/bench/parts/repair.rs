@@ -17,7 +17,7 @@ const DIFFERING: [u64; 4] = [10, 100, 1_000, 10_000];
 /// How long nodes that have nothing to repair are watched at a time, and how often with and without anti-entropy.
 const IDLE: Duration = Duration::from_secs(30);
 const IDLE_PAIRS: u32 = 2;
-/// What is waited for has happened by then.
+/// The timeout of every wait.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// What was measured.
@@ -49,7 +49,7 @@ pub struct Idle {
 #[derive(Debug, Serialize)]
 pub struct Repaired {
     pub differing: u64,
-    /// From the end of the cut until all were.
+    /// The time from the end of the cut until all keys were repaired.
     pub seconds: f64,
     /// Bytes between the nodes in that time, whatever they were for.
     pub bytes: u64,

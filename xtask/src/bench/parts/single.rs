@@ -32,7 +32,7 @@ pub struct Single {
     pace: Pace,
     keys: u64,
     versions: Vec<String>,
-    /// What ratios are over.
+    /// The server whose rate is the denominator of the ratios.
     reference: String,
     standings: Vec<Standing>,
 }
@@ -45,7 +45,7 @@ impl Row {
         }
     }
 
-    /// All that matters to a rival.
+    /// The workload and the durability, which are all that matters to a rival.
     fn load(self) -> (Workload, Durability) {
         let workload = match self {
             Self::BufferedSet => return (Workload::Set, Durability::EverySecond),
@@ -106,7 +106,7 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Single>
     Ok(())
 }
 
-/// In words, what [`Standing::of`] takes.
+/// Describes in words the reference that [`Standing::of`] chooses.
 fn reference(bench: &Bench, rivals: &[Rival]) -> String {
     let has = |rival| rivals.contains(&rival);
     let words = match (has(Rival::Valkey), has(Rival::Redis)) {

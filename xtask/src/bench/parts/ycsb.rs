@@ -31,7 +31,7 @@ const MEMORY_MAX_MIB: u64 = 64;
 /// The limit under which a node would choose that `memory_max` by itself.
 const CGROUP_MIB: u64 = 256;
 const VALUE_BYTES: u64 = 1_000;
-/// Their values are ten times `memory_max`.
+/// The number of keys whose values add up to ten times `memory_max`.
 const KEYS: u64 = 10 * (MEMORY_MAX_MIB << 20) / VALUE_BYTES;
 const MODES: [Mode; 2] = [Mode::Available, Mode::Consistent];
 
@@ -43,7 +43,7 @@ pub struct Ycsb {
     /// Why the page cache was not limited, if it was not.
     unlimited_because: Option<String>,
     standings: Vec<Standing>,
-    /// Of each server.
+    /// The peak memory of each server.
     peak_memory_bytes: Vec<(String, u64)>,
 }
 

@@ -13,9 +13,9 @@ use crate::children;
 
 /// Clients begin their commands at multiples of this, so that the commands overlap.
 pub const BEAT_US: u64 = 40_000;
-/// Keys rotate after so many commands.
+/// Keys rotate after this many commands.
 const GENERATION_COMMANDS: u64 = 600;
-/// An unknown outcome counts as so many commands: each one doubles the judge's search.
+/// An unknown outcome counts as this many commands: each one doubles the judge's search.
 const UNKNOWN_COMMANDS: u64 = 60;
 const JUDGE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 
@@ -25,7 +25,7 @@ pub struct History {
     lines: String,
     #[serde(skip)]
     age: u64,
-    /// By command.
+    /// How many commands of each kind were answered.
     answered: BTreeMap<&'static str, u64>,
     errors: BTreeMap<String, u64>,
     pub is_linearizable: bool,
@@ -85,7 +85,7 @@ impl History {
         Ok(())
     }
 
-    /// Part of a line.
+    /// A summary that fits into part of a line.
     pub fn summary(&self) -> String {
         let verdict = if self.is_linearizable {
             "linearizable"

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-/// What is kept of things that must not come back, for each key.
+/// The most numbers of replaced values that are remembered for each key.
 const DEAD_MAX: usize = 256;
 
 /// Every write of a key has a number, one higher than the one before.
@@ -95,7 +95,7 @@ impl Known {
         if let Some(&number) = shown.iter().find(|number| self.dead.contains(number)) {
             return Err(Broken::CameBack { number });
         }
-        // Neither it is there, nor a later write that may have seen it.
+        // A write is lacking if neither it is shown, nor a later write that may have seen it.
         let lacks = |number| shown.iter().all(|&other| other < number);
         match (self.acknowledged, self.shown_strictly) {
             (Some((number, false)), _) if !self.may_be_deleted && lacks(number) => Err(Broken::Lost { number }),

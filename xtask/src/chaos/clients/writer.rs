@@ -43,9 +43,9 @@ pub struct Totals {
     pub siblings: u64,
     /// How long each request took.
     pub times_us: Vec<u32>,
-    /// By kind, in words.
+    /// The number of errors of each kind.
     pub errors: BTreeMap<String, u64>,
-    /// In words, with the key's history; not all if there are many.
+    /// The broken promises, each with its key's history; not all if there are many.
     pub broken: Vec<String>,
     pub broken_count: u64,
 }
@@ -93,7 +93,7 @@ impl Writer {
         }
     }
 
-    /// Works until it is over.
+    /// Sends requests until `is_over` is set.
     pub fn work(&mut self, is_over: &AtomicBool) {
         while !is_over.load(Ordering::Relaxed) {
             let began = Instant::now();
@@ -123,7 +123,7 @@ impl Writer {
         }
     }
 
-    /// Of all its keys.
+    /// The names of all of this client's keys.
     pub fn names(&self) -> impl Iterator<Item = String> {
         (0..self.keys.len()).map(|key| self.name(key))
     }
@@ -279,7 +279,7 @@ pub fn all_at_once(writers: &mut [Writer], work: fn(&mut Writer)) {
     });
 }
 
-/// The clients work, and `beside` does, for as long as `task` takes.
+/// Runs the clients and `beside` for as long as `task` takes.
 pub fn under_load<T>(writers: &mut [Writer], beside: impl FnOnce(&AtomicBool) + Send, task: impl FnOnce() -> T) -> T {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {

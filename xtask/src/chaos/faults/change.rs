@@ -9,7 +9,7 @@ use crate::chaos::nodes::cluster::{Cluster, REST_TIME_MAX};
 use crate::chaos::nodes::node::{Node, Standing};
 
 const MEMBERS_MIN: usize = 3;
-/// One more is spare, to replace another.
+/// The most members. One more node stays spare, to replace another.
 const MEMBERS_MAX: usize = 7;
 
 /// Kinds of change.
@@ -27,7 +27,7 @@ pub enum Change {
 /// A change that is under way.
 pub struct Begun<'a> {
     pub words: String,
-    /// It was removed while it was dead, and still has its directory.
+    /// A node that was removed while it was dead, and still has its directory.
     dead: Option<&'a Node>,
 }
 
@@ -42,7 +42,7 @@ impl Change {
         })
     }
 
-    /// Asks a cluster at rest for it.
+    /// Asks a cluster that is at rest for this change.
     pub fn begin<'a>(self, cluster: &'a Cluster, draw: &mut Draw) -> anyhow::Result<Begun<'a>> {
         let mut members = cluster.members();
         let first = draw.below(members.len() as u64) as usize;

@@ -39,7 +39,7 @@ pub enum Fault {
 pub struct Strike<'a> {
     pub cluster: &'a Cluster,
     pub node: &'a Node,
-    /// The second one, where it takes two.
+    /// The second node, for faults that take two.
     pub other: &'a Node,
     /// The fault ends when this returns.
     pub meanwhile: &'a dyn Fn(),

@@ -18,7 +18,7 @@ const VALUE_BYTES_MAX: usize = 500_000;
 /// What is written.
 #[derive(Clone, Copy)]
 pub enum Flood {
-    /// A few keys again and again, so that there is little data.
+    /// Writes a few keys again and again, so that there is little data.
     Overwrites,
     /// The same keys, with values that are four times as long each time round.
     Growth,
@@ -28,7 +28,7 @@ impl Flood {
     /// Writes through a node until `meanwhile` returns, and deletes the keys then.
     pub fn run(self, node: &Node, meanwhile: &dyn Fn()) {
         let mut draw = Draw::new(0, 0);
-        // It does not compress much.
+        // This value does not compress much.
         let noise: String = (0..VALUE_BYTES_MAX)
             .map(|_| char::from(b'0' + draw.below(64) as u8))
             .collect();

@@ -27,7 +27,7 @@ pub struct Users {
 }
 
 impl Access {
-    /// Creates them at a node's admin socket. Nobody uses a key before all of `members` take it.
+    /// Creates the users at a node's admin socket. Nobody uses a key before all of `members` accept it.
     pub fn create_users(&self, members: &[&Node]) -> anyhow::Result<()> {
         let node = members[0];
         node.at_socket(&format!("cluster wait --timeout {}", NEWS_TIME_MAX.as_secs()))?;

@@ -71,12 +71,12 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Since the start.
+    /// The seconds since the cluster's start.
     pub fn seconds(&self) -> f64 {
         self.started.elapsed().as_secs_f64()
     }
 
-    /// The same, for a history.
+    /// The microseconds since the cluster's start, for a history.
     pub fn now_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
     }
@@ -96,17 +96,17 @@ impl Cluster {
         diary[diary.partition_point(|line| line.0 < at_s).saturating_sub(4)..].to_vec()
     }
 
-    /// Members and spare ones.
+    /// All nodes: members and spare ones.
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
     }
 
-    /// The operator's.
+    /// An HTTP client with the operator's key.
     pub fn client(&self) -> Client {
         self.contact().client()
     }
 
-    /// Those that leave are among them.
+    /// The members, including those that are leaving.
     pub fn members(&self) -> Vec<&Node> {
         self.nodes
             .iter()

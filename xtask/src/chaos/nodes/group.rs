@@ -48,7 +48,7 @@ pub fn await_rest<'a>(cluster: &'a Cluster, bucket: &str) -> anyhow::Result<Vec<
     patiently(REST_TIME_MAX, look).with_context(|| format!("the group of {bucket} does not come to rest"))
 }
 
-/// The same for all groups of a split bucket.
+/// Like `await_rest`, for all groups of a split bucket.
 pub fn await_all(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
     let look = || {
         for node in cluster.members() {

@@ -29,7 +29,7 @@ pub enum Standing {
     /// No member. Clients don't ask it.
     Spare,
     Member,
-    /// Its process may end at any time.
+    /// The node is leaving, and its process may end at any time.
     Leaving,
 }
 
@@ -37,14 +37,14 @@ pub enum Standing {
 pub struct Node {
     pub name: String,
     pub dc: String,
-    /// Its own name, unless it shares a machine.
+    /// The name of the node's machine: the node's own name, unless it shares one.
     pub machine: String,
     pub dir: PathBuf,
     /// A bit was flipped in its directory.
     pub is_damaged: AtomicBool,
-    /// The end of its configuration.
+    /// Further settings, appended to the node's configuration.
     pub settings: Mutex<String>,
-    /// What it runs from its next start on.
+    /// The program that the node runs from its next start on.
     pub program: Mutex<PathBuf>,
     pub access: Arc<Access>,
     base_port: u16,
@@ -56,7 +56,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A spare one.
+    /// A new spare node.
     pub fn new(
         name: String,
         dc: String,
@@ -102,7 +102,7 @@ impl Node {
         self.start()
     }
 
-    /// Says whom it asks if its directory is empty.
+    /// Writes the node's configuration. `join` are the nodes that it asks if its directory is empty.
     pub fn configure(&self, join: &[&Self], capacity: u64) -> anyhow::Result<()> {
         let join: Vec<_> = join
             .iter()
@@ -134,7 +134,7 @@ impl Node {
         Ok(token.trim().to_owned())
     }
 
-    /// The only one that it holds.
+    /// The only token that the node holds.
     pub fn token(&self) -> anyhow::Result<String> {
         Ok(std::fs::read_to_string(self.token_file())?.trim().to_owned())
     }
@@ -166,7 +166,7 @@ impl Node {
         server::at_socket(&self.program(), &self.dir, words)
     }
 
-    /// The operator's.
+    /// An HTTP client with the operator's key.
     pub fn client(&self) -> Client {
         Client::new().with_key(self.access.operator_key())
     }
@@ -290,8 +290,8 @@ impl Node {
         self.status_bytes("VmRSS:")
     }
 
-    /// The most that any of its processes had resident. The system forgets that with the process, so ask before ending
-    /// one.
+    /// The peak resident memory of any of the node's processes. The system forgets that with the process, so ask before
+    /// ending one.
     pub fn peak_bytes(&self) -> u64 {
         let bytes = self.status_bytes("VmHWM:");
         self.peak_bytes.fetch_max(bytes, Ordering::Relaxed).max(bytes)

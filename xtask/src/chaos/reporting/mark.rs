@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 
-/// A round that was, for the report.
+/// One round of a run, for the report.
 #[derive(Debug, Clone, Serialize)]
 pub struct Mark {
     pub what: String,
-    /// When the fault began.
+    /// The number of moves that were left when the fault began.
     pub moves_left: u64,
     pub began_s: f64,
     pub ended_s: f64,
-    /// The cluster was at rest again.
+    /// When the cluster was at rest again, in seconds.
     pub whole_s: f64,
 }

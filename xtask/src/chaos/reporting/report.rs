@@ -14,7 +14,7 @@ use crate::chaos::clients::{strong, tables};
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::node::MEMORY_MAX_MIB;
 
-/// What a process is promised to take at most.
+/// The most memory that a node's process is promised to take.
 const MEMORY_BYTES_MAX: u64 = (MEMORY_MAX_MIB + 150) << 20;
 
 #[derive(Debug, Serialize)]
@@ -96,7 +96,7 @@ impl Report {
         Ok(())
     }
 
-    /// A few lines.
+    /// A summary of a few lines.
     pub fn summary(&self) -> String {
         let errors: u64 = self.errors.values().sum();
         let mut text = format!(

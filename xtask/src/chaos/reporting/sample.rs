@@ -64,7 +64,7 @@ impl Sampler {
         }
     }
 
-    /// Takes one.
+    /// Takes one sample.
     pub fn take(&mut self) {
         let mut sample = {
             let tally = self.tally.lock().expect("no holder panics");

@@ -13,14 +13,14 @@ use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::node::Node;
 use crate::client::Client;
 
-/// Of the nodes in the order in which they join. The last ones leave first.
+/// The capacities of the nodes in the order in which they join. The last ones leave first.
 pub const CAPACITIES: [u64; 9] = [4, 4, 1, 4, 4, 1, 4, 4, 1];
 const COPIED: &str = "torc_copied_bytes_total";
 const AWAKE: &str = "/dev/cpu_dma_latency";
 /// The goals: bytes moved against the least, and a node's bytes against its share.
 const MOVED_MAX: f64 = 1.1;
 const OFF_PERCENT_MAX: f64 = 10.0;
-/// Long enough for a p99 that says something.
+/// The length of a rest: long enough for a meaningful p99.
 const REST: Duration = Duration::from_secs(15);
 
 /// What clients saw for a while.
@@ -35,7 +35,7 @@ struct Phase {
 struct Step {
     from: usize,
     to: usize,
-    /// Which phase it is. Those beside it are rests under the same load.
+    /// The index of the phase in which the change ran. The phases beside it are rests under the same load.
     during: usize,
     copied: u64,
 }
@@ -46,7 +46,7 @@ pub struct Meter<'a> {
     tally: &'a Mutex<Totals>,
     phases: Vec<Phase>,
     steps: Vec<Step>,
-    /// Of all copies together, when the nodes were weighed last.
+    /// The bytes of all replicas together, when they were last measured.
     bytes: f64,
     /// The furthest that a node was off its share, in percent.
     off_percent: f64,
@@ -190,7 +190,7 @@ fn ticks() -> anyhow::Result<Ticks> {
     })
 }
 
-/// What a node is to hold of all bytes, among so many nodes. Each of three holds a whole copy.
+/// The share of all bytes that the node `at` is to hold among `count` nodes. Each of three nodes holds a whole copy.
 fn share(at: usize, count: usize) -> f64 {
     match count {
         _ if at >= count => 0.0,

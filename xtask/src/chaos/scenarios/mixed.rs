@@ -15,7 +15,7 @@ use crate::children;
 const WRITTEN: &str = "mixed-written";
 const IMPORTED: &str = "mixed-imported";
 const KEYS: u64 = 1_000;
-/// So many of them are deleted: enough for every node to be the primary replica of some.
+/// This many of the keys are deleted: enough for every node to be the primary replica of some.
 const DELETED: u64 = 100;
 /// No message is that late, since nothing is injected meanwhile.
 const GRACE_MS: u64 = 5_000;
@@ -102,7 +102,7 @@ fn torc(node: &Node, words: &[&str]) -> anyhow::Result<()> {
     children::said(command.args(["--addr", &node.url("")]).args(words)).map(drop)
 }
 
-/// For a command that may run twice.
+/// Sends a command that is safe to run twice, until it succeeds.
 fn insist(node: &Node, bucket: &str, words: &[&str]) -> anyhow::Result<Value> {
     patiently(WAIT_MAX, || {
         let reply = Connection::open_in(node, bucket)?.ask(words)?;

@@ -22,7 +22,7 @@ use crate::chaos::nodes::{connection, group};
 use crate::chaos::options::Options;
 use crate::chaos::reporting::mark::Mark;
 
-/// One change in so many is aborted.
+/// One change in this many is aborted.
 const ABORTS_ONE_IN: u64 = 4;
 
 /// What a node is to a change.
@@ -54,7 +54,7 @@ pub fn run(
             change => change.within_bounds(cluster)?,
         };
         let lasts = Duration::from_millis(draw.below(options.fault_seconds * 1_000));
-        // Its own numbers: how many it draws depends on timing.
+        // The round gets a generator of its own: how many numbers it draws depends on timing.
         let mut draw = Draw::new(draw.below(u64::MAX), 1);
         let mark = round(cluster, change, fault, lasts, &mut draw);
         marks.push(mark.with_context(|| format!("{change:?} with {fault:?}"))?);
@@ -138,7 +138,7 @@ fn round(cluster: &Cluster, change: Change, fault: Fault, lasts: Duration, draw:
     })
 }
 
-/// Waits until the change has a plan, and so many percent of its moves are done.
+/// Waits until the change has a plan, and `percent` percent of its moves are done.
 fn await_moves(cluster: &Cluster, percent: u64) -> anyhow::Result<View> {
     let mut most = 0;
     patiently(REST_TIME_MAX, || {
@@ -161,7 +161,7 @@ impl Role {
         })
     }
 
-    /// One that has the role, or any.
+    /// Chooses a node that has this role, or else any node.
     fn choose<'a>(self, among: &[&'a Node], view: &View, draw: &mut Draw) -> &'a Node {
         let fitting: Vec<_> = among.iter().copied().filter(|node| self.is_of(node, view)).collect();
         draw.one_of(if fitting.is_empty() { among } else { &fitting })

@@ -110,7 +110,7 @@ fn refuse_too_early(cluster: &Cluster, node: &Node, laggard: &Node) -> anyhow::R
     Ok(())
 }
 
-/// At all members, as `torc user list` counts them.
+/// The connections without a key at all members, as `torc user list` counts them.
 fn keyless_connections(node: &Node) -> anyhow::Result<u64> {
     let list: Value = serde_json::from_str(&node.at_socket("--json user list")?)?;
     ensure!(list["unheard"] == json!([]), "not all members have answered: {list}");

@@ -52,7 +52,7 @@ struct Scenario<'a> {
     /// Four different nodes, in the order of [`ROLES`].
     cast: [&'a Node; 4],
     witness: &'a Node,
-    /// Asks a node about the partition.
+    /// The HTTP path that asks a node about the partition.
     path: &'a str,
 }
 
@@ -277,7 +277,7 @@ impl<'a> Scenario<'a> {
     }
 }
 
-/// Questions about some partitions, in their order.
+/// The HTTP paths that ask about some partitions, in the order of the partitions.
 fn paths(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
     let mut paths = BTreeMap::new();
     for path in (0..200).map(|key| format!("/v1/ring?bucket=default&key={key}")) {
@@ -293,7 +293,7 @@ fn set_transfers(cluster: &Cluster, settings: &Value) -> anyhow::Result<()> {
     })
 }
 
-/// True once the node has noticed it. It looks ten times a second.
+/// True once the node has noticed that its disk is full. It checks ten times a second.
 fn is_full(node: &Node) -> bool {
     (0..30).any(|_| {
         std::thread::sleep(LOOK_EVERY);

@@ -16,7 +16,7 @@ use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::node::Node;
 use crate::chaos::reporting::mark::Mark;
 
-/// Each mix of releases serves at least so long, and acknowledges at least so many writes.
+/// Each mix of releases serves at least this long, and acknowledges at least as many writes as the next constant says.
 const MIXED_TIME: Duration = Duration::from_secs(5);
 const MIXED_WRITES: u64 = 200;
 const MIXED_TIME_MAX: Duration = Duration::from_secs(120);

@@ -18,10 +18,10 @@ use crate::children;
 
 const NODES_MIN: usize = 4;
 const NODES_MAX: usize = CAPACITIES.len();
-/// Short times.
+/// The autoscaler's settings, with short times.
 const SCALING: &str = "[scaling]\nmode = 'apply'\ndisk_percent_max = 100\n\
                        grow_after_seconds = 3\nrest_seconds = 8\nshrink_after_seconds = 20\n";
-/// Its keys are few and small, so they add little to the bytes that move.
+/// The wave's load. Its keys are few and small, so they add little to the bytes that move.
 const BENCH: &str = "bench --mix ycsb-a --keys 500 --connections 24 --warm-up 0 --duration 2";
 
 pub fn run(shape: &WaveShape, cluster: &Cluster, mut meter: Meter, program: &Path, dir: &Path) -> anyhow::Result<()> {
@@ -53,7 +53,7 @@ fn turn_on(cluster: &Cluster, order: &Path, busy_percent: u8) -> anyhow::Result<
     ))
 }
 
-/// Fails if one of its requests does.
+/// Runs the wave of `torc bench`. Fails if one of its requests does.
 fn bench(cluster: &Cluster, program: &Path, dir: &Path, rate: Option<u32>) -> anyhow::Result<()> {
     let mut bench = Command::new(program);
     bench.args(BENCH.split(' '));

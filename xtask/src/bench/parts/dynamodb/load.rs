@@ -16,9 +16,9 @@ use crate::bench::measuring::load::Measurement;
 use crate::children::{self, cpu_us};
 use crate::client::DYNAMODB_HEADERS;
 
-/// Stands for the number of a key.
+/// A template's placeholder for the number of a key.
 pub const KEY: &str = "@@@@@@@@@@@@";
-/// Stands for the end of an invocation id.
+/// A template's placeholder for the end of an invocation id.
 const ID: &str = "############";
 const ANSWER_TIME_MAX: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
@@ -35,7 +35,8 @@ pub struct Template {
 }
 
 impl Template {
-    /// With the headers of an SDK: each write has its own invocation id, for which Torc stores a record.
+    /// A DynamoDB request with the headers of an SDK: each write has its own invocation id, for which Torc stores a
+    /// record.
     pub fn dynamodb(operation: &str, request: &Value, body_bytes_min: usize) -> Self {
         let body = request.to_string();
         let mut text = String::from("POST / HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept-Encoding: identity\r\n");

@@ -162,7 +162,7 @@ impl Port {
             .push((case.to_owned(), vec![(name.to_owned(), Side::of(vec![run]))]));
     }
 
-    /// Its table.
+    /// Appends the table of these results to the report.
     pub fn append(&self, text: &mut String) {
         let _ = writeln!(
             text,

@@ -43,7 +43,7 @@ pub struct AgainstEtcd {
     keys: u64,
     version: String,
     saturated: Vec<(String, Vec<Runs>)>,
-    /// With the writes a second that were asked for.
+    /// The runs at the fixed rate, with that rate in writes a second.
     fixed: Option<(u64, Vec<Runs>)>,
 }
 
@@ -134,7 +134,7 @@ fn build(root: &Path) -> anyhow::Result<PathBuf> {
 }
 
 impl AgainstEtcd {
-    /// Its tables.
+    /// Appends the tables of these results to the report.
     pub fn append(&self, text: &mut String) {
         let _ = writeln!(
             text,

@@ -20,7 +20,7 @@ const PACE: Pace = Pace {
     seconds: 4.0,
 };
 const WATCHERS: usize = 1_000;
-/// Both servers sustain it on two cores, beside the watchers.
+/// A rate that both servers sustain on two cores, beside the watchers.
 const CHANGES_PER_SECOND: u64 = 10;
 
 #[derive(Debug, Serialize)]
@@ -88,7 +88,7 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Watches
 }
 
 impl Watches {
-    /// Its section of the report.
+    /// Appends this part's section to the report.
     pub fn append(&self, text: &mut String) {
         let _ = writeln!(
             text,

@@ -54,7 +54,7 @@ struct Setting<'a> {
     against: Option<usize>,
 }
 
-/// `before` is an older `torc`.
+/// Measures every setting. `before` is an older `torc`.
 pub fn measure(root: &Path, bench: &Bench, before: Option<&Path>) -> anyhow::Result<Costs> {
     let tools = [
         Tool::Debian("redis-benchmark", "redis-tools"),
@@ -107,7 +107,7 @@ fn compare(bench: &Bench, settings: &[Setting], operation: &'static str, pipelin
     let mut cpu_us = vec![Vec::new(); settings.len()];
     for round in 0..bench.pairs {
         let mut order = Vec::from_iter(0..settings.len());
-        // A machine that gets faster or slower favours no setting.
+        // Every other round is reversed, so that a machine that gets faster or slower favours no setting.
         if round % 2 == 1 {
             order.reverse();
         }
@@ -139,7 +139,8 @@ fn added_percent(own: &[f64], others: &[f64]) -> Vec<f64> {
 }
 
 impl Setting<'_> {
-    /// So many round trips of each connection: operations a second, and the server's CPU time in nanoseconds.
+    /// Runs `trips` round trips on each connection. Returns the operations a second, and the server's CPU time in
+    /// nanoseconds.
     fn load(&self, operation: &str, pipeline: u64, trips: u64) -> anyhow::Result<(f64, u64)> {
         let (mut command, mut port) = (Command::new("redis-benchmark"), self.subject.port);
         if let Some(security) = &self.subject.security {
@@ -155,7 +156,7 @@ impl Setting<'_> {
              {VALUE_BYTES} --csv"
         );
         let before = Reading::at_rest(&[self.subject.pid()])?;
-        // It ends with an error as soon as the server answers with one.
+        // `redis-benchmark` ends with an error as soon as the server answers with one.
         let output = command
             .args(words.split(' '))
             .output()

@@ -27,7 +27,7 @@ pub struct Subject {
 }
 
 pub struct Security {
-    /// That of [`USER`].
+    /// The key of [`USER`].
     pub key: String,
     pub tls_port: u16,
     pub ca_file: PathBuf,

@@ -15,11 +15,11 @@ use crate::server;
 /// Random reads run for this many times `--seconds`, after as long a warm-up.
 const READ_FACTOR: f64 = 5.0;
 
-/// The node with so many keys.
+/// The node's measurements at one number of keys.
 #[derive(Debug, Serialize)]
 pub struct Stage {
     keys: u64,
-    /// Of the keys since the stage before, with the compactions that they cause.
+    /// The cost of loading the keys since the stage before, with the compactions that they cause.
     load: Cost,
     random_read: Cost,
     scan: Cost,
@@ -29,7 +29,7 @@ pub struct Stage {
     peak_memory_bytes: u64,
 }
 
-/// Of one record.
+/// The cost of one record.
 #[derive(Debug, Serialize)]
 struct Cost {
     us: f64,

@@ -20,7 +20,7 @@ const FOUNDERS: usize = 3;
 /// One key in this many is overwritten between the backup and the restore.
 const OVERWRITTEN_PART: u64 = 100;
 
-/// What happened to a cluster with so many keys.
+/// The measurements of a cluster at one number of keys.
 #[derive(Debug, Serialize)]
 pub struct Life {
     keys: u64,
@@ -30,14 +30,14 @@ pub struct Life {
 #[derive(Debug, Serialize)]
 struct Event {
     name: &'static str,
-    /// Until the cluster has settled.
+    /// The time until the cluster has settled.
     seconds: f64,
-    /// Of all nodes.
+    /// The CPU time of all nodes.
     cpu_us: f64,
-    /// Of all nodes, afterwards.
+    /// The size of all nodes' tables after the event.
     table_bytes: u64,
     backup_bytes: u64,
-    /// Of the node that had most.
+    /// The peak memory of the node that had the most.
     peak_memory_bytes: u64,
 }
 
@@ -154,7 +154,7 @@ fn metric(node: &Node, name: &str) -> anyhow::Result<f64> {
         .with_context(|| format!("a node has no {name}"))
 }
 
-/// The CPU time of those that run.
+/// The CPU time of the nodes that run.
 fn cpu_us(nodes: &[Node]) -> anyhow::Result<f64> {
     let running = nodes.iter().filter(|node| node.is_running());
     running.map(|node| Ok(node.used()?.cpu_us)).sum()

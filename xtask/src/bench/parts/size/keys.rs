@@ -35,7 +35,7 @@ static POOL: LazyLock<String> = LazyLock::new(|| {
 #[derive(Clone, Copy)]
 pub enum Version {
     First,
-    /// The one that a restore must undo.
+    /// The value that a restore must undo.
     Second,
 }
 
@@ -54,7 +54,7 @@ pub fn write(addresses: &[String], numbers: Range<u64>, version: Version) -> any
     })
 }
 
-/// Reads and checks random ones of `count` keys for so long. Returns how many.
+/// Reads and checks random ones of `count` keys for `time`. Returns how many.
 pub fn read_at_random(addresses: &[String], count: u64, seed: u64, time: Duration) -> anyhow::Result<u64> {
     let (until, reads) = (Instant::now() + time, AtomicU64::new(0));
     on_connections(addresses, |client, index| {

@@ -13,7 +13,7 @@ use crate::bench::measuring::cgroup::Cgroup;
 use crate::client::Client;
 use crate::{children, server};
 
-/// Whatever is waited for has happened by then.
+/// The timeout of every wait.
 pub const WAIT_MAX: Duration = Duration::from_secs(4 * 3_600);
 const STOP_TIME_MAX: Duration = Duration::from_secs(120);
 /// Compactions have ended once a node writes less than `REST_BYTES` in this time.
@@ -32,14 +32,15 @@ pub struct Node {
 #[derive(Clone, Copy)]
 pub struct Used {
     pub cpu_us: f64,
-    /// From the disk, not from the page cache.
+    /// Bytes read from the disk, not from the page cache.
     pub read_bytes: u64,
-    /// Given to the system. Its own count of disk writes takes a page of any size for whole each time that it changes.
+    /// Bytes given to the kernel. Its own count of disk writes is not used, since that counts a whole page, however
+    /// large, each time that it changes.
     pub written_bytes: u64,
 }
 
 impl Node {
-    /// Configures it; `more` are further lines of that.
+    /// Configures a node; `more` are further lines of its configuration.
     pub fn new(bench: &Bench, dir: PathBuf, base_port: u16, more: &str) -> anyhow::Result<Self> {
         std::fs::write(dir.with_extension("toml"), server::torc_config(&dir, base_port, more))?;
         let limit_bytes = bench.options.size.node_memory << 20;
@@ -52,7 +53,7 @@ impl Node {
         })
     }
 
-    /// It is in its cgroup from the first instruction on, and takes its `memory_max` from that.
+    /// Starts the node. It is in its cgroup from the first instruction on, and takes its `memory_max` from that.
     pub fn start(&mut self) -> anyhow::Result<()> {
         let mut command = self.cgroup.command(&self.program);
         command.args(["serve", "--exit-with-parent", "--config"]);
@@ -62,7 +63,8 @@ impl Node {
         Ok(())
     }
 
-    /// Then pauses its scrub, whose reads would count as the cost of whatever is measured.
+    /// Waits until the node is ready. Then pauses its scrub, whose reads would count as the cost of whatever is
+    /// measured.
     pub fn await_ready(&mut self) -> anyhow::Result<()> {
         let (client, begun, log) = (Client::new(), Instant::now(), self.dir.with_extension("log"));
         while !client
@@ -139,12 +141,12 @@ impl Node {
         })
     }
 
-    /// The most that its process has had since its start, without the page cache.
+    /// The peak memory of the node's process since its start, without the page cache.
     pub fn peak_memory_bytes(&self) -> anyhow::Result<u64> {
         Ok(children::memory_bytes(self.pid()?, "VmHWM:"))
     }
 
-    /// Without its write-ahead log, whose size does not depend on the data.
+    /// The size of the node's data without its write-ahead log, whose size does not depend on the data.
     pub fn table_bytes(&self) -> u64 {
         bytes_in(&self.dir.join("store/tables"))
     }
@@ -164,7 +166,7 @@ impl Drop for Node {
     }
 }
 
-/// Files that go meanwhile don't count.
+/// The size of the files in a folder. Files that are deleted meanwhile don't count.
 pub fn bytes_in(folder: &Path) -> u64 {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let bytes = entries.map(|entry| match entry.metadata() {

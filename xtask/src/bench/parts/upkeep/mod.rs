@@ -33,11 +33,11 @@ const FOLDER: &str = "upkeep";
 const KEYS: u64 = 1_000_000;
 /// The light load begins a request this often.
 const REQUEST_EVERY: Duration = Duration::from_millis(5);
-/// Its clients take turns. With requests that take 5 ms, a single one would measure its own queue.
+/// The light load's clients, which take turns. With requests that take 5 ms, a single one would measure its own queue.
 const LIGHT_CLIENTS: u32 = 10;
-/// It runs alone for so long, for comparison.
+/// The light load runs alone for this long, for comparison.
 const QUIET_TIME: Duration = Duration::from_secs(5);
-/// What is waited for has happened by then.
+/// The timeout of every wait.
 const WAIT_MAX: Duration = Duration::from_secs(1_800);
 
 /// What was measured.
@@ -59,7 +59,7 @@ pub struct Row {
     pub cpu_us: f64,
     /// The same for one of the clients' writes.
     pub write_cpu_us: f64,
-    /// The least ratio of its rate to that one that is aimed at.
+    /// The target for the ratio of the work's rate to `written_per_second`.
     pub aim: f64,
     /// The light load's p99 without the work.
     pub quiet_p99_us: f64,
@@ -93,7 +93,7 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Upkeep>
 /// Three nodes that clients have loaded.
 struct Loaded {
     server: Server,
-    /// It has written its `keys` keys, with values of 100 bytes.
+    /// The generator that has written its `keys` keys, with values of 100 bytes.
     generator: Generator,
     client: Client,
     written_per_second: f64,

@@ -16,7 +16,7 @@ pub(super) fn measure(bench: &Bench) -> anyhow::Result<Vec<Row>> {
     let mut cluster = Loaded::new(bench, Kind::TorcDevThatFails)?;
     let missed = cluster.generator.keys;
     let named = catch_up(&mut cluster, "repair", "missed:", missed, |_| Ok(()))?;
-    // Their coordinator forgets which writes they were.
+    // In this case the coordinator forgets which writes the node has missed.
     let searched = catch_up(
         &mut cluster,
         "repair by Merkle trees alone",

@@ -5,7 +5,7 @@ use anyhow::ensure;
 use super::{Bench, Connection, Loaded, Row};
 use crate::server::Kind;
 
-/// Of one ZADD.
+/// The members in one ZADD.
 const BATCH_MEMBERS: u64 = 1_000;
 /// The share of its bytes that the set has once it is swept. Its leaves are then emptier, so it is above two fifths.
 const KEPT_BYTES_PERCENT: u64 = 43;

@@ -52,7 +52,7 @@ pub struct Bank<'a> {
     watched: AtomicU64,
     failures: AtomicU64,
     groups: AtomicU64,
-    /// By their bucket's order.
+    /// The tallies of the pipelines, one for each pipeline order.
     pipelines: [PipelineTally; 2],
     unjudged: Mutex<Vec<Sent>>,
     anomalies: Mutex<Vec<String>>,
@@ -106,7 +106,7 @@ impl<'a> Bank<'a> {
         bank.await_rest().map(|()| bank)
     }
 
-    /// Only then may the next disk be lost.
+    /// Waits until the groups are at rest: only then may the next disk be lost.
     pub fn await_rest(&self) -> anyhow::Result<()> {
         group::await_all(self.cluster, BUCKET)?;
         group::await_all(self.cluster, BUCKET_BY_KEY)
@@ -142,7 +142,7 @@ impl<'a> Bank<'a> {
 
     fn transfer(&self, client: u64, seed: u64, is_over: &AtomicBool) {
         let (mut draw, mut kept) = (Draw::new(seed, u64::MAX / 2 - client), None);
-        // Its count is at least the first, and at most the second.
+        // The client's count of transfers must lie between `least` and `most`.
         let (mut least, mut most) = (0, 0);
         while !is_over.load(Relaxed) {
             std::thread::sleep(PAUSE);

@@ -16,16 +16,16 @@ pub enum Order {
     Key,
 }
 
-/// Keys are indexes.
+/// A command of a pipeline. Keys are given by their indexes.
 #[derive(Clone, Copy, Debug)]
 pub enum Command {
     Append(usize),
     Get(usize),
-    /// Of two keys in different groups, which nothing else writes.
+    /// An `MSET` of two keys in different groups, which nothing else writes.
     Mset([usize; 2]),
-    /// It appends, and then reads all keys.
+    /// A transaction that appends to a key, and then reads all keys.
     Transaction(usize),
-    /// The same.
+    /// A script that appends to a key, and then reads all keys.
     Script(usize),
 }
 
@@ -34,9 +34,9 @@ pub type View = BTreeMap<usize, String>;
 
 #[derive(Clone, Debug)]
 pub enum Outcome {
-    /// Of the value, after an `APPEND`.
+    /// The length of the value after an `APPEND`.
     Length(usize),
-    /// It was acknowledged, with whatever it read.
+    /// The command was acknowledged, with whatever it read.
     Saw(View),
     /// A reply that this kind of command never has.
     Misfit(String),
@@ -152,7 +152,7 @@ impl Pipeline {
         Ok(latest)
     }
 
-    /// Once this command shows, so must all before the returned one.
+    /// Once the command `latest` is visible, all commands before the returned number must be visible too.
     fn settled_by(&self, latest: usize) -> usize {
         let is_barrier = |number: &usize| self.order == Order::Connection || self.commands[*number].is_barrier();
         let barrier = (0..=latest).rev().find(is_barrier);

@@ -15,7 +15,7 @@ use crate::chaos::nodes::group;
 use crate::chaos::nodes::node::Node;
 
 const RETURN_TIME_MAX: Duration = Duration::from_secs(60);
-/// Clients write for so long before the leader is killed, and after.
+/// Clients write for this long before the leader is killed, and after.
 const MARGIN: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default, Serialize)]

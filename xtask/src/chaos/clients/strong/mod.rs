@@ -164,7 +164,7 @@ impl<'a> Strong<'a> {
                 _ if REFUSALS.contains(&kind) => anyhow::bail!("{error}"),
                 "UNKNOWN" | "connection" if ["GET", "SMEMBERS"].contains(&verb) => anyhow::bail!("{error}"),
                 "UNKNOWN" | "connection" => line.ended_us = None,
-                // No model gives this answer.
+                // The judge's model never gives this answer, so the judge will object.
                 _ => line.answer = json!(error),
             }
         }
@@ -182,7 +182,7 @@ impl<'a> Strong<'a> {
 }
 
 impl Notes {
-    /// A few lines.
+    /// A summary of a few lines.
     pub fn summary(&self) -> String {
         format!("chaos: strong: {}\n{}", self.history.summary(), self.drills.summary())
     }

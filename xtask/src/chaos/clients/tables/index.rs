@@ -18,13 +18,13 @@ const INDEX: &str = "by_g";
 /// Enough for a backfill of many steps, and for few items to be written twice between two comparisons.
 const ITEMS: u64 = 4_000;
 const BATCH_ITEMS: u64 = 25;
-/// The first so many are never written again. Only the backfill brings them into the index.
+/// This many items, the first ones, are never written again. Only the backfill brings them into the index.
 const STEADY_ITEMS: u64 = 1_000;
 
 pub struct Indexed {
     /// The steady items that belong in the index.
     steady: BTreeSet<String>,
-    /// Writers share it, and a comparison has it alone.
+    /// Writers share this lock, and a comparison holds it exclusively.
     pause: RwLock<()>,
 }
 

@@ -65,7 +65,7 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// All clients, until it is over.
+    /// Runs all clients until `is_over` is set.
     pub fn work(&self, is_over: &AtomicBool) {
         std::thread::scope(|scope| {
             for client in 0..CLIENTS {
@@ -162,7 +162,7 @@ impl<'a> Tables<'a> {
                 } else if failure.is_temporary {
                     return None;
                 } else {
-                    // No model gives this answer.
+                    // The judge's model never gives this answer, so the judge will object.
                     (failure.body, ended_us)
                 }
             }
@@ -209,7 +209,7 @@ impl Notes {
         verbs.filter(|verb| !self.history.has_answered(verb)).collect()
     }
 
-    /// A line.
+    /// A summary of one line.
     pub fn summary(&self) -> String {
         let broken = self.index_error.as_ref().map(|error| format!(", then {error}"));
         format!(

@@ -63,7 +63,7 @@ impl<'a> Sdk<'a> {
         }
     }
 
-    /// For requests that may be repeated.
+    /// Sends a request that is safe to repeat. Any failure is an error, whether or not its outcome is known.
     pub fn ask(&mut self, operation: &str, request: &Value) -> anyhow::Result<Value> {
         (self.call(operation, request)).map_err(|failure| anyhow::anyhow!("{operation}: {failure:?}"))
     }
