@@ -9,7 +9,7 @@ use http::Method;
 use indicatif::HumanBytes;
 use serde_json::{Value, json};
 use torc_core::base::limits::{GROUPS_MAX, REPLICAS_MAX};
-use torc_core::model::bucket::{Eviction, POOL};
+use torc_core::model::bucket::{Eviction, TABLES_BUCKET};
 use torc_frontends::http::api::{BucketMode, BucketSettings, BucketView, BucketsView, ChangeBody, PlacementView, Ttl};
 use torc_host::config::ByteSize;
 use torc_host::escaping::one_line;
@@ -156,7 +156,10 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
             let bucket = session.json_of(&bucket_path(name))?;
             show(&bucket, session)?;
             if !session.json {
-                show_groups(dynamodb::named_by(name).map_or(name.as_str(), |_| POOL), session)?;
+                show_groups(
+                    dynamodb::named_by(name).map_or(name.as_str(), |_| TABLES_BUCKET),
+                    session,
+                )?;
             }
             Ok(())
         }

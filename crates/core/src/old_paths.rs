@@ -11,9 +11,10 @@ use crate::cluster::group_view::GroupView;
 use crate::cluster::handshake::Rejection;
 use crate::cluster::ring::Wanted;
 use crate::cluster::scaling::{Action, Scaler};
-use crate::cluster::{self, Cluster, LivenessView, Planner, PlannerTask};
+use crate::cluster::{self, Cluster, Command, LivenessView, Planner, PlannerTask};
 use crate::gossip::Gossip;
 use crate::metadata::group::Group;
+use crate::model::bucket::{Bucket, Catalog};
 use crate::node::Node;
 use crate::protocol::effect::Input;
 use crate::protocol::message;
@@ -169,4 +170,22 @@ impl Input {
     #[deprecated = "use `PollGroups`"]
     #[allow(non_upper_case_globals, reason = "it stands for a variant")]
     pub const LookAtGroups: Self = Self::PollGroups;
+}
+
+impl Catalog {
+    #[doc(hidden)]
+    #[deprecated = "use `tables_bucket`"]
+    #[must_use]
+    pub fn pool(&self) -> Option<&Arc<Bucket>> {
+        self.tables_bucket()
+    }
+}
+
+impl Cluster {
+    #[doc(hidden)]
+    #[deprecated = "use `to_split_tables_bucket`"]
+    #[must_use]
+    pub fn to_split_pool(&self) -> Option<Command> {
+        self.to_split_tables_bucket()
+    }
 }

@@ -19,13 +19,13 @@ pub(crate) trait Command {
 
     /// The hash prefix of the first item that the command writes. Its stored reply gets the same prefix, and so lies in
     /// the same slot.
-    async fn hash_prefix(&self, _pool: &Bucket) -> HashPrefix {
+    async fn hash_prefix(&self, _bucket: &Bucket) -> HashPrefix {
         HashPrefix::default()
     }
 
     /// In a split bucket, adds the items that the command names to the plan by which its job is routed. It may stop at
     /// an invalid item.
-    async fn plan(&self, _pool: &Bucket, _plan: &mut AccessPlan) -> Option<()> {
+    async fn plan(&self, _bucket: &Bucket, _plan: &mut AccessPlan) -> Option<()> {
         None
     }
 

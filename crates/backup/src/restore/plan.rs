@@ -5,7 +5,7 @@ use torc_core::base::limits::{SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
 use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
-use torc_core::model::bucket::{Bucket, Mode, POOL};
+use torc_core::model::bucket::{Bucket, Mode, TABLES_BUCKET};
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{Binary, Manifest, RANGES};
@@ -114,7 +114,7 @@ impl RestorePlan {
             apply(&mut trial, command, &name)?;
         }
         if let Some(command) = self.to_create_pool(&trial) {
-            apply(&mut trial, command, POOL)?;
+            apply(&mut trial, command, TABLES_BUCKET)?;
         }
         // Try visible buckets too, since hidden ones don't count towards the cluster's limit on buckets.
         for (bucket, wanted) in self.settings() {

@@ -4,7 +4,7 @@ use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Task, TaskProgress};
-use torc_core::model::bucket::{Bucket, POOL, POOL_ID, StorageClass};
+use torc_core::model::bucket::{Bucket, StorageClass, TABLES_BUCKET, TABLES_BUCKET_ID};
 
 use crate::archive::access::Archive;
 use crate::error::{Error, Result};
@@ -175,11 +175,11 @@ impl PlannedRestore {
         let (mut bucket, saved_wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
         let mut wanted = request.wanted.clone().unwrap_or(saved_wanted.clone());
         let is_on_disk = bucket.storage == StorageClass::Disk;
-        if saved.id == POOL_ID.0 {
-            let is_all_tables = request.bucket.as_ref().is_none_or(|name| name == POOL);
+        if saved.id == TABLES_BUCKET_ID.0 {
+            let is_all_tables = request.bucket.as_ref().is_none_or(|name| name == TABLES_BUCKET);
             let new = settings::tables_replication(saved_wanted, is_all_tables, cluster, request, &mut self.notes);
             let bucket_settings = new.as_ref().map(|wanted| Binary(bucket.to_saved(wanted)));
-            wanted = new.or(cluster.wanted_by(POOL_ID).cloned()).unwrap_or(wanted);
+            wanted = new.or(cluster.wanted_by(TABLES_BUCKET_ID).cloned()).unwrap_or(wanted);
             self.add_tables(source, content, request, bucket_settings)?;
         } else {
             let name = request.new_name.as_ref().unwrap_or(&saved.name);
@@ -255,7 +255,7 @@ impl PlannedRestore {
 }
 
 fn records_of(step: Step, contents: &[(u32, &Content)]) -> u64 {
-    let (tables, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == POOL_ID.0);
+    let (tables, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == TABLES_BUCKET_ID.0);
     let content = |(_, content): &(u32, &Content)| sum(content.files().iter().map(|file| file.records));
     match step {
         Step::Hide | Step::Publish => 0,

@@ -2,7 +2,7 @@
 
 use torc_core::access::TABLE_PREFIX;
 use torc_core::cluster::ring::Wanted;
-use torc_core::model::bucket::POOL;
+use torc_core::model::bucket::TABLES_BUCKET;
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{Manifest, SavedBucket};
@@ -48,7 +48,11 @@ pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<
     let Some(name) = &request.bucket else {
         return Ok(manifest.buckets.iter().collect());
     };
-    let own = if name.starts_with(TABLE_PREFIX) { POOL } else { name };
+    let own = if name.starts_with(TABLE_PREFIX) {
+        TABLES_BUCKET
+    } else {
+        name
+    };
     let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
     let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
         // With `--until` an unlisted table is not refused, since the feed may have it.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
-use torc_core::model::bucket::{Bucket, Databases, POOL, POOL_ID};
+use torc_core::model::bucket::{Bucket, Databases, TABLES_BUCKET, TABLES_BUCKET_ID};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::format::manifest::Manifest;
@@ -50,7 +50,7 @@ pub(super) fn tables_replication(
 ) -> Option<Wanted> {
     let asked = request.wanted.clone().unwrap_or(saved);
     let is_decided = request.replaces || request.wanted.is_some();
-    let current = cluster.wanted_by(POOL_ID);
+    let current = cluster.wanted_by(TABLES_BUCKET_ID);
     let wanted = match current {
         Some(current) if !is_all_tables || (!is_decided && current.copies() >= asked.copies()) => current.clone(),
         Some(_) | None => nearest_possible(asked.clone(), cluster),
@@ -58,7 +58,7 @@ pub(super) fn tables_replication(
     if wanted != asked {
         let (gets, asked) = (describe(&wanted), describe(&asked));
         notes.push(format!(
-            "The tables will have {gets}, not {asked}; `torc bucket set {POOL}` changes that."
+            "The tables will have {gets}, not {asked}; `torc bucket set {TABLES_BUCKET}` changes that."
         ));
     } else if let Some(current) = current.filter(|current| **current != wanted) {
         notes.push(format!(
@@ -77,7 +77,7 @@ fn nearest_possible(wanted: Wanted, cluster: &Cluster) -> Wanted {
         return wanted;
     }
     let spread = Wanted::Copies(wanted.copies());
-    match (cluster.wanted_by(POOL_ID), cluster.copies_placed(&spread)) {
+    match (cluster.wanted_by(TABLES_BUCKET_ID), cluster.copies_placed(&spread)) {
         (Some(current), placed) if spread.copies() > current.copies() => Wanted::Copies(placed.max(current.copies())),
         _ => spread,
     }
@@ -98,7 +98,7 @@ impl RestorePlan {
     /// its groups share the work of loading.
     #[must_use]
     pub fn to_create_pool(&self, cluster: &Cluster) -> Option<Command> {
-        let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(POOL))?;
+        let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(TABLES_BUCKET))?;
         let groups = saved.groups;
         Some(cluster.to_create(Bucket { groups, ..unused }, nearest_possible(wanted, cluster)))
     }
@@ -107,9 +107,9 @@ impl RestorePlan {
     /// number of groups.
     #[must_use]
     pub fn to_adjust_pool(&self, cluster: &Cluster) -> Option<Command> {
-        let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(POOL))?;
+        let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(TABLES_BUCKET))?;
         let (groups, wanted) = (saved.groups.max(old.groups), nearest_possible(wanted, cluster));
-        let is_new = groups != old.groups || cluster.wanted_by(POOL_ID) != Some(&wanted);
+        let is_new = groups != old.groups || cluster.wanted_by(TABLES_BUCKET_ID) != Some(&wanted);
         is_new.then(|| cluster.to_adjust(Bucket { groups, ..old.clone() }, wanted))
     }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_dynamodb::{Response, Restore, RestoreStep, Schemas};
 use torc_txn::feed::{put_write, writes_in};
 
@@ -87,7 +87,7 @@ pub async fn discard_tables(worker: &Worker, number: u64) -> Result<()> {
 }
 
 async fn run(worker: &Worker, number: u64, step: RestoreStep) -> Result<()> {
-    let Response { status, body } = Response::of(&worker.call(POOL_ID, Restore { number, step }.job()).await?);
+    let Response { status, body } = Response::of(&worker.call(TABLES_BUCKET_ID, Restore { number, step }.job()).await?);
     if status == 200 {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 //! Otherwise all its records are saved too, as pages.
 
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_dynamodb::Schemas;
 use torc_txn::feed::{Call, Copied, Copier, Loader, Mark, Record, writes_in};
 
@@ -47,7 +47,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
             Copied::Page(records) => {
                 for (name, value) in &records {
                     pages.push(name, Some(value)).await?;
-                    if bucket == POOL_ID {
+                    if bucket == TABLES_BUCKET_ID {
                         schemas.on_write(name, Some(value));
                     }
                 }
@@ -57,7 +57,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
                 for record in &records {
                     let (name, value) = record.stored();
                     feed.push(&name, Some(&value)).await?;
-                    if bucket == POOL_ID {
+                    if bucket == TABLES_BUCKET_ID {
                         follow(&mut schemas, record)?;
                     }
                 }

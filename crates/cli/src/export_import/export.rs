@@ -12,7 +12,7 @@ use clap::{ArgGroup, Args};
 use http::Method;
 use serde::Deserialize;
 use serde_json::json;
-use torc_core::model::bucket::POOL;
+use torc_core::model::bucket::TABLES_BUCKET;
 use torc_frontends::http::api::{BucketMode, BucketView};
 use torc_host::config::home;
 use torc_redis::Piece;
@@ -107,7 +107,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     for (at, bucket) in buckets.into_iter().enumerate() {
         if let Some(why) = directory
             .as_mut()
-            .and_then(|directory| directory.unlisted.take_if(|_| bucket == POOL))
+            .and_then(|directory| directory.unlisted.take_if(|_| bucket == TABLES_BUCKET))
         {
             missing.push((bucket, why));
             continue;
@@ -213,7 +213,7 @@ impl<'a> Directory<'a> {
         if settings.may_have_tables {
             settings.tables = tables::export::all(session).unwrap_or_else(|why| {
                 unlisted = Some(why.reworded(|why| format!("its tables can't be listed. {why}")));
-                [(POOL.to_owned(), String::new())].into()
+                [(TABLES_BUCKET.to_owned(), String::new())].into()
             });
         }
         std::fs::create_dir_all(path).map_err(unwritable)?;

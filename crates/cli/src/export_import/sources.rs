@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
-use torc_core::model::bucket::{Bucket, POOL};
+use torc_core::model::bucket::{Bucket, TABLES_BUCKET};
 use torc_host::escaping::shell_word;
 
 use super::export::{INCOMPLETE, file_of};
@@ -277,7 +277,7 @@ fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Do
     for bucket in then.names() {
         let file = file_of(dir, &bucket).display().to_string();
         match (&then.files, buckets.contains(&bucket)) {
-            _ if bucket == POOL => doubts.found_gap("the export could not list DynamoDB's tables".into())?,
+            _ if bucket == TABLES_BUCKET => doubts.found_gap("the export could not list DynamoDB's tables".into())?,
             // Releases that wrote no list of files told their users to move a file away to leave its bucket out.
             (None, false) => doubts.gaps.push(format!("{file} is missing")),
             (Some(_), false) => doubts.found_gap(format!("{file} is missing"))?,

@@ -9,7 +9,7 @@ pub(crate) const LARGE_JOBS: u64 = 1 << 1;
 pub const SHORT_CURSORS: u64 = 1 << 2;
 /// The cluster state can hold users, and nodes answer relayed requests.
 pub const ACCESS: u64 = 1 << 3;
-/// DynamoDB's tables have a bucket, the pool, and nodes run its jobs (`cluster/pool.rs`).
+/// DynamoDB's tables have a bucket, and nodes run its jobs (`cluster/tables_bucket.rs`).
 pub const TABLES: u64 = 1 << 4;
 
 /// A replica runs several `HSET`s of a pipeline as one update (`Update::HashSetEach`).

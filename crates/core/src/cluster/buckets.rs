@@ -10,7 +10,8 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, pool};
 use crate::model::bucket::{
-    Bucket, Catalog, Conflict, Databases, Durability, Mode, POOL, POOL_ID, PipelineOrder, Size, StorageClass,
+    Bucket, Catalog, Conflict, Databases, Durability, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
+    TABLES_BUCKET_ID,
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
 
@@ -28,8 +29,8 @@ pub enum Flaw {
     PoolNotUpgraded,
     /// The bucket of DynamoDB's tables was to be dropped, mapped to a Redis database, or given other settings.
     #[error(
-        "the bucket '{POOL}' holds all of DynamoDB's tables, and only its copies and groups can be changed; use \
-         DynamoDB's operations to delete a table or to let its items expire"
+        "the bucket '{TABLES_BUCKET}' holds all of DynamoDB's tables, and only its copies and groups can be changed; \
+         use DynamoDB's operations to delete a table or to let its items expire"
     )]
     Pool,
     /// A setting is out of range: its name and its maximum.
@@ -107,8 +108,8 @@ pub enum Flaw {
 
 /// Checks what must hold for every bucket.
 fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
-    if *bucket.name == *POOL {
-        pool::check(bucket)?;
+    if *bucket.name == *TABLES_BUCKET {
+        tables_bucket::check(bucket)?;
     } else if !Bucket::is_name(&bucket.name) {
         return Err(Flaw::Name);
     }
@@ -187,7 +188,7 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
     ];
     let changed = settings.into_iter().find(|(_, is_same)| !is_same);
     changed.map_or(Ok(()), |(name, _)| Err(Flaw::Fixed(name)))?;
-    let may_change = old.id == POOL_ID && old.groups == 0;
+    let may_change = old.id == TABLES_BUCKET_ID && old.groups == 0;
     if (old.groups == 0) != (new.groups == 0) && !may_change {
         return Err(Flaw::WholeOrSplit);
     }
@@ -299,7 +300,7 @@ impl Cluster {
 
     fn check_counts(&self) -> Result<(), Flaw> {
         let counted = self.buckets().filter(|(bucket, _)| {
-            Bucket::database_in(&bucket.name).is_none() && bucket.id != POOL_ID && !bucket.is_hidden
+            Bucket::database_in(&bucket.name).is_none() && bucket.id != TABLES_BUCKET_ID && !bucket.is_hidden
         });
         if counted.count() > BUCKETS_MAX {
             Err(Flaw::TooMany)
@@ -322,7 +323,7 @@ impl Cluster {
         if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
             return Err(Flaw::NotUpgraded.into());
         }
-        if *bucket.name == *POOL && !self.has_feature(features::TABLES) {
+        if *bucket.name == *TABLES_BUCKET && !self.has_feature(features::TABLES) {
             return Err(Flaw::PoolNotUpgraded.into());
         }
         if bucket.groups > 0 && !self.has_feature(features::SPLITS) {
@@ -353,7 +354,7 @@ impl Cluster {
     }
 
     pub(super) fn drop_bucket(&mut self, id: BucketId) -> Result<Answer, Refusal> {
-        if id == POOL_ID {
+        if id == TABLES_BUCKET_ID {
             return Err(Flaw::Pool.into());
         }
         self.buckets.remove(&id).ok_or(Refusal::Unknown)?;
@@ -382,7 +383,7 @@ impl Cluster {
 
     pub(super) fn set_databases(&mut self, index: u64, databases: Databases) -> Result<Answer, Refusal> {
         for name in databases.values() {
-            if **name == *POOL {
+            if **name == *TABLES_BUCKET {
                 return Err(Flaw::Pool.into());
             }
             if let Some(bucket) = self.unused_named(name) {
@@ -404,8 +405,8 @@ impl Cluster {
     pub(super) fn adjust(&mut self, bucket: Bucket, wanted: Wanted) -> Result<Answer, Refusal> {
         let (old, id) = self.buckets.get(&bucket.id).ok_or(Refusal::Unknown)?;
         let placement = self.placements.get(id).ok_or(Refusal::Unknown)?;
-        if bucket.id == POOL_ID && old.groups == 0 && bucket.groups > 0 {
-            self.may_split_pool()?;
+        if bucket.id == TABLES_BUCKET_ID && old.groups == 0 && bucket.groups > 0 {
+            self.may_split_tables_bucket()?;
         }
         check_fixed(old, &bucket)?;
         check(&bucket, &wanted)?;

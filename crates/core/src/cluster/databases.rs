@@ -3,7 +3,8 @@
 //! command can name it, and wait while the bucket is created.
 //!
 //! Database n reserves the id `RESERVED_IDS` + n. Creating its bucket gives it a mapping, and mappings are never
-//! removed. So that id serves one bucket at most. The bucket of DynamoDB's tables (`pool.rs`) begins unused too.
+//! removed. So that id serves one bucket at most. The bucket of DynamoDB's tables (`tables_bucket.rs`) begins unused
+//! too.
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -11,20 +12,20 @@ use crate::base::limits::VALUE_BYTES_MAX_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Cluster, Command, PlacementId};
-use crate::model::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET, POOL, POOL_ID, RESERVED_IDS};
+use crate::model::bucket::{Bucket, DATABASES_WITH_OWN_BUCKET, RESERVED_IDS, TABLES_BUCKET, TABLES_BUCKET_ID};
 
 impl Cluster {
     /// The buckets that their first use will create.
     pub(crate) fn unused_buckets(&self) -> impl Iterator<Item = Bucket> {
         let of_databases = DATABASES_WITH_OWN_BUCKET.filter_map(|number| self.unused_bucket(number));
-        of_databases.chain(self.unused_pool())
+        of_databases.chain(self.unused_tables_bucket())
     }
 
     /// The unused bucket with this name.
     #[must_use]
     pub fn unused_named(&self, name: &str) -> Option<Bucket> {
         match name {
-            POOL => self.unused_pool(),
+            TABLES_BUCKET => self.unused_tables_bucket(),
             _ => self.unused_bucket(Bucket::database_in(name)?),
         }
     }
@@ -48,7 +49,7 @@ impl Cluster {
     #[must_use]
     pub fn to_create_unused(&self, id: BucketId) -> Option<Command> {
         let bucket = match id {
-            POOL_ID => self.unused_pool(),
+            TABLES_BUCKET_ID => self.unused_tables_bucket(),
             _ => self.unused_bucket(id.0.checked_sub(RESERVED_IDS)?.try_into().ok()?),
         };
         Some(self.to_create(bucket?, self.wanted_by_unused()))
@@ -70,8 +71,8 @@ impl Cluster {
 
     /// The id for a new bucket of this name, if that is unused.
     pub(super) fn take_reserved_id(&mut self, name: &str) -> Option<BucketId> {
-        if name == POOL {
-            return Some(POOL_ID);
+        if name == TABLES_BUCKET {
+            return Some(TABLES_BUCKET_ID);
         }
         let number = Bucket::database_in(name)?;
         let bucket = self.unused_bucket(number)?;

@@ -23,7 +23,6 @@ mod phase;
 mod placements;
 mod plan;
 mod planner;
-mod pool;
 mod progress;
 pub(crate) mod rescue;
 pub mod ring;
@@ -33,6 +32,7 @@ pub mod scaling;
 mod securing;
 pub(crate) mod snapshot;
 mod splits;
+mod tables_bucket;
 #[cfg(test)]
 pub(crate) mod tests;
 mod voters;

@@ -8,7 +8,7 @@ use crate::base::features;
 use crate::base::id::BucketId;
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::raft_log::RaftLog;
-use crate::model::bucket::{POOL_ID, language_of};
+use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
 use crate::model::storage::DiskSpace;
 use crate::site::Site;
 use crate::site::background::page_at;
@@ -70,7 +70,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         asker: Asker::default(),
         keeps_expired: false,
         background_records_max: Some(page_at(site.background.transfers.share(), u32::MAX, usize::MAX).0),
-        may_split: bucket.id == POOL_ID,
+        may_split: bucket.id == TABLES_BUCKET_ID,
         split: (bucket.groups > 0).then(|| Split {
             salt: cluster.salt_of(bucket.id),
             slots: SlotRange::default(),

@@ -18,15 +18,19 @@ pub(crate) const DATABASES_WITH_OWN_BUCKET: Range<u8> = 2..DATABASES_MAX;
 /// Buckets that their first use creates have ids from here on. All other ids lie below it.
 pub(crate) const RESERVED_IDS: u32 = 1 << 31;
 
-/// The name of the pool: the consistent bucket that holds all of DynamoDB's tables.
-pub const POOL: &str = "ddb.";
-/// The pool's id in every cluster, beyond those of the databases.
-pub const POOL_ID: BucketId = BucketId(RESERVED_IDS + 256);
+#[doc(hidden)]
+#[deprecated = "use `TABLES_BUCKET` and `TABLES_BUCKET_ID`"]
+pub use self::{TABLES_BUCKET as POOL, TABLES_BUCKET_ID as POOL_ID};
 
-/// The one language whose jobs a consistent bucket runs: DynamoDB's in the pool, and Redis's in all others.
+/// The name of the tables' bucket: the consistent bucket that holds all of DynamoDB's tables.
+pub const TABLES_BUCKET: &str = "ddb.";
+/// The id of the tables' bucket in every cluster, beyond those of the databases.
+pub const TABLES_BUCKET_ID: BucketId = BucketId(RESERVED_IDS + 256);
+
+/// The one language whose jobs a consistent bucket runs: DynamoDB's in the tables' bucket, and Redis's in all others.
 #[must_use]
 pub fn language_of(bucket: BucketId) -> LanguageId {
-    LanguageId((bucket == POOL_ID).into())
+    LanguageId((bucket == TABLES_BUCKET_ID).into())
 }
 
 /// The side of CAP that a bucket took at creation.
@@ -80,7 +84,7 @@ pub enum PipelineOrder {
 pub struct Bucket {
     /// Never reused.
     pub id: BucketId,
-    /// `[a-z0-9_-]{1,64}`, or that of a database or the pool; placement hashes it.
+    /// `[a-z0-9_-]{1,64}`, or that of a database or the tables' bucket; placement hashes it.
     pub name: Arc<str>,
     pub mode: Mode,
     /// The replication factor wanted. The ring gives the effective one (`Ring::copies`): 1 on one node, 2 on two.
@@ -177,7 +181,7 @@ impl Bucket {
         ]
     }
 
-    /// True if `name` may name a bucket of keys: any but the pool.
+    /// True if `name` may name a bucket of keys: any but the tables' bucket.
     #[must_use]
     pub fn is_name(name: &str) -> bool {
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
@@ -305,10 +309,11 @@ impl Catalog {
         self.by_name.get(name).and_then(|id| self.bucket(*id))
     }
 
-    /// The pool, also before its first use; `None` until all nodes have [`TABLES`](crate::base::features::TABLES).
+    /// The tables' bucket, also before its first use; `None` until all nodes have
+    /// [`TABLES`](crate::base::features::TABLES).
     #[must_use]
-    pub fn pool(&self) -> Option<&Arc<Bucket>> {
-        self.bucket(POOL_ID)
+    pub fn tables_bucket(&self) -> Option<&Arc<Bucket>> {
+        self.bucket(TABLES_BUCKET_ID)
     }
 
     /// All buckets that were created, by id.

@@ -14,7 +14,7 @@ use torc_core::base::id::{BucketId, GroupId, NodeId, RequestId};
 use torc_core::cluster;
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::consistent::NoRescue;
-use torc_core::model::bucket::{POOL_ID, language_of};
+use torc_core::model::bucket::{TABLES_BUCKET_ID, language_of};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_core::model::storage::{DiskSpace, StoreHealth};
@@ -439,7 +439,7 @@ fn a_call_in_another_language_than_its_bucket_or_its_node_has_is_refused() {
         member,
     });
     let of_tables = |bucket| {
-        let job = torc_txn::JobWriter::new(language_of(POOL_ID)).finish();
+        let job = torc_txn::JobWriter::new(language_of(TABLES_BUCKET_ID)).finish();
         Command::Call(Call {
             bucket,
             job,
@@ -451,7 +451,9 @@ fn a_call_in_another_language_than_its_bucket_or_its_node_has_is_refused() {
         Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => failure.cause,
         other => panic!("a call gave {other:?}"),
     };
-    assert!(matches!(cause(call_in(POOL_ID, "FLUSHDB")), Cause::WrongMode(text) if text.contains("DynamoDB port")));
+    assert!(
+        matches!(cause(call_in(TABLES_BUCKET_ID, "FLUSHDB")), Cause::WrongMode(text) if text.contains("DynamoDB port"))
+    );
     assert!(matches!(cause(of_tables(STRONG)), Cause::WrongMode(_)));
-    assert!(matches!(cause(of_tables(POOL_ID)), Cause::Unavailable(_)));
+    assert!(matches!(cause(of_tables(TABLES_BUCKET_ID)), Cause::Unavailable(_)));
 }

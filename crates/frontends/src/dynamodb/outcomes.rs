@@ -58,7 +58,7 @@ impl From<Refused> for Error {
 /// # Errors
 /// Some node has no tables yet, or the job is too large for one message.
 pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command> {
-    let Some(tables_bucket) = catalog.pool() else {
+    let Some(tables_bucket) = catalog.tables_bucket() else {
         let text = "Tables are served once all nodes of the cluster run a release that has them; upgrade the others";
         return Err(Error::new(ErrorKind::ServiceUnavailable, text));
     };

@@ -12,7 +12,7 @@ use rustls::ClientConfig;
 use torc_backup::{Archive, Credentials, Error, Keys, ListedBackup, Manifest, Result, Target};
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::time::Wall;
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_frontends::http::api::{BackupContent, BackupView, BackupsView};
 use torc_frontends::http::rfc3339;
 use twox_hash::XxHash3_64;
@@ -184,7 +184,7 @@ pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
 pub fn content(manifest: &Manifest) -> BackupContent {
     let mut buckets = Vec::new();
     for bucket in &manifest.buckets {
-        match bucket.content.group().filter(|_| bucket.id == POOL_ID.0) {
+        match bucket.content.group().filter(|_| bucket.id == TABLES_BUCKET_ID.0) {
             Some(pool) => buckets.extend(pool.tables.iter().map(|table| format!("{TABLE_PREFIX}{table}"))),
             None => buckets.push(bucket.name.clone()),
         }

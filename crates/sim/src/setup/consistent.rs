@@ -3,7 +3,7 @@
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::GROUP_BYTES_MAX;
 use torc_core::consistent::Budget;
-use torc_core::model::bucket::{Bucket, POOL_ID};
+use torc_core::model::bucket::{Bucket, TABLES_BUCKET_ID};
 
 use crate::rng::Rng;
 use crate::setup::kinds::RunKind;
@@ -202,7 +202,11 @@ impl Setup {
     /// The consistent bucket that clients call.
     #[must_use]
     pub(crate) fn called_bucket(&self) -> BucketId {
-        if self.kind.has_tables() { POOL_ID } else { BUCKET }
+        if self.kind.has_tables() {
+            TABLES_BUCKET_ID
+        } else {
+            BUCKET
+        }
     }
 
     /// True if a consistent bucket must be able to bear the loss of a disk.

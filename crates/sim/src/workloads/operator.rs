@@ -6,7 +6,7 @@ use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies, Obstacle, Part, PartId, Phase, Planner, Replicas};
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 
@@ -102,7 +102,11 @@ impl Operator {
             Action::Bucket => return Some(scratch::make_or_drop(&mut self.rng, world)),
             Action::Resize => {
                 let bucket = world.setup.buckets[self.rng.index(world.setup.buckets.len())].id;
-                let bucket = if world.setup.kind.has_tables() { POOL_ID } else { bucket };
+                let bucket = if world.setup.kind.has_tables() {
+                    TABLES_BUCKET_ID
+                } else {
+                    bucket
+                };
                 return world
                     .ring
                     .cluster()
@@ -259,8 +263,8 @@ impl Operator {
             return;
         };
         let now = Time(world.now_us);
-        let chore = self.planners[host].check(now, node.ring().cluster(), &node.liveness_view());
-        if let Some(command) = chore.and_then(|chore| chore.work()) {
+        let task = self.planners[host].check(now, node.ring().cluster(), &node.liveness_view());
+        if let Some(command) = task.and_then(|task| task.work()) {
             world.step(host, Input::Propose(Box::new(command)));
         }
     }

@@ -355,7 +355,7 @@ impl Groups {
                 self.proposals.push(cluster::Command::SplitDone(child))
             }
             (Report::Median(_) | Report::Indivisible(_) | Report::Uneven | Report::Split, _) => {
-                unreachable!("only chores report that")
+                unreachable!("only background tasks report that")
             }
         }
     }

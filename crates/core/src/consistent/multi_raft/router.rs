@@ -15,7 +15,7 @@ use crate::cluster::Cluster;
 use crate::consistent::calls::{self, Request};
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::has_majority;
-use crate::model::bucket::{Bucket, Mode, POOL_ID, language_of};
+use crate::model::bucket::{Bucket, Mode, TABLES_BUCKET_ID, language_of};
 use crate::model::command::Call;
 use crate::model::outcome::Cause;
 use crate::site::Site;
@@ -190,7 +190,7 @@ impl Groups {
             let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));
             return (!self.settings.languages.has(language)).then(lacks);
         }
-        Some(Cause::WrongMode(if bucket.id == POOL_ID {
+        Some(Cause::WrongMode(if bucket.id == TABLES_BUCKET_ID {
             format!("bucket '{name}' holds DynamoDB's tables; use the DynamoDB port, or another bucket")
         } else {
             format!("bucket '{name}' holds keys, not tables")

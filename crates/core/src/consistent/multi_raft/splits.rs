@@ -16,7 +16,7 @@ use crate::consistent::multi_raft::Groups;
 use crate::consistent::multi_raft::coordinator_tasks::BackgroundTask;
 use crate::consistent::placement::part_of;
 use crate::consistent::raft_log::RaftLog;
-use crate::model::bucket::{POOL_ID, language_of};
+use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
@@ -78,7 +78,7 @@ impl Splits {
     pub(crate) fn follow_ring(&mut self, site: &Site) {
         let cluster = site.routing.ring().cluster();
         self.measured.retain(|group, _| cluster.slot_group(*group).is_some());
-        let has_work = cluster.slot_groups().next().is_some() || cluster.wanted_by(POOL_ID).is_some();
+        let has_work = cluster.slot_groups().next().is_some() || cluster.wanted_by(TABLES_BUCKET_ID).is_some();
         self.check_at = if has_work { site.now.time } else { Time::NEVER };
     }
 
@@ -110,7 +110,7 @@ impl Groups {
         self.splits.check_at = now.next_multiple_of_ms(HEARTBEAT_MS);
         self.resume_if_conditions_change(site);
         self.report_quiescence(site);
-        self.split_pool_if_large(site);
+        self.split_tables_bucket_if_large(site);
         self.order_lost_splits(site);
         let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
         for (id, mapped) in cluster.slot_groups() {
@@ -190,7 +190,9 @@ impl Groups {
                 Some(mapped) if mapped.is_serving && own.end < mapped.slots.end && !is_parent() => {
                     self.proposals.push(Command::Split { group, first: own.end });
                 }
-                None if group == GroupId::of(POOL_ID) => self.proposals.extend(cluster.to_split_pool()),
+                None if group == GroupId::of(TABLES_BUCKET_ID) => {
+                    self.proposals.extend(cluster.to_split_tables_bucket())
+                }
                 Some(_) | None => {}
             }
         }
@@ -198,14 +200,15 @@ impl Groups {
 
     /// Proposes to split the bucket of DynamoDB's tables once it is large. While it is small it stays whole, which is
     /// faster.
-    fn split_pool_if_large(&mut self, site: &Site) {
+    fn split_tables_bucket_if_large(&mut self, site: &Site) {
         let service = self
             .groups
-            .get_mut(&GroupId::of(POOL_ID))
+            .get_mut(&GroupId::of(TABLES_BUCKET_ID))
             .and_then(|group| group.service());
         let bytes = service.map_or(0, |service| service.database.estimated_bytes());
         if bytes > self.settings.group_bytes_max / EARLY_SHARE {
-            self.proposals.extend(site.routing.ring().cluster().to_split_pool());
+            self.proposals
+                .extend(site.routing.ring().cluster().to_split_tables_bucket());
         }
     }
 

@@ -4,7 +4,9 @@ use torc_core::base::id::{NodeId, Place};
 use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::places_of;
-use torc_core::model::bucket::{Bucket, Catalog, Conflict, Durability, Mode, POOL, PipelineOrder, StorageClass};
+use torc_core::model::bucket::{
+    Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, StorageClass, TABLES_BUCKET,
+};
 
 use crate::http::api::{
     BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, OrderScope, PartitionRow,
@@ -18,7 +20,7 @@ impl BucketsView {
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
         let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
         let mut buckets = Vec::from_iter(shown.map(|bucket| BucketView::of(bucket, ring)));
-        let pool = buckets.extract_if(.., |bucket| bucket.name == POOL).next();
+        let pool = buckets.extract_if(.., |bucket| bucket.name == TABLES_BUCKET).next();
         Self {
             buckets,
             pool,

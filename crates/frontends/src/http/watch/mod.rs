@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONNECTION, HeaderName, HeaderValue};
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
-use torc_core::model::bucket::{Mode, POOL_ID};
+use torc_core::model::bucket::{Mode, TABLES_BUCKET_ID};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_txn::feed::Refusal;
@@ -54,7 +54,7 @@ impl Watch {
         let bucket = request.bucket(bucket)?;
         if bucket.mode == Mode::Available {
             return Err(needs_agreement("a watch", &bucket));
-        } else if bucket.id == POOL_ID {
+        } else if bucket.id == TABLES_BUCKET_ID {
             return Err(Problem::new(
                 Code::WrongMode,
                 "the changes of a table are read with DynamoDB Streams",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use torc_core::base::limits::DATABASES_MAX;
-use torc_core::model::bucket::{Bucket, Catalog, POOL};
+use torc_core::model::bucket::{Bucket, Catalog, TABLES_BUCKET};
 
 use crate::resp::access;
 use crate::resp::wire::args::Args;
@@ -72,9 +72,10 @@ impl BucketChoice {
     pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
         let name: &str = match self {
             Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
-            Self::Named(name) if name == POOL => {
+            Self::Named(name) if name == TABLES_BUCKET => {
                 return Err(Refused::of(format!(
-                    "WRONGMODE bucket '{POOL}' holds DynamoDB's tables; use the DynamoDB port, or another bucket"
+                    "WRONGMODE bucket '{TABLES_BUCKET}' holds DynamoDB's tables; use the DynamoDB port, \
+                     or another bucket"
                 )));
             }
             Self::Named(name) => name,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
-use torc_core::model::bucket::{Bucket, Catalog, Mode, POOL_ID, PipelineOrder};
+use torc_core::model::bucket::{Bucket, Catalog, Mode, PipelineOrder, TABLES_BUCKET_ID};
 use torc_core::model::command::Options;
 
 use crate::resp::access;
@@ -216,7 +216,7 @@ impl Session {
             Err(refused) => return refused,
         };
         let is_consistent = |bucket: &&Arc<Bucket>| {
-            bucket.mode == Mode::Consistent && bucket.id != POOL_ID && rights.may_see(&bucket.name)
+            bucket.mode == Mode::Consistent && bucket.id != TABLES_BUCKET_ID && rights.may_see(&bucket.name)
         };
         let mut databases = catalog.databases().iter();
         let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));

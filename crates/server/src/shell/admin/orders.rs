@@ -8,7 +8,7 @@ use http::StatusCode;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Refusal};
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::node::Node;
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
@@ -42,7 +42,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
         Order::DropBucket(id) => {
             let make = move |cluster: &Cluster, _: &LivenessView| match cluster.to_create_unused(id) {
-                Some(_) if id != POOL_ID => Err(Problem::bad_request(
+                Some(_) if id != TABLES_BUCKET_ID => Err(Problem::bad_request(
                     "this database was never used, so there is nothing to drop",
                 )),
                 Some(_) | None => Ok((Command::Drop(id), ())),

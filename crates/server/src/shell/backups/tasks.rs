@@ -11,7 +11,7 @@ use torc_backup::restore::{self, Step};
 use torc_backup::{Error, Result, Worker, save, verify};
 use torc_core::cluster::backups::{Job, JobChange, JobKind, TEXT_BYTES_MAX, TaskProgress};
 use torc_core::cluster::{Cluster, Command};
-use torc_core::model::bucket::POOL;
+use torc_core::model::bucket::TABLES_BUCKET;
 use torc_frontends::http::{Code, Order, Problem};
 
 use super::{cluster, insist, now_ms, propose, running, worker_thread};
@@ -161,7 +161,7 @@ impl Task<'_> {
         while let Err(problem) = self.decide_command(make.clone()).await {
             if problem.code != Code::ChangeRefused || Instant::now() >= give_up_at {
                 return Err(Error::Refused(format!(
-                    "the tables lack their copies or groups, which `torc bucket set {POOL}` gives them: {}",
+                    "the tables lack their copies or groups, which `torc bucket set {TABLES_BUCKET}` gives them: {}",
                     problem.message
                 )));
             }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use serde::Deserialize;
 use torc_core::access::{Rights, TABLE_PREFIX};
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::outcome::Outcome;
 use torc_dynamodb::limits::ITEM_BYTES_MAX;
 use torc_dynamodb::{Response, TableNames, inventory};
@@ -59,7 +59,7 @@ pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpRe
 pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> HttpReply {
     let ring = shard.ring();
     // Send no job unless the tables' bucket exists: the first job would create it.
-    let pool = ring.catalog().iter().find(|bucket| bucket.id == POOL_ID);
+    let pool = ring.catalog().iter().find(|bucket| bucket.id == TABLES_BUCKET_ID);
     let pool = pool.map(|pool| BucketView::of(pool, &ring));
     drop(ring);
     let table = bucket

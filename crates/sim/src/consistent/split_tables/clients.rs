@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use torc_core::base::id::RequestId;
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_txn::feed::{self, Mark};
@@ -120,7 +120,7 @@ impl SplitTableClients {
         let request = world.request(
             host,
             Command::Call(command::Call {
-                bucket: POOL_ID,
+                bucket: TABLES_BUCKET_ID,
                 job,
                 wait_ms: 0,
                 options,

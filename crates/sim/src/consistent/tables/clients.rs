@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use torc_core::base::id::RequestId;
-use torc_core::model::bucket::POOL_ID;
+use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_dynamodb::{Caller, Operation, RequestPlan, Response};
@@ -149,7 +149,7 @@ impl TableClients {
         let (number, invocation) = (self.calls.len(), &self.invocations[attempt.invocation]);
         let planned = invocation.plan(&attempt);
         let command = Command::Call(command::Call {
-            bucket: POOL_ID,
+            bucket: TABLES_BUCKET_ID,
             job: journal::wrapped(number, &planned.job),
             wait_ms: 0,
             options: Options {

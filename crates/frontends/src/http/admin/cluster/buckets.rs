@@ -12,7 +12,7 @@ use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw};
 use torc_core::model::bucket::{
-    Bucket, Conflict, Databases, Durability, Eviction, Mode, POOL, PipelineOrder, Size, StorageClass,
+    Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
 };
 use torc_core::model::quorum::QuorumSize;
 
@@ -49,11 +49,11 @@ impl BucketChange {
         if is_of_table(&name) {
             return Err(Problem::bad_request(format!(
                 "DynamoDB's CreateTable and UpdateTable create and change tables and indexes; all have the copies of \
-                 the bucket '{POOL}', which `torc bucket set {POOL} --n N` changes"
+                 the bucket '{TABLES_BUCKET}', which `torc bucket set {TABLES_BUCKET} --n N` changes"
             )));
         }
         // The replication of the tables' bucket can be changed, but nobody creates that bucket by its name.
-        let is_tables_bucket = name == POOL && !request.headers.contains_key(IF_NONE_MATCH);
+        let is_tables_bucket = name == TABLES_BUCKET && !request.headers.contains_key(IF_NONE_MATCH);
         if !Bucket::is_name(&name) && !is_tables_bucket {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
         }

@@ -1,4 +1,4 @@
-//! The pool: the consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is
+//! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is
 //! unused until its first call creates it. It is never dropped, so its id is the same in every cluster, and of its
 //! settings only the replication and the groups can change. It is the one bucket that can be split after a time as a
 //! whole one, since the names of its records have always had their slots.
@@ -6,43 +6,44 @@
 use crate::base::features;
 use crate::cluster::backups::JobKind;
 use crate::cluster::{Cluster, Command, Flaw};
-use crate::model::bucket::{Bucket, POOL, POOL_ID};
+use crate::model::bucket::{Bucket, TABLES_BUCKET, TABLES_BUCKET_ID};
 
-fn pool(n: u8) -> Bucket {
+fn tables_bucket(n: u8) -> Bucket {
     Bucket {
         n,
-        ..Bucket::consistent(POOL_ID, POOL)
+        ..Bucket::consistent(TABLES_BUCKET_ID, TABLES_BUCKET)
     }
 }
 
-/// Checks the settings of a bucket that has the pool's name.
+/// Checks the settings of a bucket with the name of the tables' bucket.
 pub(super) fn check(bucket: &Bucket) -> Result<(), Flaw> {
     let allowed = Bucket {
         id: bucket.id,
         groups: bucket.groups,
-        ..pool(bucket.n)
+        ..tables_bucket(bucket.n)
     };
     if *bucket == allowed { Ok(()) } else { Err(Flaw::Pool) }
 }
 
 impl Cluster {
-    /// The command that lets a whole pool split by its size, if it can now and has other nodes to spread to.
+    /// The command that lets the unsplit tables' bucket split by its size, if it can now and has other nodes to spread
+    /// to.
     #[must_use]
-    pub fn to_split_pool(&self) -> Option<Command> {
-        let (old, _) = self.buckets.get(&POOL_ID).filter(|(old, _)| old.groups == 0)?;
+    pub fn to_split_tables_bucket(&self) -> Option<Command> {
+        let (old, _) = self.buckets.get(&TABLES_BUCKET_ID).filter(|(old, _)| old.groups == 0)?;
         let (new, wanted) = (
             Bucket {
                 groups: 1,
                 ..old.clone()
             },
-            self.wanted_by(POOL_ID)?.clone(),
+            self.wanted_by(TABLES_BUCKET_ID)?.clone(),
         );
-        (self.may_split_pool().is_ok() && self.holders().values().sum::<usize>() > 1)
+        (self.may_split_tables_bucket().is_ok() && self.holders().values().sum::<usize>() > 1)
             .then(|| self.to_adjust(new, wanted))
     }
 
     /// A backup's cursor in a whole bucket means nothing in a split one.
-    pub(super) fn may_split_pool(&self) -> Result<(), Flaw> {
+    pub(super) fn may_split_tables_bucket(&self) -> Result<(), Flaw> {
         match &self.backups().job {
             _ if !self.has_feature(features::SPLITS) => Err(Flaw::SplitsNotUpgraded),
             Some(job) if job.kind == JobKind::Backup => Err(Flaw::PoolInBackup),
@@ -50,10 +51,10 @@ impl Cluster {
         }
     }
 
-    /// The pool, if its next use will create it.
-    pub(super) fn unused_pool(&self) -> Option<Bucket> {
-        let is_unused = self.has_feature(features::TABLES) && !self.buckets.contains_key(&POOL_ID);
-        is_unused.then(|| pool(self.wanted_by_unused().copies()))
+    /// The tables' bucket, if its next use will create it.
+    pub(super) fn unused_tables_bucket(&self) -> Option<Bucket> {
+        let is_unused = self.has_feature(features::TABLES) && !self.buckets.contains_key(&TABLES_BUCKET_ID);
+        is_unused.then(|| tables_bucket(self.wanted_by_unused().copies()))
     }
 }
 
@@ -78,18 +79,18 @@ mod tests {
     }
 
     fn first_use(cluster: &Cluster) -> Command {
-        cluster.to_create_unused(POOL_ID).expect("it is unused")
+        cluster.to_create_unused(TABLES_BUCKET_ID).expect("it is unused")
     }
 
     #[test]
-    fn the_pool_is_found_before_its_first_use_and_listed_after_it_whatever_the_count_of_buckets() {
+    fn the_tables_bucket_is_found_before_its_first_use_and_listed_after_it_whatever_the_count_of_buckets() {
         let bucket = |id: u32| Bucket::consistent(BucketId(id), &format!("b{id}"));
         let mut cluster = founded(features::ALL, (1..=BUCKETS_MAX as u32).map(bucket).collect());
         let before = cluster.catalog();
         assert_eq!(before.iter().count(), BUCKETS_MAX);
-        assert_eq!(apply(&mut cluster, first_use), Ok(Answer::Bucket(POOL_ID)));
-        assert_eq!(cluster.catalog().iter().last(), before.pool());
-        assert_eq!(cluster.to_create_unused(POOL_ID), None);
+        assert_eq!(apply(&mut cluster, first_use), Ok(Answer::Bucket(TABLES_BUCKET_ID)));
+        assert_eq!(cluster.catalog().iter().last(), before.tables_bucket());
+        assert_eq!(cluster.to_create_unused(TABLES_BUCKET_ID), None);
     }
 
     #[test]
@@ -98,11 +99,11 @@ mod tests {
         let refused = Err(Flaw::Pool.into());
         let expiring = Bucket {
             ttl_seconds: Some(5),
-            ..pool(3)
+            ..tables_bucket(3)
         };
         let mapping = |cluster: &Cluster| Command::SetDatabases {
             expected: cluster.epoch(),
-            databases: [(1, POOL.into())].into(),
+            databases: [(1, TABLES_BUCKET.into())].into(),
         };
         assert_eq!(
             apply(&mut cluster, |it| it.to_create(expiring.clone(), Wanted::Copies(3))),
@@ -115,9 +116,9 @@ mod tests {
             refused
         );
         assert_eq!(apply(&mut cluster, mapping), refused);
-        assert_eq!(apply(&mut cluster, |_| Command::Drop(POOL_ID)), refused);
+        assert_eq!(apply(&mut cluster, |_| Command::Drop(TABLES_BUCKET_ID)), refused);
         assert_eq!(
-            apply(&mut cluster, |it| it.to_adjust(pool(3), Wanted::Copies(1))),
+            apply(&mut cluster, |it| it.to_adjust(tables_bucket(3), Wanted::Copies(1))),
             Ok(Answer::Done)
         );
     }
@@ -126,8 +127,8 @@ mod tests {
     #[test]
     fn there_is_none_until_all_members_have_the_feature() {
         let mut cluster = founded(features::ALL & !features::TABLES, Bucket::initial());
-        assert_eq!(cluster.catalog().pool(), None);
-        let created = apply(&mut cluster, |it| it.to_create(pool(3), Wanted::Copies(3)));
+        assert_eq!(cluster.catalog().tables_bucket(), None);
+        let created = apply(&mut cluster, |it| it.to_create(tables_bucket(3), Wanted::Copies(3)));
         assert_eq!(created, Err(Flaw::PoolNotUpgraded.into()));
     }
 }
