@@ -18,6 +18,7 @@ pub mod memcached;
 mod memory;
 pub mod notifications;
 mod old_paths;
+pub mod options;
 mod protocol;
 pub mod rdb;
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub use memory::Memory;
 pub use old_paths::*;
 pub use protocol::caller::Caller;
 pub use protocol::channels::{CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, is_sentinel_channel, refusal_of_channel};
+pub use protocol::error::Error;
 pub use protocol::reply::{RedisReplies, Reply};
 pub use protocol::type_name::type_name;
 pub use protocol::{glob, number, wire};

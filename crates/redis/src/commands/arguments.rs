@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
-use crate::protocol::word::Word;
 
 pub(crate) const NOT_POSITIVE: Error = Error::fixed("ERR value is out of range, must be positive");
 pub(crate) const NO_KEYS: Error = Error::fixed("ERR numkeys should be greater than 0");
@@ -59,17 +58,6 @@ pub(crate) fn at_least(least: i64, word: &[u8], error: Error) -> Result<u64> {
         .filter(|number| *number >= least)
         .map(i64::unsigned_abs)
         .ok_or(error)
-}
-
-/// Parses an integer whose sign gives a direction. `i64::MIN` is refused, since it can't be negated.
-pub(crate) fn signed(word: &[u8]) -> Result<i64> {
-    match word.integer()? {
-        i64::MIN => Err(Error::new(format!(
-            "ERR value is out of range, value must between -{0} and {0}",
-            i64::MAX
-        ))),
-        number => Ok(number),
-    }
 }
 
 /// For limits where 0 means that there is none.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::execution::flags::{FAST, MAY_WRITE, NO_DATA, READ, WRITE};
 use crate::execution::spec::{NONE, Need, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::check_flush;
 use crate::protocol::channels::{SHARD_CHANNEL_PREFIX, refusal_of_channel};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
@@ -29,9 +30,7 @@ async fn dbsize(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
 }
 
 async fn flush(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    if words.len() > 2 || words.get(1).is_some_and(|word| !word.is("sync") && !word.is("async")) {
-        return Err(Error::SYNTAX);
-    }
+    check_flush(words)?;
     tx.flush()?;
     Ok(Reply::OK)
 }

@@ -41,6 +41,11 @@ impl Error {
     pub fn arity(command: &str) -> Self {
         Self::new(format!("ERR wrong number of arguments for '{command}' command"))
     }
+
+    /// The line that the client sees, without the leading `-`.
+    pub fn into_text(self) -> Cow<'static, str> {
+        self.0
+    }
 }
 
 impl From<torc_txn::Error> for Error {

@@ -34,6 +34,8 @@ pub(crate) struct HashScan {
     pattern: Option<Bytes>,
     /// COUNT.
     count: usize,
+    /// NOVALUES.
+    omits_values: bool,
     start: Start,
     /// The fields of the page, and what they hold in memory.
     found: Vec<Field>,
@@ -52,6 +54,7 @@ impl HashScan {
         cursor: u64,
         pattern: Option<Bytes>,
         count: usize,
+        omits_values: bool,
         known: Option<&HashCursors>,
     ) -> Self {
         let start = match known.and_then(|known| known.field(hash, cursor)) {
@@ -65,6 +68,7 @@ impl HashScan {
             cursor,
             pattern,
             count,
+            omits_values,
             start,
             found: Vec::new(),
             found_bytes: 0,
@@ -142,10 +146,12 @@ impl HashScan {
         let mut digits = itoa::Buffer::new();
         reply.array(2);
         reply.bulk(digits.format(cursor).as_bytes());
-        reply.array(self.found.len() * 2);
+        reply.array(self.found.len() * if self.omits_values { 1 } else { 2 });
         for (name, value) in self.found {
             reply.bulk(&name);
-            reply.bulk(value.as_deref().unwrap_or_default());
+            if !self.omits_values {
+                reply.bulk(value.as_deref().unwrap_or_default());
+            }
         }
         Ok(())
     }

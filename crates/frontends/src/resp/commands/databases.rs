@@ -6,6 +6,7 @@ use bytes::Bytes;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::Mode;
+use torc_redis::options::{CopyOption, copy_options};
 
 use crate::resp::answer::{Answer, Destination, Transfer};
 use crate::resp::commands::call::{Call, CommandPlan};
@@ -34,12 +35,11 @@ pub(crate) fn names_database(args: Args<'_>) -> bool {
 /// `COPY source destination DB database [REPLACE]`
 pub(crate) fn copy(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     source(call)?;
-    let (mut database, mut replaces, mut indexes) = (None, false, 3..call.args.len());
-    while let Some(index) = indexes.next() {
-        match call.args.at(index).to_ascii_lowercase().as_slice() {
-            b"replace" => replaces = true,
-            b"db" => database = Some(indexes.next().ok_or(Refused::SYNTAX)?),
-            _ => return Err(Refused::SYNTAX),
+    let (mut database, mut replaces) = (None, false);
+    for option in copy_options(&call.args) {
+        match option? {
+            CopyOption::Replace => replaces = true,
+            CopyOption::Database(at) => database = Some(at),
         }
     }
     to_database(call, database.ok_or(Refused::SYNTAX)?, 2, replaces)

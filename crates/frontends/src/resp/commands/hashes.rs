@@ -3,12 +3,13 @@
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
 use torc_core::model::keyspace::{Update, Want};
 use torc_core::model::outcome::{Cause, Failure};
+use torc_redis::options::{SampleOptions, ScanOptions, Scanned, scan_cursor};
 
 use crate::resp::answer::{
     AllFields, Answer, Fields, Gathering, HashPart, HashScan, Items, RANDOM_FIELDS_MAX, RandomFields,
 };
 use crate::resp::commands::call::{Call, CommandPlan};
-use crate::resp::commands::scans::Page;
+use crate::resp::commands::scans;
 use crate::resp::host::hash_cursors::Walked;
 use crate::resp::wire::refused::{Refused, of_failure};
 
@@ -111,26 +112,21 @@ fn all_fields(call: &mut Call<'_>, fields: Fields) -> Result<CommandPlan, Refuse
 
 /// `HRANDFIELD key [count [WITHVALUES]]`
 pub(crate) fn hrandfield(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let count = match call.args.len() {
-        2 => None,
-        _ => Some(call.args.integer(2)?),
-    };
-    let with_values = call.args.len() == 4 && call.args.is(3, "withvalues");
-    if call.args.len() > 4 || (call.args.len() == 4 && !with_values) {
-        return Err(Refused::SYNTAX);
-    }
+    let SampleOptions { count, has_values } = SampleOptions::parse(&call.args, "withvalues")?;
     if count.is_some_and(|count| count < -(RANDOM_FIELDS_MAX as i64)) {
         return Err(Refused::of("ERR value is out of range"));
     }
-    all_fields(call, Fields::AtRandom(RandomFields::new(count, with_values)))
+    all_fields(call, Fields::AtRandom(RandomFields::new(count, has_values)))
 }
 
-/// `HSCAN key cursor [MATCH pattern] [COUNT count]`
+/// `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`
 pub(crate) fn hscan(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let page = Page::read(call, 2, false)?;
+    let cursor = scan_cursor(call.args.at(2))?;
+    let options = ScanOptions::parse(&call.args, Scanned::Fields)?;
+    let (pattern, count) = (scans::pattern(call, &options), scans::page_count(&options) as usize);
     let scope = call.scope()?;
     let (hash, known) = (Walked::of(scope.bucket, call.args.at(1)), call.host.hash_cursors());
-    let scan = HashScan::new(hash, page.cursor, page.pattern, page.count as usize, known);
+    let scan = HashScan::new(hash, cursor, pattern, count, options.omits_values, known);
     let (command, answer) = AllFields::start(scope, call.args.bytes(1), Fields::Scanned(scan));
     // As with SCAN, a connection matches one page at a time.
     Ok(CommandPlan::Barrier(command, answer))

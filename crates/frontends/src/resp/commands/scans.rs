@@ -4,66 +4,21 @@ use bytes::Bytes;
 use torc_core::base::limits::PAGE_ITEMS_MAX;
 use torc_core::model::command::{Clear, Command, KeysStart};
 use torc_core::model::keyspace::KeyKind;
-use torc_redis::number;
+use torc_redis::options::{ScanOptions, Scanned, check_flush, scan_cursor};
 
 use crate::resp::answer::{Answer, Count, Items, Keys, Scan, Walk};
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::wire::refused::Refused;
 
-/// Keys of a page that names no COUNT, as in Redis.
-const COUNT_DEFAULT: u32 = 10;
-
-/// The arguments that SCAN and HSCAN have in common.
-pub(crate) struct Page {
-    pub cursor: u64,
-    /// MATCH.
-    pub pattern: Option<Bytes>,
-    /// COUNT, within what one page may have.
-    pub count: u32,
-    /// TYPE. `Some(None)` is a type that no key of an available bucket has.
-    pub kind: Option<Option<KeyKind>>,
+/// The COUNT of a scan, within what one page may have.
+pub(crate) fn page_count(options: &ScanOptions) -> u32 {
+    options.count.min(PAGE_ITEMS_MAX.into()) as u32
 }
 
-impl Page {
-    /// Reads the cursor at word `index`, and the options behind it.
-    ///
-    /// # Errors
-    /// Redis's error text.
-    pub(crate) fn read(call: &Call<'_>, index: usize, takes_type: bool) -> Result<Self, Refused> {
-        let cursor = number::cursor(call.args.at(index)).ok_or_else(|| Refused::of("ERR invalid cursor"))?;
-        let mut page = Self {
-            cursor,
-            pattern: None,
-            count: COUNT_DEFAULT,
-            kind: None,
-        };
-        let mut at = index + 1;
-        while at < call.args.len() {
-            if at + 1 >= call.args.len() {
-                return Err(Refused::SYNTAX);
-            }
-            if call.args.is(at, "count") {
-                let count = call.args.integer(at + 1)?;
-                if count < 1 {
-                    return Err(Refused::SYNTAX);
-                }
-                page.count = u32::try_from(count).unwrap_or(u32::MAX).min(PAGE_ITEMS_MAX);
-            } else if call.args.is(at, "match") {
-                let pattern = call.args.bytes(at + 1);
-                page.pattern = (&pattern[..] != b"*").then_some(pattern);
-            } else if takes_type && call.args.is(at, "type") {
-                page.kind = Some(match call.args.at(at + 1).to_ascii_lowercase().as_slice() {
-                    b"string" => Some(KeyKind::String),
-                    b"hash" => Some(KeyKind::Hash),
-                    _ => None,
-                });
-            } else {
-                return Err(Refused::SYNTAX);
-            }
-            at += 2;
-        }
-        Ok(page)
-    }
+/// The pattern of a scan's MATCH, unless it matches everything.
+pub(crate) fn pattern(call: &Call<'_>, options: &ScanOptions) -> Option<Bytes> {
+    let at = options.pattern_at.filter(|at| call.args.at(*at) != b"*")?;
+    Some(call.args.bytes(at))
 }
 
 fn walk(call: &mut Call<'_>, start: KeysStart, keys: Keys) -> Result<CommandPlan, Refused> {
@@ -73,12 +28,17 @@ fn walk(call: &mut Call<'_>, start: KeysStart, keys: Keys) -> Result<CommandPlan
 
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
 pub(crate) fn scan(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let page = Page::read(call, 1, true)?;
-    let start = Scan::start_of(page.cursor);
+    let start = Scan::start_of(scan_cursor(call.args.at(1))?);
+    let options = ScanOptions::parse(&call.args, Scanned::Keys)?;
+    let kind = options.type_at.map(|at| match at {
+        _ if call.args.is(at, "string") => Some(KeyKind::String),
+        _ if call.args.is(at, "hash") => Some(KeyKind::Hash),
+        _ => None,
+    });
     let scan = Scan {
-        count: page.count,
-        pattern: page.pattern,
-        kind: page.kind,
+        count: page_count(&options),
+        pattern: pattern(call, &options),
+        kind,
     };
     walk(call, start, Keys::Scanned(scan, Items::default()))
 }
@@ -104,11 +64,7 @@ pub(crate) fn dbsize(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 
 /// `FLUSHDB [ASYNC | SYNC]`, `FLUSHALL [ASYNC | SYNC]`
 pub(crate) fn flush(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    match call.args.len() {
-        1 => {}
-        2 if call.args.is(1, "async") || call.args.is(1, "sync") => {}
-        _ => return Err(Refused::SYNTAX),
-    }
+    check_flush(&call.args)?;
     let command = Clear {
         bucket: call.bucket()?.id,
         options: call.session.options,

@@ -7,6 +7,7 @@ mod jobs;
 mod memcached;
 mod memory_budget;
 mod node;
+mod options;
 mod order;
 mod parts;
 mod protocol;

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use torc_redis::number;
+use torc_redis::options::Words;
 
 use crate::resp::wire::parser::Span;
 use crate::resp::wire::refused::Refused;
@@ -110,6 +111,16 @@ impl<'a> Args<'a> {
         let span = self.spans[index];
         let start = self.base + span.start as usize;
         (start, start + span.length as usize)
+    }
+}
+
+impl Words for Args<'_> {
+    fn word_count(&self) -> usize {
+        self.len()
+    }
+
+    fn word(&self, index: usize) -> &[u8] {
+        self.at(index)
     }
 }
 

@@ -33,11 +33,6 @@ impl Refused {
         Self(format!("ERR wrong number of arguments for '{name}' command").into())
     }
 
-    /// An invalid expiry time.
-    pub(crate) fn expiry(name: &str) -> Self {
-        Self(format!("ERR invalid expire time in '{name}' command").into())
-    }
-
     /// No such bucket.
     pub(crate) fn no_bucket(name: &str) -> Self {
         Self(format!("NOBUCKET there is no bucket '{name}'").into())
@@ -49,6 +44,12 @@ impl Refused {
             "TOOLARGE a {what} in a consistent bucket may have {} bytes; split it",
             limits.job_bytes
         ))
+    }
+}
+
+impl From<torc_redis::Error> for Refused {
+    fn from(error: torc_redis::Error) -> Self {
+        Self(error.into_text())
     }
 }
 

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 
 use crate::collection::Collection;
-use crate::commands::keys::expiry::{Conditions, Deadline, Unit, invalid_time};
+use crate::commands::keys::expiry::Deadline;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::expiry::{ExpireConditions, TimeUnit, invalid_time};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
@@ -72,11 +73,11 @@ fn only_fields(words: &[Bytes]) -> Result<&[Bytes]> {
 }
 
 /// Parses the time at `words[at]`.
-fn time_at(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<GivenTime> {
+fn time_at(tx: &Tx, unit: TimeUnit, words: &[Bytes], at: usize) -> Result<GivenTime> {
     if words[at].integer()? < 0 {
         return Err(Error::fixed("ERR invalid expire time, must be >= 0"));
     }
-    let ms = unit.parse(tx, words, at)?;
+    let ms = unit.parse(words, at, tx.context().wall_ms)?;
     match Deadline::new(tx, unit, ms) {
         Deadline::At(expiry) if expiry.wall_ms > WALL_MS_MAX => Err(invalid_time(words)),
         deadline => Ok(GivenTime { ms, deadline }),
@@ -95,12 +96,12 @@ async fn apply(hash: &mut Collection<'_>, field: &Bytes, change: Change) -> Resu
 
 async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut hash = Collection::open_hash(tx, words).await?;
-    let unit = Unit::of_command(&words[0][1..]);
+    let unit = TimeUnit::of_command(&words[0][1..]);
     let GivenTime { ms, deadline } = time_at(tx, unit, words, 2)?;
     let (options @ ([] | [_]), fields) = split(&words[3..], 1)? else {
         return Err(Error::SYNTAX);
     };
-    let (conditions, mut replies) = (Conditions::parse(options)?, Vec::new());
+    let (conditions, mut replies) = (ExpireConditions::parse(options, 0..options.len())?, Vec::new());
     for field in fields {
         tx.hold(0)?;
         let old_ms = hash.expiry_of(field).await?.map(|old| unit.measure(tx, old));
@@ -122,7 +123,7 @@ async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut hash = Collection::open_hash(tx, words).await?;
-    let (unit, mut replies) = (Unit::of_command(&words[0][1..]), Vec::new());
+    let (unit, mut replies) = (TimeUnit::of_command(&words[0][1..]), Vec::new());
     for field in only_fields(words)? {
         tx.hold(0)?;
         replies.push(match hash.expiry_of(field).await? {
@@ -155,7 +156,7 @@ async fn hgetdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn hgetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let hash = Collection::open_hash(tx, words).await?;
     let (options, fields) = split(&words[2..], 1)?;
-    let change = match (options, options.first().and_then(|option| Unit::of_option(option))) {
+    let change = match (options, options.first().and_then(|option| TimeUnit::of_option(option))) {
         ([], _) => Change::Keep,
         ([option], _) if option.is("persist") => Change::Clear,
         ([_, _], Some(unit)) => Change::Set(time_at(tx, unit, words, 3)?.deadline),
@@ -185,7 +186,7 @@ async fn hsetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         } else if change.is_none() && option.is("keepttl") {
             change = Some(Change::Keep);
         } else {
-            let time = Unit::of_option(option)
+            let time = TimeUnit::of_option(option)
                 .zip(positions.next())
                 .filter(|_| change.is_none());
             let (unit, at) = time.ok_or(Error::SYNTAX)?;

@@ -7,15 +7,14 @@ use torc_txn::Kind::{self, Hash, Set, SortedSet};
 use torc_txn::limits::ITEM_BYTES;
 
 use crate::collection::{Collection, Entry, Side, Text, score_of};
-use crate::commands::arguments::signed;
 use crate::execution::flags::READ;
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PAGE_BYTES, ONE_PAGE_MEMBERS_MAX};
+use crate::options::{SampleOptions, ScanOptions, Scanned, scan_cursor};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
-use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -55,12 +54,8 @@ async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     if kind == Set && words.len() > 3 {
         return Err(Error::SYNTAX);
     }
-    let count = words.get(2).map_or(Ok(-1), |count| signed(count))?;
-    let has_values = match words.get(3..) {
-        None | Some([]) => false,
-        Some([option]) if option.is(if kind == Hash { "withvalues" } else { "withscores" }) => true,
-        Some(_) => return Err(Error::SYNTAX),
-    };
+    let options = SampleOptions::parse(words, if kind == Hash { "withvalues" } else { "withscores" })?;
+    let (count, has_values) = (options.count.unwrap_or(-1), options.has_values);
     if has_values && count.abs() > i64::MAX / 2 {
         return Err(Error::fixed("ERR value is out of range"));
     }
@@ -77,7 +72,7 @@ async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
         return pairs(&mut collection, ranks).await.map(Reply::Pairs);
     }
     let mut members = texts(&mut collection, ranks, |entry| entry.key).await?;
-    Ok(match words.get(2) {
+    Ok(match options.count {
         Some(_) => Reply::Array(members),
         None => members.pop().unwrap_or(Reply::Nil),
     })
@@ -94,22 +89,24 @@ fn shuffled(tx: &Tx, length: u64) -> impl Iterator<Item = u64> {
 }
 
 async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
-    let cursor = number::cursor(&words[2]).ok_or(Error::fixed("ERR invalid cursor"))?;
+    let cursor = scan_cursor(&words[2])?;
     let mut collection = Collection::open(tx, &words[1], kind).await?;
-    let (mut count, mut pattern, mut has_values) = (10, None, kind == Hash);
-    let mut options = words[3..].iter().filter(|_| collection.exists());
-    while let Some(name) = options.next() {
-        if kind == Hash && name.is("novalues") {
-            has_values = false;
-            continue;
-        }
-        match options.next() {
-            Some(word) if name.is("count") && word.integer()? > 0 => count = word.integer()? as u64,
-            Some(word) if name.is("match") => pattern = Some(word),
-            _ => return Err(Error::SYNTAX),
-        }
-    }
-    let (entries, next) = page(&mut collection, cursor, count).await?;
+    // As in Redis, the options are not looked at if the key is missing.
+    let options = if collection.exists() {
+        ScanOptions::parse(
+            words,
+            if kind == Hash {
+                Scanned::Fields
+            } else {
+                Scanned::Members
+            },
+        )?
+    } else {
+        ScanOptions::default()
+    };
+    let pattern = options.pattern_at.map(|at| &words[at]);
+    let has_values = kind == Hash && !options.omits_values;
+    let (entries, next) = page(&mut collection, cursor, options.count).await?;
     let mut items = Vec::new();
     for entry in entries {
         let member = collection.parts.hold(&entry.key).await?;

@@ -5,11 +5,12 @@ use torc_txn::Kind::List;
 
 use crate::collection::{Collection, Entry};
 use crate::commands::arguments::End::{self, High, Low};
-use crate::commands::arguments::{at_least, ranks_of, signed, unless_zero};
+use crate::commands::arguments::{at_least, ranks_of, unless_zero};
 use crate::commands::collections::generic::length;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::words::signed;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;

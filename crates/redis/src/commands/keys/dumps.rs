@@ -7,11 +7,12 @@ use crate::backup::building::build;
 use crate::backup::element::Element;
 use crate::backup::reading::all_elements;
 use crate::collection::Collection;
-use crate::commands::keys::expiry::{Deadline, Unit};
+use crate::commands::keys::expiry::Deadline;
 use crate::commands::keys::generic::put_whole_value;
 use crate::execution::flags::{GROWS, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::TimeUnit;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
@@ -69,17 +70,17 @@ async fn restore(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 struct RestoreOptions {
     may_replace: bool,
     /// The ttl is in milliseconds from now or, with ABSTTL, since 1970.
-    unit: Unit,
+    unit: TimeUnit,
 }
 
 /// IDLETIME and FREQ are checked and then ignored: the restored key counts as just written.
 fn options(mut words: &[Bytes]) -> Result<RestoreOptions> {
-    let (mut may_replace, mut unit, mut has_use) = (false, Unit::of_command(b"px"), false);
+    let (mut may_replace, mut unit, mut has_use) = (false, TimeUnit::of_command(b"px"), false);
     while let Some(name) = words.split_off_first() {
         if name.is("replace") {
             may_replace = true;
         } else if name.is("absttl") {
-            unit = Unit::of_command(b"pxat");
+            unit = TimeUnit::of_command(b"pxat");
         } else {
             let is_known = (name.is("idletime") || name.is("freq")) && !std::mem::replace(&mut has_use, true);
             match words

@@ -8,6 +8,7 @@ use crate::execution::flags::{FAST, NO_SCRIPT, READ, WRITE};
 use crate::execution::spec::{NONE, Need, ONE, Spec, spec};
 use crate::execution::tx::Tx;
 use crate::limits::EXPIRY_HELD_MS_MAX;
+use crate::options::{ExpireConditions, TimeUnit};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
@@ -27,46 +28,7 @@ pub(crate) const SPECS: &[Spec] = &[
         .needing(Need::Manage),
 ];
 
-/// How a command counts time.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Unit {
-    ms: i64,
-    /// True if the time counts from 1970, not from now.
-    is_date: bool,
-}
-
-impl Unit {
-    /// The unit that a command's name implies: `P...` counts milliseconds, `...AT` and `...TIME` count from 1970.
-    pub(crate) fn of_command(name: &[u8]) -> Self {
-        let ends_with = |end: &str| name[name.len().saturating_sub(end.len())..].is(end);
-        Self {
-            ms: if name[..1].is("p") { 1 } else { 1000 },
-            is_date: ends_with("at") || ends_with("time"),
-        }
-    }
-
-    pub(crate) fn of_option(word: &[u8]) -> Option<Self> {
-        ["ex", "px", "exat", "pxat"]
-            .iter()
-            .any(|option| word.is(option))
-            .then(|| Self::of_command(word))
-    }
-
-    /// The number at `words[at]` in milliseconds. Its date must fit 64 bits.
-    pub(crate) fn parse(self, tx: &Tx, words: &[Bytes], at: usize) -> Result<i64> {
-        let fits = |ms: &i64| self.is_date || ms.checked_add_unsigned(tx.context().wall_ms).is_some();
-        words[at]
-            .integer()?
-            .checked_mul(self.ms)
-            .filter(fits)
-            .ok_or_else(|| invalid_time(words))
-    }
-
-    /// Converts milliseconds to this unit, rounding up.
-    pub(crate) fn count(self, ms: u64) -> u64 {
-        ms.div_ceil(self.ms as u64)
-    }
-
+impl TimeUnit {
     /// An expiry in milliseconds, counted from 1970 or from now as this unit does.
     pub(crate) fn measure(self, tx: &Tx, expiry: Expiry) -> u64 {
         if self.is_date {
@@ -86,14 +48,12 @@ pub(crate) enum Deadline {
 
 impl Deadline {
     /// The time at `words[at]`, which must be above 0.
-    pub(crate) fn positive(tx: &Tx, unit: Unit, words: &[Bytes], at: usize) -> Result<Self> {
-        match unit.parse(tx, words, at)? {
-            ..=0 => Err(invalid_time(words)),
-            ms => Ok(Self::new(tx, unit, ms)),
-        }
+    pub(crate) fn positive(tx: &Tx, unit: TimeUnit, words: &[Bytes], at: usize) -> Result<Self> {
+        let ms = unit.parse_positive(words, at, tx.context().wall_ms)?;
+        Ok(Self::new(tx, unit, ms))
     }
 
-    pub(crate) fn new(tx: &Tx, unit: Unit, ms: i64) -> Self {
+    pub(crate) fn new(tx: &Tx, unit: TimeUnit, ms: i64) -> Self {
         match ms.saturating_sub_unsigned(if unit.is_date { tx.context().wall_ms } else { 0 }) {
             ..=0 if !tx.keeps_expired() => Self::Past,
             ttl_ms => Self::At(tx.expiry_in(ttl_ms.max(0) as u64)),
@@ -106,56 +66,6 @@ impl Deadline {
         };
         head.expiry = Some(expiry);
         Ok(tx.put_head(key, &head).await?)
-    }
-}
-
-pub(crate) fn invalid_time(words: &[Bytes]) -> Error {
-    Error::new(format!(
-        "ERR invalid expire time in '{}' command",
-        words[0].shown().to_lowercase()
-    ))
-}
-
-/// Which of the options NX, XX, GT and LT a command has.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Conditions {
-    nx: bool,
-    xx: bool,
-    gt: bool,
-    lt: bool,
-}
-
-impl Conditions {
-    pub(crate) fn parse(words: &[Bytes]) -> Result<Self> {
-        let mut given = Self::default();
-        for word in words {
-            match word {
-                _ if word.is("nx") => given.nx = true,
-                _ if word.is("xx") => given.xx = true,
-                _ if word.is("gt") => given.gt = true,
-                _ if word.is("lt") => given.lt = true,
-                _ => return Err(Error::new(format!("ERR Unsupported option {}", word.shown()))),
-            }
-        }
-        if given.nx && (given.xx || given.gt || given.lt) {
-            Err(Error::fixed(
-                "ERR NX and XX, GT or LT options at the same time are not compatible",
-            ))
-        } else if given.gt && given.lt {
-            Err(Error::fixed(
-                "ERR GT and LT options at the same time are not compatible",
-            ))
-        } else {
-            Ok(given)
-        }
-    }
-
-    /// True if the conditions don't let `ms` replace the old expiry, which is `None` for a key or field without one.
-    pub(crate) fn refuse(self, ms: i64, old_ms: Option<u64>) -> bool {
-        match old_ms.map(|old_ms| i128::from(ms).cmp(&old_ms.into())) {
-            Some(order) => self.nx || (self.gt && order.is_le()) || (self.lt && order.is_ge()),
-            None => self.xx || self.gt,
-        }
     }
 }
 
@@ -175,9 +85,9 @@ async fn hold(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let conditions = Conditions::parse(&words[3..])?;
-    let unit = Unit::of_command(&words[0]);
-    let ms = unit.parse(tx, words, 2)?;
+    let conditions = ExpireConditions::parse(words, 3..words.len())?;
+    let unit = TimeUnit::of_command(&words[0]);
+    let ms = unit.parse(words, 2, tx.context().wall_ms)?;
     let Some(head) = tx.head(&words[1]).await? else {
         return Ok(Reply::flag(false));
     };
@@ -189,7 +99,7 @@ async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let unit = Unit::of_command(&words[0]);
+    let unit = TimeUnit::of_command(&words[0]);
     Ok(match tx.head(&words[1]).await?.map(|head| head.expiry) {
         None => Reply::Integer(-2),
         Some(None) => Reply::Integer(-1),

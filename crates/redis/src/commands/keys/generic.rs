@@ -8,10 +8,11 @@ use torc_txn::{Head, Kind, Walk};
 use crate::blocking;
 use crate::collection::Collection;
 use crate::collection::trims::has_external_body;
-use crate::commands::subcommands::{help, subcommand};
+use crate::commands::subcommands::help;
 use crate::execution::flags::{FAST, GROWS, NO_SCRIPT, READ, WRITE};
 use crate::execution::spec::{ALL, ONE, SECOND, Spec, TWO, spec};
 use crate::execution::tx::Tx;
+use crate::options::{CopyOption, ObjectCommand, copy_options};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::type_name::type_name;
@@ -95,22 +96,25 @@ async fn renamenx(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let mut options = words[3..].iter();
-    match options.find(|word| !word.is("replace")) {
-        Some(word) if word.is("db") => {
-            options.next().ok_or(Error::SYNTAX)?.integer()?;
-            return Err(Error::fixed(
-                "ERR a transaction or script can't copy to another database; send COPY by itself",
-            ));
+    let mut replaces = false;
+    for option in copy_options(words) {
+        match option? {
+            CopyOption::Replace => replaces = true,
+            CopyOption::Database(at) => {
+                words[at].integer()?;
+                return Err(Error::fixed(
+                    "ERR a transaction or script can't copy to another database; send COPY by itself",
+                ));
+            }
         }
-        Some(_) => return Err(Error::SYNTAX),
-        None if words[1] == words[2] => return Err(Error::fixed("ERR source and destination objects are the same")),
-        None => {}
+    }
+    if words[1] == words[2] {
+        return Err(Error::fixed("ERR source and destination objects are the same"));
     }
     let Some(head) = tx.head(&words[1]).await? else {
         return Ok(Reply::flag(false));
     };
-    if words.len() == 3 && tx.head(&words[2]).await?.is_some() {
+    if !replaces && tx.head(&words[2]).await?.is_some() {
         return Ok(Reply::flag(false));
     }
     let copy = duplicate(tx, &words[1], head, &words[2]).await?;
@@ -158,16 +162,7 @@ pub(crate) async fn put_whole_value(tx: &Tx, key: &Bytes, head: &Head) -> Result
 }
 
 async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let name = subcommand(
-        words,
-        &[
-            ("encoding", 3),
-            ("refcount", 3),
-            ("idletime", 3),
-            ("freq", 3),
-            ("help", 2),
-        ],
-    )?;
+    let command = ObjectCommand::parse(words)?;
     let Some(key) = words.get(2) else {
         return Ok(help(&[
             "OBJECT <subcommand> <key>. Subcommands are:",
@@ -175,10 +170,10 @@ async fn object(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             "REFCOUNT <key>",
         ]));
     };
-    match (tx.head(key).await?, name) {
+    match (tx.head(key).await?, command) {
         (None, _) => Ok(Reply::Nil),
-        (Some(head), "encoding") => Ok(Reply::bulk(encoding(&head))),
-        (Some(_), "refcount") => Ok(Reply::Integer(1)),
+        (Some(head), ObjectCommand::Encoding) => Ok(Reply::bulk(encoding(&head))),
+        (Some(_), ObjectCommand::RefCount) => Ok(Reply::Integer(1)),
         (Some(_), _) => Err(Error::fixed("ERR Torc does not store when or how often a key is used")),
     }
 }

@@ -5,13 +5,13 @@ use torc_txn::Kind;
 
 use crate::collection::Collection;
 use crate::commands::arguments::unless_zero;
-use crate::commands::subcommands::{help, subcommand};
+use crate::commands::subcommands::help;
 use crate::execution::flags::READ;
 use crate::execution::spec::{SECOND, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::MemoryCommand;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
-use crate::protocol::word::Word;
 
 #[rustfmt::skip]
 pub(crate) const SPECS: &[Spec] = &[
@@ -25,20 +25,12 @@ const ENTRY_BYTES: u64 = 12;
 const SAMPLES: u64 = 5;
 
 async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    subcommand(words, &[("usage", -3), ("help", 2)])?;
-    let (key, samples) = match &words[2..] {
-        [] => {
-            return Ok(help(&[
-                "MEMORY USAGE key [SAMPLES count]: the bytes of a key; 0 samples measure all elements",
-            ]));
-        }
-        [key] => (key, SAMPLES),
-        [key, name, count] if name.is("samples") => (
-            key,
-            unless_zero(count.integer()?.try_into().map_err(|_| Error::SYNTAX)?),
-        ),
-        _ => return Err(Error::SYNTAX),
+    let samples = match MemoryCommand::parse(words)? {
+        MemoryCommand::Help => return Ok(help(MemoryCommand::HELP)),
+        MemoryCommand::Usage { samples: None } => SAMPLES,
+        MemoryCommand::Usage { samples: Some(count) } => unless_zero(count.try_into().map_err(|_| Error::SYNTAX)?),
     };
+    let key = &words[2];
     let Some(head) = tx.head(key).await? else {
         return Ok(Reply::Nil);
     };

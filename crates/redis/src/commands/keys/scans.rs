@@ -10,6 +10,7 @@ use torc_txn::{Head, Range};
 use crate::execution::flags::READ;
 use crate::execution::spec::{NONE, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::{ScanOptions, Scanned, scan_cursor};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
@@ -136,19 +137,16 @@ pub(crate) fn slot_of_cursor(word: &[u8]) -> Option<u16> {
 }
 
 async fn scan(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let cursor = number::cursor(&words[1]).ok_or(Error::fixed("ERR invalid cursor"))?;
-    let (mut listing, mut count) = (Listing::default(), 10);
-    for option in words[2..].chunks(2) {
-        match option {
-            [name, pattern] if name.is("match") => listing.pattern = Some(pattern),
-            [name, kind] if name.is("type") => listing.kind = Some(kind),
-            [name, number] if name.is("count") && number.integer()? > 0 => count = number.integer()?,
-            _ => return Err(Error::SYNTAX),
-        }
-    }
-    listing.ends_at_expired_after = tx.is_passing().then_some(cursor);
+    let cursor = scan_cursor(&words[1])?;
+    let options = ScanOptions::parse(words, Scanned::Keys)?;
+    let mut listing = Listing {
+        pattern: options.pattern_at.map(|at| &words[at][..]),
+        kind: options.type_at.map(|at| &words[at][..]),
+        ends_at_expired_after: tx.is_passing().then_some(cursor),
+        ..Listing::default()
+    };
     let next = listing
-        .advance(tx, cursor, count.min(PAGE_RECORDS_MAX.into()) as u32)
+        .advance(tx, cursor, options.count.min(PAGE_RECORDS_MAX.into()) as u32)
         .await?;
     Ok(Reply::Array(vec![
         Reply::bulk(next.to_string()),

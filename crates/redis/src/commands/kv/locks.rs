@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use torc_txn::kv;
 
-use crate::commands::keys::expiry::invalid_time;
 use crate::execution::flags::{FAST, GROWS, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::expiry::invalid_time;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;

@@ -8,6 +8,7 @@ use crate::commands::strings::values;
 use crate::execution::flags::{FAST, READ, WRITE};
 use crate::execution::spec::{ONE, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::Comparison;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
@@ -21,39 +22,18 @@ pub(crate) const SPECS: &[Spec] = &[
 
 const DIGEST_BYTES: usize = 16;
 
-#[derive(Clone)]
-pub(crate) struct Condition {
-    is_of_digest: bool,
-    must_equal: bool,
-    operand: Bytes,
-}
-
-impl Condition {
-    /// Reads IFEQ, IFNE, IFDEQ or IFDNE with its operand; `None` for any other option.
-    pub(crate) fn of(option: &[u8], operand: &Bytes) -> Option<Self> {
-        let position = ["ifeq", "ifne", "ifdeq", "ifdne"]
-            .iter()
-            .position(|name| option.is(name))?;
-        Some(Self {
-            is_of_digest: position >= 2,
-            must_equal: position % 2 == 0,
-            operand: operand.clone(),
-        })
-    }
-
-    /// Tests the condition. A missing key is unequal to every operand.
-    pub(crate) fn holds(&self, head: Option<&Head>) -> Result<bool> {
-        let is_equal = match head {
-            None => false,
-            Some(head) if head.kind != Kind::String => return Err(Error::WRONG_TYPE),
-            Some(head) if !self.is_of_digest => head.body == self.operand,
-            Some(_) if self.operand.len() != DIGEST_BYTES => {
-                return Err(Error::fixed("ERR must be exactly 16 hexadecimal characters"));
-            }
-            Some(head) => self.operand.is(&digest_of(&head.body)),
-        };
-        Ok(is_equal == self.must_equal)
-    }
+/// Compares a key's string with the operand. A missing key is unequal to every operand.
+pub(crate) fn holds(comparison: Comparison, operand: &Bytes, head: Option<&Head>) -> Result<bool> {
+    let is_equal = match head {
+        None => false,
+        Some(head) if head.kind != Kind::String => return Err(Error::WRONG_TYPE),
+        Some(head) if !comparison.is_of_digest => head.body == *operand,
+        Some(_) if operand.len() != DIGEST_BYTES => {
+            return Err(Error::fixed("ERR must be exactly 16 hexadecimal characters"));
+        }
+        Some(head) => operand.is(&digest_of(&head.body)),
+    };
+    Ok(is_equal == comparison.must_equal)
 }
 
 fn digest_of(value: &[u8]) -> String {
@@ -69,7 +49,9 @@ async fn delex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let unknown = Error::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
     let is_allowed = match &words[2..] {
         [] => true,
-        [option, operand] => Condition::of(option, operand).ok_or(unknown)?.holds(
+        [option, operand] => holds(
+            Comparison::of_option(option).ok_or(unknown)?,
+            operand,
             tx.head_of(&words[1], Kind::String)
                 .await
                 .map_err(|error| match error {

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use torc_txn::Kind;
 
-use crate::commands::keys::expiry::{Deadline, Unit};
-use crate::commands::strings::conditions::Condition;
+use crate::commands::keys::expiry::Deadline;
+use crate::commands::strings::conditions;
 use crate::execution::flags::{FAST, GROWS, READ, WRITE};
 use crate::execution::spec::{ALL, ONE, PAIRS, Spec, spec};
 use crate::execution::tx::Tx;
+use crate::options::{ExpiryOption, SetCondition, StringOptions, TimeUnit, setrange_offset};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::number;
 use crate::protocol::reply::Reply;
@@ -38,60 +39,9 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("substr", 4, READ, ONE, "string", getrange, "GETRANGE by its old name"),
 ];
 
-/// The options of SET and GETEX.
-#[derive(Default)]
-struct Options {
-    /// True for XX, false for NX.
-    must_exist: Option<bool>,
-    /// IFEQ and its kin.
-    condition: Option<Box<Condition>>,
-    answers_old: bool,
-    /// KEEPTTL for SET, PERSIST for GETEX.
-    has_ttl_word: bool,
-    /// The unit of the expiry, and the index of its number among the words.
-    time: Option<(Unit, usize)>,
-}
-
-impl Options {
-    fn parse(words: &[Bytes]) -> Result<Self> {
-        let is_set = words[0].is("set");
-        let (mut at, ttl_word) = if is_set { (3, "keepttl") } else { (2, "persist") };
-        let mut options = Self::default();
-        while let Some(word) = words.get(at) {
-            at += 1;
-            if is_set
-                && (word.is("nx") || word.is("xx"))
-                && options.must_exist != Some(word.is("nx"))
-                && options.condition.is_none()
-            {
-                options.must_exist = Some(word.is("xx"));
-            } else if is_set && word.is("get") {
-                options.answers_old = true;
-            } else if word.is(ttl_word) && options.time.is_none() {
-                options.has_ttl_word = true;
-            } else if let Some(unit) = Unit::of_option(word)
-                && at < words.len()
-                && !options.has_ttl_word
-                && options.time.is_none_or(|(earlier, _)| earlier == unit)
-            {
-                options.time = Some((unit, at));
-                at += 1;
-            } else if is_set && options.must_exist.is_none() && options.condition.is_none() {
-                let condition = words.get(at).and_then(|operand| Condition::of(word, operand));
-                options.condition = Some(Box::new(condition.ok_or(Error::SYNTAX)?));
-                at += 1;
-            } else {
-                return Err(Error::SYNTAX);
-            }
-        }
-        Ok(options)
-    }
-
-    fn deadline(&self, tx: &Tx, words: &[Bytes]) -> Result<Option<Deadline>> {
-        self.time
-            .map(|(unit, at)| Deadline::positive(tx, unit, words, at))
-            .transpose()
-    }
+fn deadline_of(options: &StringOptions, tx: &Tx, words: &[Bytes]) -> Result<Option<Deadline>> {
+    let deadline = |expiry: ExpiryOption| Deadline::positive(tx, expiry.unit, words, expiry.at);
+    options.expiry.map(deadline).transpose()
 }
 
 /// The string at a key.
@@ -129,18 +79,18 @@ async fn get(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn set(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    write(tx, words, &words[2], Options::parse(words)?).await
+    write(tx, words, &words[2], StringOptions::parse(words)?).await
 }
 
 async fn setex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let time = Some((Unit::of_command(&words[0]), 2));
+    let unit = TimeUnit::of_command(&words[0]);
     write(
         tx,
         words,
         &words[3],
-        Options {
-            time,
-            ..Options::default()
+        StringOptions {
+            expiry: Some(ExpiryOption { unit, at: 2 }),
+            ..StringOptions::default()
         },
     )
     .await
@@ -151,20 +101,22 @@ async fn getset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         tx,
         words,
         &words[2],
-        Options {
+        StringOptions {
             answers_old: true,
-            ..Options::default()
+            ..StringOptions::default()
         },
     )
     .await
 }
 
-async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: Options) -> Result<Reply> {
-    let (key, deadline) = (&words[1], options.deadline(tx, words)?);
+async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: StringOptions) -> Result<Reply> {
+    let (key, deadline) = (&words[1], deadline_of(&options, tx, words)?);
     let old = tx.head(key).await?;
-    let is_allowed = match &options.condition {
-        Some(condition) => condition.holds(old.as_ref())?,
-        None => options.must_exist.is_none_or(|must_exist| must_exist == old.is_some()),
+    let is_allowed = match options.condition {
+        None => true,
+        Some(SetCondition::Missing) => old.is_none(),
+        Some(SetCondition::Exists) => old.is_some(),
+        Some(SetCondition::Compares(comparison, at)) => conditions::holds(comparison, &words[at], old.as_ref())?,
     };
     let reply = match (options.answers_old, &old) {
         (true, Some(old)) if old.kind != Kind::String => return Err(Error::WRONG_TYPE),
@@ -193,11 +145,11 @@ async fn getdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn getex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let options = Options::parse(words)?;
+    let options = StringOptions::parse(words)?;
     let Some(mut head) = tx.head_of(&words[1], Kind::String).await? else {
         return Ok(Reply::Nil);
     };
-    if let Some(deadline) = options.deadline(tx, words)? {
+    if let Some(deadline) = deadline_of(&options, tx, words)? {
         deadline.apply(tx, &words[1], head.clone()).await?;
     } else if options.has_ttl_word && head.expiry.take().is_some() {
         tx.put_head(&words[1], &head).await?;
@@ -279,7 +231,7 @@ async fn append(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn setrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let offset = usize::try_from(words[2].integer()?).map_err(|_| Error::fixed("ERR offset is out of range"))?;
+    let offset = setrange_offset(&words[2])?;
     let old = read(tx, &words[1]).await?.unwrap_or_default();
     if words[3].is_empty() {
         return Ok(Reply::count(old.len()));
