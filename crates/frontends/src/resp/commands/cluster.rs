@@ -24,8 +24,8 @@ fn discovery(call: &Call<'_>) -> Result<Arc<Discovery>, Refused> {
         return Ok(discovery);
     }
     Err(Refused::of(format!(
-        "ERR {} is not supported: Torc has no replication or cluster in the way of Redis, but the ring, on which any \
-         node takes any command: clients connect as to a single Redis",
+        "ERR {} is not supported: the setting redis_cluster is off; set it on every node, or connect as to a single \
+         Redis, since any node takes any command",
         call.spec.name.to_uppercase()
     )))
 }

@@ -160,7 +160,9 @@ fn a_node_that_reaches_no_ready_one_sends_clients_on() {
 fn without_the_setting_a_node_is_no_cluster() {
     let mut client = Client::new();
     for command in ["CLUSTER SLOTS", "CLUSTER", "ASKING"] {
-        assert!(client.ask(command).contains(" is not supported: "), "{command}");
+        let reply = client.ask(command);
+        assert!(reply.contains(" is not supported: "), "{command}");
+        assert!(reply.contains("redis_cluster"), "{reply}");
     }
     assert!(client.ask("INFO").contains("cluster_enabled:0"));
 }
