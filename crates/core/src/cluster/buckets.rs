@@ -8,7 +8,7 @@ use crate::base::limits::{
 };
 use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
-use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, pool};
+use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
     Bucket, Catalog, Conflict, Databases, Durability, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
     TABLES_BUCKET_ID,
