@@ -3,7 +3,7 @@
 
 pub mod progress;
 
-use std::io::{IsTerminal, Write};
+use std::io::{ErrorKind, IsTerminal, Write};
 
 use serde_json::Value;
 use torc_host::escaping::{escaped, one_line, plain_lines};
@@ -13,11 +13,19 @@ pub fn print_line(text: &str) {
     print_bytes((plain_lines(text) + "\n").as_bytes());
 }
 
-/// Prints exactly these bytes; a closed pipe (`torc list | head`) ends the program quietly.
+/// Prints exactly these bytes. A closed pipe (`torc list | head`) ends the program quietly. Any other error, such as a
+/// full disk, ends it with the exit code of a failure, so that no script takes a part of the output for all of it.
 pub fn print_bytes(bytes: &[u8]) {
     let mut out = std::io::stdout().lock();
-    if out.write_all(bytes).and_then(|()| out.flush()).is_err() {
-        std::process::exit(0);
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Ok(()) => {}
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => std::process::exit(0),
+        Err(error) => {
+            note(&format!(
+                "torc: standard output can't be written, and is incomplete: {error}. What the command has changed stays"
+            ));
+            std::process::exit(1);
+        }
     }
 }
 

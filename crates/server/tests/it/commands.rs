@@ -37,6 +37,28 @@ fn put_get_delete_and_list_do_what_a_person_expects() {
     assert!(err(&gone).starts_with("torc: not_found"), "{gone:?}");
 }
 
+#[test]
+fn output_that_a_full_disk_loses_is_a_failure_and_a_closed_pipe_is_none() {
+    let cluster = Cluster::of_three();
+    done(&torc(&cluster, &["put", "default", "k", "value"]));
+    let get_into = |stdout: Stdio| {
+        let words = ["--addr", &cluster[0].http_address(), "get", "default", "k"];
+        Command::new(TORC)
+            .args(words)
+            .stdout(stdout)
+            .output()
+            .expect("torc starts")
+    };
+    let lost = get_into(std::fs::File::create("/dev/full").expect("Linux has it").into());
+    assert_eq!(lost.status.code(), Some(1), "{lost:?}");
+    assert!(err(&lost).contains("No space left on device"), "{lost:?}");
+
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let unwanted = get_into(writer.into());
+    assert!(unwanted.status.success() && unwanted.stderr.is_empty(), "{unwanted:?}");
+}
+
 /// Names were printed percent-encoded, which `torc get` does not take.
 #[test]
 fn a_name_that_is_listed_can_be_read() {
