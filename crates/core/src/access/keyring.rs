@@ -1,4 +1,5 @@
-//! Authentication: the keys that one node accepts, and whose they are.
+//! Authentication: the keys that one node accepts, and whose they are. A *key* is the secret by which a client
+//! authenticates; Redis clients send it as their password, and DynamoDB clients *sign* requests with it (SigV4).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

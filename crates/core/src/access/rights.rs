@@ -1,4 +1,4 @@
-//! The decision: whether a client's rights meet what a request needs.
+//! The access decision: whether a client's rights meet what a request needs.
 
 use std::sync::Arc;
 
@@ -68,7 +68,8 @@ pub fn allows(rights: &Rights, need: Need<'_>) -> Result<Permit, Denied> {
     let is_met = match (rights, need) {
         (Rights::Open, _) | (_, Need::Nothing) => true,
         (Rights::Unauthenticated, _) | (Rights::Anonymous, Need::Security) => return Err(Denied::Unauthenticated),
-        // Otherwise a client could announce a false primary, and other clients would take their keys there.
+        // Otherwise a client could announce a false primary in Redis Sentinel's name, and other clients would take
+        // their keys there.
         (_, Need::Publish(channel)) if is_sentinel_channel(channel) => return Err(Denied::SentinelChannel),
         (Rights::Anonymous, _) | (_, Need::Key) => true,
         (_, Need::Subscribe(channel)) if is_sentinel_channel(channel) => true,

@@ -1,4 +1,6 @@
-//! What a secured cluster keeps: its users with their keys and grants, and the certificate authorities for clients.
+//! What a secured cluster keeps: its users with their keys and grants, and the certificate authorities for clients. A
+//! *key* is the secret by which a user authenticates, and a *grant* is one of its rights. All this is part of the
+//! replicated cluster state, whose Raft log is the *metadata log*.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,7 +24,7 @@ pub struct Access {
     pub(crate) revision: u64,
     /// The first authority issues certificates. A second one exists during a rotation.
     pub(crate) authorities: Vec<Authority>,
-    /// Seals contexts at nodes that have no `secret` of their own.
+    /// Signs clients' version tokens (contexts) at nodes that have no `secret` of their own.
     pub(crate) secret: Option<Secret>,
     pub(crate) users: BTreeMap<Arc<str>, User>,
 }
@@ -167,7 +169,7 @@ impl Access {
         &self.authorities
     }
 
-    /// What seals contexts at nodes that have no `secret` of their own.
+    /// The secret that signs clients' version tokens (contexts) at nodes that have no `secret` of their own.
     #[must_use]
     pub fn secret(&self) -> Option<&Secret> {
         self.secret.as_ref()

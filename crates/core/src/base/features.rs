@@ -3,7 +3,8 @@
 
 /// Redis databases 2 to 15 have buckets of their own (`cluster/databases.rs`).
 pub const DATABASES: u64 = 1;
-/// Jobs of consistent buckets, their entries and their replies may be longer than a usual frame.
+/// Batches of commands (jobs) for consistent buckets, their log entries and their replies may be longer than a usual
+/// frame.
 pub(crate) const LARGE_JOBS: u64 = 1 << 1;
 /// Cursors of SCAN fit into a double in available buckets too.
 pub const SHORT_CURSORS: u64 = 1 << 2;
@@ -18,7 +19,8 @@ pub const JOINED_HSETS: u64 = 1 << 5;
 /// In consistent buckets, streams may have consumer groups and the fields of hashes may expire.
 pub const STREAM_GROUPS: u64 = 1 << 6;
 
-/// Buckets may have a size, keyspace notifications can be set, and nodes serve CLIENT TRACKING, KILL and memcached.
+/// Buckets may have a size limit, keyspace notifications can be set, and nodes serve CLIENT TRACKING, KILL and
+/// memcached.
 pub const KEYSPACE: u64 = 1 << 7;
 
 /// Consistent buckets may have a change feed, and the cluster group keeps backups and restores.
@@ -28,11 +30,13 @@ pub const FEED: u64 = 1 << 8;
 /// digests.
 pub const SPLITS: u64 = 1 << 9;
 
-/// A split that waits for a node is reassigned (`cluster/splits.rs`), and its parent keeps a copy for rescues. Splits
-/// are dated, the feeds of split buckets have checkpoints, and nodes tell one another of lagging links.
+/// The split of a Raft group is reassigned if it waits for a node (`cluster/splits.rs`), and the old group keeps a copy
+/// of what it gave away, in case the new one loses its majority. Splits are dated, the change feeds of split buckets
+/// have checkpoints, and nodes tell one another of lagging links.
 pub const SPLIT_RECOVERY: u64 = 1 << 10;
 
-/// Background work uses the messages and records that let it keep up with clients, and members may name a machine.
+/// Nodes know the messages and records that let background work keep up with clients, such as summaries of ranges,
+/// reports of idle Raft groups, and the pacing of bulk requests. Members may name a machine.
 pub const UPKEEP: u64 = 1 << 11;
 
 /// The features of this release.

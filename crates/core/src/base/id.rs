@@ -21,7 +21,7 @@ pub struct PartitionId(pub u16);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct BucketId(pub u32);
 
-/// The version of a partition: the last ring change that affected it, or 0 if none has.
+/// The version of a partition: the last change of the cluster state that affected it, or 0 if none has.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Epoch(pub u64);
 
@@ -30,7 +30,7 @@ pub struct Epoch(pub u64);
 pub struct GroupId(pub u64);
 
 impl GroupId {
-    /// The group that holds a whole consistent bucket, or the first slots of a split one.
+    /// The group that holds a whole consistent bucket, or the first group of one that is split over several.
     #[must_use]
     pub const fn of(bucket: BucketId) -> Self {
         Self(bucket.0 as u64)
@@ -50,7 +50,7 @@ impl GroupId {
 /// One partition of one bucket.
 pub type Place = (PartitionId, BucketId);
 
-/// A client's request as the shell numbered it; meaningful on this node alone.
+/// A client's request as the server or the simulator numbered it; meaningful on this node alone.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestId(pub u64);
 
@@ -67,18 +67,20 @@ pub struct Token(pub u64);
 /// become durable.
 pub type CommitId = u64;
 
-/// Identifies one unbroken history of a node's state: 64 random bits.
+/// Identifies one unbroken history of a node's state: 64 random bits. A node that may have forgotten some of its
+/// writes, as after a crash, draws a new one, so that it never gives two writes the same id.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorEpoch(pub u64);
 
-/// The actor of a dot: a node, its actor epoch, and the key epoch of the key's record within that actor epoch. So a key
-/// that was collected and written again never meets its own old dots (riak_kv #679).
+/// The author of a write; with a counter it makes the write's unique id, its *dot*. It is a node, its actor epoch, and
+/// a key epoch. The key epoch is new when a key is written again after its tombstone was collected, so the key never
+/// meets its own old dots.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ActorId {
-    /// The node that stamps the write.
+    /// The node that gives the write its dot.
     pub node: NodeId,
     pub actor_epoch: ActorEpoch,
-    /// Drawn from a counter of the actor epoch whenever the key's context has no entry of this actor epoch.
+    /// Drawn from a counter of the actor epoch whenever the key's version vector has no entry of this actor epoch.
     pub key_epoch: u64,
 }
 

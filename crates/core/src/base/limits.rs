@@ -1,4 +1,9 @@
 //! Limits: every bound of the system, with its reason. A request that hits one is told its name and value.
+//!
+//! A *hint* is a write that a *fallback* node keeps for an unreachable replica. *Siblings* are concurrent versions of a
+//! key, and its *context* is its version vector. To *stamp* a write is to give it its version. A *session token* is
+//! issued by a node and carried by writes to it, to show that they are recent. A *call* asks a consistent bucket to run
+//! a *job*, a batch of commands. A *split* bucket is a consistent one with several Raft groups.
 
 /// Bytes of hints that a node keeps for unreachable replicas; beyond this it refuses to act as a fallback.
 pub const HINTS_BYTES_MAX: usize = 64 << 20;
@@ -20,7 +25,7 @@ pub const VALUE_BYTES_MAX: u32 = 1 << 20;
 pub const VALUE_BYTES_MAX_MAX: u32 = 8 << 20;
 /// The most siblings that a bucket may allow: every read and write of the key handles all of them.
 pub const SIBLINGS_MAX_MAX: u32 = 10_000;
-/// Most buckets of a cluster: a node keeps a mark for each partition of each, and a move copies them one by one.
+/// Most buckets of a cluster: a node keeps a state for each partition of each, and a move copies them one by one.
 pub const BUCKETS_MAX: usize = 256;
 /// How many databases a Redis client can `SELECT`: as many as Redis has by default.
 pub const DATABASES_MAX: u8 = 16;
@@ -30,7 +35,7 @@ pub(crate) const PLACEMENTS_MAX: usize = 32;
 pub const CAPACITY_MAX: u32 = 1_000_000;
 /// Longest content type, in bytes.
 pub const CONTENT_TYPE_BYTES_MAX: usize = 256;
-/// A client put that would leave more siblings than this is refused (riak_kv #1648).
+/// A client put that would leave more siblings than this is refused.
 pub(crate) const SIBLINGS_MAX: u32 = 100;
 /// Bytes that the siblings of a key may have together, or two of the bucket's longest values. Replicas that stamp at
 /// the same time each allow this much, and what they merge must still fit into a frame.
@@ -42,7 +47,8 @@ pub(crate) const CONTEXT_ENTRIES_SPARE: usize = 10;
 /// A context with more entries than this records when each last advanced. This is a fifth of the size at which pruning
 /// needs those times, and far above what a key has whose nodes seldom crash.
 pub(crate) const CONTEXT_ENTRIES_TIMED_FROM: usize = 10;
-/// With more entries than this a context is worth the proof that folding takes.
+/// With more entries than this a context is *folded*: the entries of writers that have ended are removed, which takes
+/// the agreement of all replicas.
 pub(crate) const CONTEXT_ENTRIES_FOLDED_FROM: usize = 10;
 /// Longest context token, in characters.
 pub const CONTEXT_TOKEN_CHARS_MAX: usize = 4_096;
@@ -137,8 +143,9 @@ pub const HOLD_BACK_MS_MAX: u64 = 250;
 
 /// A pass of the scrub begins this long after the one before began, in milliseconds.
 pub const SCRUB_PERIOD_MS: u64 = 24 * 60 * 60 * 1_000;
-/// Gaps in the numbers of what a peer has forwarded in one rotation of session tokens: each is a message that was lost
-/// or is late. With more the lowest is closed, and what was missing there is not run any more.
+/// Most gaps in the sequence numbers of a peer's forwarded commands that a node tracks, in one rotation of session
+/// tokens. Each gap is a message that was lost or is late. With more the lowest is closed, and its commands are not run
+/// any more.
 pub(crate) const FORWARD_GAPS_MAX: usize = 1 << 14;
 /// How often a receiver rotates the session token that writes must carry, in milliseconds. A write older than two
 /// rotations can't resurrect what tombstone GC has collected since.
@@ -154,8 +161,8 @@ pub(crate) const PULL_RECORDS_MAX: u32 = 250;
 pub const PULL_BYTES_MAX: usize = 1 << 20;
 /// Pages that a node has asked for and that are not durable yet: enough to keep network and disk busy.
 pub(crate) const PULLS_MAX: usize = 8;
-/// Like [`PULLS_MAX`], during a rebuild. The node counts for no read meanwhile, and even an empty partition takes a
-/// round trip.
+/// Like [`PULLS_MAX`], during a rebuild. The node counts for no read quorum meanwhile, and even an empty partition
+/// takes a round trip.
 pub(crate) const PULLS_MAX_REBUILDING: usize = 16;
 /// Pages that a node reads for other nodes at a time. One more is refused, and asked for again.
 pub(crate) const PULLS_GIVEN_MAX: usize = 32;
@@ -182,12 +189,12 @@ pub(crate) const RAFT_VOTERS_MAX: usize = 18;
 pub(crate) const GROUP_LOG_BYTES_MAX: u64 = 64 << 20;
 /// [`GROUP_LOG_BYTES_MAX`] is lowered to `memory_max` divided by this, if that is less.
 pub(crate) const GROUP_MEMORY_PARTS: u64 = 4;
-/// The disk keeps the limit of the logs in memory divided by this: a small share of a segment of the store, which
-/// rewrites these entries with each segment.
+/// The bytes of old Raft entries that stay on disk are the limit in memory divided by this. That is a small share of a
+/// segment of the store, which rewrites these entries with each segment.
 pub(crate) const GROUP_LOG_DISK_PARTS: u64 = 16;
 /// Calls of one node to one consistent bucket that have no answer yet; one more is answered `busy`.
 pub(crate) const CALLS_MAX: usize = 16_384;
-/// Like [`CALLS_MAX`], for calls that may wait for an element.
+/// Like [`CALLS_MAX`], for blocking calls, such as BLPOP.
 pub(crate) const WAITERS_MAX: usize = 65_536;
 /// The longest that a job may run, in milliseconds. All other jobs of its bucket wait meanwhile, and still meet the
 /// default deadline.

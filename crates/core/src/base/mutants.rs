@@ -1,6 +1,9 @@
 //! Planted bugs for the simulator to catch: a checker counts only once it has been seen to fail. Without the feature
 //! `mutants`, which only the simulator turns on, and outside unit tests, `active` is `false` and the bugs are not
 //! compiled.
+//!
+//! Each variant describes the wrong behaviour. To see the rule that it breaks, search for the variant's name: it is
+//! switched on at the code that keeps the rule. `docs/reference/glossary.md` defines the terms.
 
 /// One planted bug.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -44,7 +44,8 @@ macro_rules! structs {
     )*};
 }
 
-/// Encodes an enum as the variant's tag and its fields. A tag is never reused for another variant.
+/// Encodes an enum as the variant's tag and its fields. Each field is given as a pair: its name or position, and a
+/// variable to bind it to. A tag is never reused for another variant.
 macro_rules! enums {
     ($($type:ident { $($tag:literal $kind:ident { $($field:tt $name:ident)* })* })*) => {$(
         impl Packed for $type {

@@ -10,8 +10,8 @@ use crate::base::mutants::{Mutant, active};
 const RESUMED_AHEAD_MS_MAX: u64 = 48 * 3_600_000;
 /// What a hybrid clock gains in a microsecond while it is ahead: about half speed, so the wall clock catches up.
 const AHEAD_STEPS_PER_US: u64 = 32;
-/// A new mark is this far ahead of the clock, in milliseconds. So a busy node stores at most a hundred in a second, and
-/// a restart takes longer than the lead that it gives to the clock.
+/// A new high-water mark (see [`HlcClock`]) is this far ahead of the clock, in milliseconds. So a busy node stores at
+/// most a hundred in a second, and a restart takes longer than the lead that it gives to the clock.
 const MARK_LEAD_MS: u64 = 10;
 
 /// Monotonic microseconds since an origin that only this boot knows. Never sent to another node.
@@ -45,7 +45,7 @@ impl Time {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Wall(pub u64);
 
-/// Both clocks, read together once a turn by the shell or the simulator.
+/// Both clocks, read together by the server or the simulator before it hands inputs to the core.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Now {
     /// For deadlines.

@@ -1,4 +1,10 @@
 //! Bucket lifecycle: validating, creating and dropping buckets, and changing their settings and replication factor.
+//! These are commands of the cluster state, so every node must come to the same verdict.
+//!
+//! A bucket is *available* (leaderless) or *consistent* (Raft). A consistent one is *whole* if it is one Raft group,
+//! and *split* if it has several. A *placement* assigns partitions to nodes, and is shared by buckets with the same
+//! replication. A *hidden* bucket is being restored from a backup, and no request finds it yet. The *tables' bucket*
+//! (`Pool` in names) holds all of DynamoDB's tables.
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId, NodeId};
@@ -367,7 +373,8 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// Publishes the hidden bucket that has the name of `limits`, and gives it those limits.
+    /// Makes the hidden bucket with the name of `limits` visible, and gives it the limits on values and siblings that
+    /// `limits` has. A visible bucket of that name is dropped if `replaces` is set, and is an error otherwise.
     pub(super) fn publish(&mut self, limits: &Bucket, replaces: bool) -> Result<(), Refusal> {
         let id = self.hidden(&limits.name).ok_or(Refusal::Unknown)?.id;
         match self.bucket_named(&limits.name).map(|old| old.id) {

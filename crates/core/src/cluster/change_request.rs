@@ -1,5 +1,9 @@
 //! Change requests: an operator's changes to the membership, by node name. Each is first tried on a clone of the
 //! cluster state, which shows what it would move and what it could lose before anything is proposed.
+//!
+//! A member's *capacity* is its share of the data. A node that *leaves* gets the capacity 0 and hands its replicas over
+//! first; one that is *removed* is dropped at once. A *plan* gives partitions new replicas as their *goals*. An
+//! *awaited* node is announced but has not joined yet, and plans wait for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +13,7 @@ use crate::base::limits::CLUSTER_MEMBERS_MAX;
 use crate::cluster::{Cluster, Command, LivenessView, Member, Obstacle, Part, Phase, Refusal, RingPlan};
 use crate::model::bucket::Mode;
 
-/// An empty change request asks for a plan of what is left to do.
+/// An operator's changes to the membership. An empty request asks for a plan of what is left to do.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ChangeRequest {
     /// Running nodes that hand over their replicas and go.
@@ -69,7 +73,8 @@ pub enum Objection {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Loss {
     pub bucket: Arc<str>,
-    /// The most replicas that one partition loses. A write with no higher w may have reached no others.
+    /// The most replicas that one partition loses. A write whose quorum w was no higher may have reached only those,
+    /// and is then lost.
     pub copies_max: usize,
     /// Partitions that lose all their replicas.
     pub partitions_lost: usize,
@@ -116,7 +121,8 @@ impl ChangeRequest {
         let is_about_waiting = self.expect_nodes > 0 || self.names_nobody();
         let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
         let to_come = cluster.nodes_to_come(pending, &vacant);
-        // Leavers stay in the place of lost nodes only if nobody is awaited. So they are not counted here.
+        // If no node is awaited, a removal may make leaving nodes stay. Trying with one awaited node keeps those out of
+        // the count.
         let present = tried(1).map_or(0, |after| after.holder_count());
         let wanted = (present + to_come.len() as u32).max(self.expect_nodes);
         let awaited = if wanted > present { wanted } else { 0 };
@@ -217,6 +223,8 @@ impl ChangeRequest {
         for (name, capacity) in &self.capacity {
             resolved.capacities.push((find(name)?.0, *capacity));
         }
+        // A joining node that the request does not name can succeed a replaced one, so that no further node is awaited
+        // for it. Members that are going already have the first claim on such nodes.
         let is_spare = |id: &&NodeId| cluster.is_joining(**id) && !named.contains(*id) && !liveness.away.contains(*id);
         let going = cluster
             .members()

@@ -1,4 +1,6 @@
-//! Encoding of commands and of the cluster state: the entries of the metadata log, and its snapshot.
+//! Encoding of commands and of the cluster state: the entries of the metadata log (the Raft log of that state), and its
+//! snapshot. Older releases must go on reading what uses no newer feature. So a cluster is written in the oldest
+//! version that holds it, and a bucket's newer settings are announced by flags in the high bits of its id.
 
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ const COMMAND_VERSION: u8 = 1;
 const CLUSTER_VERSION: u8 = 6;
 /// The bytes of the fields that versions 2 to 6 have added at the end of a cluster. An empty field is one zero.
 const ADDED_BYTES: [usize; 5] = [2, 1, 1, 1, 1];
-/// If a node is already leaving, an earlier request may already await its successor.
+/// Added to the id of a bucket with a size limit or an eviction policy. Both follow its other settings.
 const WITH_SIZE: u64 = 1 << 32;
 /// Added to the id of a bucket that is restored from a backup. Its `restore` and `is_hidden` follow the size.
 const RESTORED: u64 = 1 << 33;
@@ -86,6 +88,7 @@ impl Bucket {
     }
 }
 
+/// The bytes of the empty fields that the encoding of this version lacks at its end.
 fn added_after(version: u8) -> usize {
     ADDED_BYTES[usize::from(version) - 1..].iter().sum()
 }

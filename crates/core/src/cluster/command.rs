@@ -1,4 +1,7 @@
-//! Commands of the cluster group's state machine, and their results.
+//! Commands that change the cluster state, and their results. They are the entries of the *metadata log*, the Raft log
+//! of the cluster group. The state's *epoch* is the index of the last entry that changed it. A *plan* gives partitions
+//! new replicas as their *goals*, and a *move* takes a partition there in [`Step`]s. A consistent bucket is held by
+//! Raft groups of its own; a *split* gives some of a group's *slots* (classes of keys) to a new group.
 
 use bytes::Bytes;
 
@@ -108,7 +111,7 @@ pub enum Command {
     /// Founds the group of a consistent bucket, or founds it anew.
     Found {
         group: GroupId,
-        /// The era that ends; 0 if there was none.
+        /// The era that ends, which is the index of the entry that founded the group before; 0 if there was none.
         after: u64,
         /// At first a majority of the replicas; later the one survivor.
         voters: Vec<MemberId>,
@@ -127,7 +130,8 @@ pub enum Command {
     },
     /// A step of a backup or a restore.
     Job {
-        /// The last job that has begun, as far as the proposer knows.
+        /// The number of the last job that has begun, as far as the proposer knows. With another number the command is
+        /// refused, so a late one can't affect a later job.
         number: u64,
         change: JobChange,
     },
@@ -176,8 +180,8 @@ pub enum Step {
         /// The replica that joins.
         target: Option<NodeId>,
     },
-    /// A replica that stays or comes has done its share of the stage, where another may end it. Requests don't notice
-    /// it.
+    /// A replica that stays or joins has done its part of the current stage, so that another node may propose the next
+    /// step. The partition's epoch stays, so requests don't notice this step.
     Ready(NodeId),
     /// The replicas that stay or join have caught up, and reads ask only them. If no replica changes, the replicas take
     /// the order of the goal.

@@ -2,9 +2,9 @@
 //! cluster stores nothing of it, and lists, plans and moves don't see it. Yet it has its id and settings, so a client's
 //! command can name it, and wait while the bucket is created.
 //!
-//! Database n reserves the id `RESERVED_IDS` + n. Creating its bucket gives it a mapping, and mappings are never
-//! removed. So that id serves one bucket at most. The bucket of DynamoDB's tables (`tables_bucket.rs`) begins unused
-//! too.
+//! Database n reserves the id `RESERVED_IDS` + n. Creating its bucket maps the database to that name for good, and a
+//! mapped database has no unused bucket. So the id is not reused after a drop. The bucket of DynamoDB's tables
+//! (`tables_bucket.rs`) begins unused too.
 
 use crate::base::features;
 use crate::base::id::BucketId;
@@ -69,7 +69,7 @@ impl Cluster {
         })
     }
 
-    /// The id for a new bucket of this name, if that is unused.
+    /// The reserved id for a new bucket of this name, if it is an unused bucket. Its database is mapped to it.
     pub(super) fn take_reserved_id(&mut self, name: &str) -> Option<BucketId> {
         if name == TABLES_BUCKET {
             return Some(TABLES_BUCKET_ID);

@@ -1,5 +1,9 @@
 //! Group descriptors: the voters with which the Raft group of a consistent bucket was founded. From then on the group's
 //! own log names its voters.
+//!
+//! A group is *founded* by the first use of its bucket. A *rescue* founds it anew from one survivor, after it has lost
+//! its majority for good. Each founding begins an *era*. A *revision* is the counter that rises with each write to the
+//! bucket; clients use it as a fencing token, so it must rise across a rescue too.
 
 use crate::base::features;
 use crate::base::id::GroupId;
@@ -61,6 +65,8 @@ impl Cluster {
         })
     }
 
+    /// Founds a group, or rescues one whose era is `after`. A first founding needs a majority of the living replicas as
+    /// voters, and a rescue exactly one node of the group's partition.
     pub(super) fn found_group(
         &mut self,
         era: u64,

@@ -1,4 +1,7 @@
 //! Status of a consistent bucket's Raft group, as one node reports it.
+//!
+//! A *split* bucket has several groups, each with a range of *slots* (classes of keys). A group splits by giving some
+//! of its slots to a new group, its *child*. A *rescue* founds a group anew after it has lost its majority.
 
 use torc_txn::slots::SlotRange;
 
@@ -23,9 +26,9 @@ pub struct GroupView {
     pub voters: Vec<NodeId>,
     /// This node's own member, if it has one.
     pub copy: Option<MemberView>,
-    /// Calls of this node's clients that have no answer yet.
+    /// Requests of this node's clients to the group that have no answer yet.
     pub calls: usize,
-    /// At the leader: jobs that wait for an element.
+    /// At the leader: blocking commands, such as BLPOP, that wait for an element.
     pub waiters: usize,
     /// At the leader: entries that it has proposed in this term.
     pub proposals: u64,

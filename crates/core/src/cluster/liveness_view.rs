@@ -1,4 +1,5 @@
-//! One node's view of the members' health, outside the metadata log: which of them answer, and how full they are.
+//! One node's view of the members' health, from gossip and not from the replicated cluster state: which of them answer,
+//! and how full they are. Plans for rebalancing use it, and so does the check whether some nodes may be stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,7 +85,8 @@ impl LivenessView {
         }
     }
 
-    /// Whether every strict request with its bucket's r or w finds enough replicas without these nodes.
+    /// Whether every strict request (one that counts no fallbacks) with its bucket's read or write quorum finds enough
+    /// replicas without these nodes.
     ///
     /// # Errors
     /// The first bucket for which that is not so.
@@ -139,6 +141,7 @@ impl LivenessView {
         Ok(())
     }
 
+    /// True if the node counts for a quorum: it is ready, reachable and not full.
     fn is_fit(&self, node: NodeId) -> bool {
         let is_ready = self.usage.get(&node).is_some_and(|usage| usage.is_ready);
         is_ready && !self.away.contains(&node) && !self.full.contains(&node)

@@ -2,6 +2,10 @@
 //! cluster group: one pure function applies commands in the order of the metadata log, so every node reaches the same
 //! state, and a repeated command does nothing twice. The proposer has made sure that a step is safe to take; this
 //! module checks only that it is the next one.
+//!
+//! The *cluster group* is a Raft group of a few nodes, and the *metadata log* is its log. The state's *epoch* is the
+//! index of the last entry that changed it. A *placement* assigns all partitions to nodes; a *plan* gives partitions
+//! new replicas as their *goal*, which they reach in *steps*.
 
 pub mod backups;
 mod bucket_history;
@@ -94,7 +98,9 @@ pub struct Cluster {
     databases: Databases,
     placements: BTreeMap<PlacementId, Placement>,
     last_placement: u32,
+    /// How far the current change of the cluster has come.
     course: Course,
+    /// How the Raft group of each consistent bucket was founded.
     descriptors: BTreeMap<GroupId, GroupDescriptor>,
     /// The users and authorities; `None` until the cluster is secured.
     access: Option<Arc<Access>>,
@@ -102,7 +108,7 @@ pub struct Cluster {
     events: u16,
     /// `None` until the first backup or restore.
     backups: Option<Box<backups::Backups>>,
-    /// The groups of split buckets.
+    /// The groups of split buckets, which are consistent buckets that are spread over several Raft groups.
     slot_groups: BTreeMap<GroupId, SlotGroup>,
 }
 

@@ -1,4 +1,6 @@
-//! Pairing of sources and targets: which replica hands over to which, when several replicas of a partition change.
+//! Pairing of sources and targets: which replica hands over to which, when several replicas of a partition change. A
+//! *source* is a replica that leaves, and a *target* a node that becomes one. A partition's *goal* is the set of
+//! replicas that it is to have in the end.
 
 use crate::base::id::NodeId;
 use crate::cluster::{Cluster, PartId, Replicas};

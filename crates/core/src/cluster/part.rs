@@ -1,4 +1,4 @@
-//! A partition's replica set and its moves: one replica changes at a time, so old and new sets share all but one.
+//! A partition's replica set. It moves to its *goal* by one [`Change`] of a replica at a time, in these [`Step`]s:
 //!
 //! ```text
 //!            Join            Switch             Finish
@@ -22,22 +22,24 @@ pub struct Part {
     pub replicas: Replicas,
     /// The nodes that take hints for an unreachable replica.
     pub fallbacks: Replicas,
-    /// The entry that changed this partition last. Requests name it, and replicas refuse an older one.
+    /// The index of the metadata log's entry that changed this partition last. Requests name it, and replicas refuse an
+    /// older one.
     pub epoch: u64,
-    /// The entry that last gave the partition another primary replica. An update in flight survives later changes,
-    /// since no other node has run updates since.
+    /// The entry that last gave the partition another primary (first) replica, which runs its read-modify-write
+    /// updates. An update in flight survives later changes, because no other node can have run one meanwhile.
     pub first_since: u64,
     /// The desired replicas. Those that are not replicas yet are copying.
     pub goal: Option<Replicas>,
     /// The replica that changes now.
     pub change: Option<Change>,
-    /// Replicas that stay or come, and have done their share of the change's stage.
+    /// Replicas that stay or come, and have reported with `Step::Ready` that they have done their part of the change's
+    /// current stage.
     pub ready: Replicas,
     /// Nodes that may hold obsolete records. They are neither replicas nor fallbacks until they have cleaned up.
     pub former: Replicas,
 }
 
-/// One replica that changes.
+/// One replica that changes. Only one does at a time, so the old and the new replica set share all but one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Change {
     /// The replica that leaves; `None` if the partition gains a replica.
@@ -160,7 +162,8 @@ impl Part {
         Ok(())
     }
 
-    /// Those of these nodes that are no longer to be replicas must clean up.
+    /// Adds to `former` those nodes of `before` that neither are replicas nor are to become ones, so that they clean
+    /// up.
     fn dismiss(&mut self, before: Replicas) {
         let now = self.incoming();
         let dismissed = before

@@ -1,5 +1,6 @@
-//! Phases of a cluster change. They are part of the replicated state, so every node can report them, and a new leader
-//! resumes where the last one stopped.
+//! Phases of a cluster change, from an operator's request until all partitions have moved. They are part of the
+//! replicated state, so every node can report them, and a new leader resumes where the last one stopped. `Plan`,
+//! `Conclude` and `CallOff` are commands: they give partitions new replicas, end the planning, and abort the change.
 //!
 //! ```text
 //!  any phase ──change request──▶ Requested ──Plan──▶ Planned ──Conclude──▶ Settled, or Blocked until a later Plan
@@ -11,7 +12,8 @@ use std::collections::BTreeMap;
 use crate::base::id::NodeId;
 use crate::cluster::{Answer, Cluster, Member, Obstacle, Part, Refusal};
 
-/// A change request is any change of the members, of their capacities, or of a bucket's replication.
+/// How far a change has come. A change request is any change of the members, of their capacities, or of a bucket's
+/// replication.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Phase {
     /// Every partition is where it should be.
@@ -30,6 +32,7 @@ pub enum Phase {
     Aborted,
 }
 
+/// The phase of the current change, and what is remembered of the cluster from before it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(super) struct Course {
     pub(super) phase: Phase,

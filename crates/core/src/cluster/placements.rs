@@ -1,5 +1,6 @@
 //! Placements: the assignment of partitions to nodes for one replication factor. Buckets with the same replication
-//! share one.
+//! share one. A partition's *goal* is the set of replicas that a plan wants it to have, and it gets there in [`Step`]s.
+//! Its *epoch* is the index of the log entry that changed it last; a step that names another epoch is stale.
 
 use crate::base::id::{NodeId, PartitionId};
 use crate::base::limits::REPLICAS_MAX;
@@ -38,8 +39,8 @@ impl Cluster {
         self.parts().all(Part::is_at_rest)
     }
 
-    /// True if all replicas of a partition were removed. What its targets have copied is all that is left, so its goal
-    /// stands.
+    /// True if all replicas of a partition were removed. What its targets (the nodes that are to become replicas) have
+    /// copied is all that is left, so its goal stands.
     #[must_use]
     pub(crate) fn is_orphan(&self, part: &Part) -> bool {
         part.replicas.iter().all(|replica| self.was_removed(*replica)) && !active(Mutant::LastCopyCalledOff)

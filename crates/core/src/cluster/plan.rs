@@ -1,5 +1,7 @@
 //! Rebalancing plans: from the members, the buckets and the current replicas, computes a goal for each partition that
-//! is to move.
+//! is to move. A *goal* is the set of replicas that the partition is to have. A *target* is a node that is to become a
+//! replica, a *fallback* one that takes writes for an unreachable replica, and a *leaver* a member that is handing over
+//! all its data. Each *placement* (the partitions of all buckets with one replication) is planned by itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,6 +88,7 @@ impl RingPlan {
                 let is_free = |node: &NodeId| !part.former.contains(node) && !part.replicas.contains(node);
                 copies.fallbacks.retain(|node| is_free(node));
                 let is_barred = |node: &NodeId| before[at].barred.contains(node);
+                // If all replicas were removed, a target has the last copy, and must stay in the goal.
                 let is_bound =
                     cluster.is_orphan(part) && part.targets().any(|target| !copies.replicas.contains(&target));
                 if is_bound || copies.replicas.iter().any(is_barred) || part.check(&copies).is_err() {
@@ -154,8 +157,10 @@ impl Cluster {
         self.place_anew(&vec![Before::default(); usize::from(self.partitions)], wanted)
     }
 
-    /// Places the partitions of a placement in classes: those with about as many slots of split buckets together, and
-    /// those with none together. Otherwise it would be chance how much of a split bucket a node gets.
+    /// Places the partitions of a placement in classes, and balances each class by itself. A partition may hold a Raft
+    /// group of a split bucket, and so some of that bucket's slots (classes of keys). Partitions with about as many
+    /// slots form a class, and so do those with none. Otherwise it would be chance how much of a split bucket a node
+    /// gets.
     fn place_apart(&self, id: PlacementId, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
         let (mut classes, mut next) = (BTreeMap::<_, Vec<_>>::new(), vec![Copies::default(); before.len()]);
         for (at, slots) in self.slots_by_partition(id).into_iter().enumerate() {

@@ -1,11 +1,10 @@
-//! The planner turns change requests into plans, until every partition is where it should be. It runs at the leader of
-//! the cluster group, and keeps nothing but timers: the rest is in the log (`phase.rs`). Its commands name the epoch
-//! that it saw, so a lost, late or repeated one does no harm, and neither does a second planner.
+//! The planner turns change requests into plans, which give partitions new replicas (*goals*), until all are where they
+//! should be. It runs at the cluster group's leader, and keeps only timers: the rest is in the log (`phase.rs`). Its
+//! commands name the state's version (epoch), so a lost, late or repeated one does no harm, nor does a second planner.
 //!
-//! Only a change request changes goals that are under way. Every other plan waits until nothing can move, and leaves
-//! goals as they are. So plans don't chase one another.
-//!
-//! It also reassigns the splits that wait for a node which is away (`splits.rs`).
+//! Only a change request changes goals that are under way. Other plans wait until nothing can move, so they don't chase
+//! one another. The planner also removes *leavers* once they have handed over their data, and reassigns the splits of
+//! Raft groups that wait for a node which is away (`splits.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -54,6 +53,7 @@ pub struct Planner {
 /// The last task that the planner has given out.
 #[derive(Debug)]
 struct Attempt {
+    /// With `away`: the situation in which it was given. While that lasts, the next task waits for `pause_ms`.
     decided: u64,
     away: BTreeSet<NodeId>,
     at: Time,

@@ -1,4 +1,6 @@
-//! Rebalancing progress: how far the moves are, node by node, and which nodes they wait for.
+//! Rebalancing progress: how far the moves are, node by node, and which nodes they wait for. In a *move*, a *source*
+//! hands its replica of a partition over to a *target*, and then cleans up its own copy. The *goal* is the set of
+//! replicas that the partition is to have.
 
 use std::collections::BTreeMap;
 
@@ -105,6 +107,8 @@ impl Cluster {
         all.filter(|(_, part)| !part.is_at_rest())
     }
 
+    /// The node that keeps this partition from its next step, and what is needed of it; `None` if the step can be
+    /// taken.
     fn wait_of(&self, place: PartId, part: &Part, liveness: &LivenessView) -> Option<(NodeId, Duty)> {
         let is_away = |node: &NodeId| liveness.away.contains(node);
         if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {

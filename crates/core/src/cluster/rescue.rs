@@ -1,9 +1,9 @@
 //! Rescue, or recovery from quorum loss: a survivor founds the cluster group anew when a majority of its voters is lost
 //! for good.
 //!
-//! The rescue starts from the newest ring in reach, and removes every member that is out of reach. So no member has
-//! acted on a ring that the rescue forgets, and two rescues on both sides of a cut refuse one another. The new log
-//! begins a new *era*: its entries have higher numbers than any that the old group could have written.
+//! The rescue starts from the newest cluster state (*ring*) in reach, and removes every member that is out of reach. So
+//! no member has acted on a ring that the rescue forgets, and two rescues on both sides of a cut refuse one another.
+//! The new log begins a new *era*: its entries have higher numbers than any that the old group could have written.
 
 use crate::base::id::{GroupId, NodeId};
 use crate::cluster::{Answer, Cluster, Refusal};
@@ -46,7 +46,8 @@ impl Cluster {
         next
     }
 
-    /// Replaces this state with the leader's. The verdict uses only what diverged states still have in common.
+    /// Replaces this state with the leader's. Nodes whose states have diverged must all come to the same verdict, so it
+    /// uses only what they still have in common.
     pub(super) fn reconcile(&mut self, index: u64, after: u64, state: &[u8]) -> Result<Answer, Refusal> {
         let fits = |state: &Self| (state.id, state.partitions) == (self.id, self.partitions) && state.epoch <= after;
         let state = Self::from_bytes(state).filter(|state| after == index - 1 && fits(state) && state.is_valid());

@@ -1,4 +1,4 @@
-//! A node's role for a partition during a move.
+//! A node's role for a partition during a move, in which one replica hands its data over to another node.
 
 use crate::base::id::NodeId;
 use crate::cluster::{Part, Stage};

@@ -1,5 +1,8 @@
 //! Request routing, as far as this node knows: a record's partition, its replicas and its fallbacks. Whatever is
 //! planned from a lookup carries the partition's epoch, so that a replica can tell whether the ring has changed since.
+//!
+//! The *ring* is the cluster state, indexed for lookups. A *place* is one partition of one bucket, and its *epoch*
+//! rises whenever its replicas change. A *fallback* keeps writes (hints) for an unreachable replica.
 
 use std::sync::Arc;
 
@@ -76,6 +79,7 @@ impl Routing {
         self.is_of_now(planned, |ring| self.epoch_of_in(ring, want))
     }
 
+    /// True if `planned` is the epoch in the current ring, and the coming ring, if there is one, does not change it.
     fn is_of_now(&self, planned: Epoch, epoch: impl Fn(&Ring) -> Option<Epoch>) -> bool {
         let Some(now) = epoch(&self.ring) else { return false };
         let is_served =

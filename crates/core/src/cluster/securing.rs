@@ -1,5 +1,6 @@
-//! Securing a cluster, and changing its users afterwards. From then on the cluster state holds secrets, so it may
-//! travel only over TLS, and only between nodes that take no other links.
+//! Securing a cluster (giving it a certificate authority for clients), and changing its users afterwards. From then on
+//! the cluster state holds secrets, so it may travel only over TLS, and only between nodes that take no *plain*
+//! (unencrypted) links.
 //!
 //! The first secret travels before any node has applied it, and a member may restart with other settings at any time.
 //! So the check before securing is not enough: whatever has a secret is judged by the link that it is to take.
@@ -143,7 +144,8 @@ impl Cluster {
         } else if !authority.is_valid() {
             return Err(access::Refusal::BadAuthority.into());
         }
-        // No secret is drawn now: it would void the contexts that clients hold.
+        // No secret is drawn now: clients hold contexts (version tokens) that were signed without one, and it would
+        // void those.
         self.access = Some(Arc::new(Access::new(index, authority, None)));
         self.epoch = index;
         Ok(Answer::Done)

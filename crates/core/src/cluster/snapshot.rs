@@ -1,5 +1,6 @@
-//! Snapshots of the metadata log: the whole cluster state as of one entry. A node starts its log from a snapshot when
-//! it founds or joins a cluster, and when it lacks too many entries.
+//! Snapshots of the metadata log, the Raft log that decides on members, buckets and placements: the whole cluster state
+//! as of one entry. A node starts its log from a snapshot when it founds or joins a cluster, and when it lacks too many
+//! entries.
 
 use bytes::Bytes;
 
@@ -37,8 +38,8 @@ impl Snapshot {
         beginning(self.start.voters[0], self)
     }
 
-    /// What any other node's disk must hold before the node starts. The node gets a member id that has promised
-    /// nothing; `seed` is drawn at random.
+    /// What any other node's disk must hold before the node starts. The node gets a new Raft member id, under which it
+    /// has neither voted nor acknowledged anything; `seed` is drawn at random.
     #[must_use]
     pub fn log_of(&self, node: NodeId, seed: u64) -> LogChange {
         beginning(drawn_member_id(node, seed), self)

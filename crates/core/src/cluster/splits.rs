@@ -1,8 +1,9 @@
-//! The map of each split bucket: which group has which slots, and which splits are ordered. A bucket begins with one
-//! group, and every other comes from a split. Groups never merge.
+//! The map of each *split* bucket, a consistent bucket that is spread over several Raft groups: which group has which
+//! *slots* (classes of keys, by hash), and which splits are ordered. A bucket begins with one group. In a *split* a
+//! group, the *parent*, gives its upper slots to a new one, the *child*. Groups never merge.
 //!
-//! A new group gets a free partition whose nodes have the fewest of its bucket's slots, and then moves with that. Keys
-//! are hashed, so slots stand for bytes.
+//! A group's voters are the replicas of one partition, and move with it. A child gets a free partition whose nodes have
+//! the fewest of its bucket's slots, and so the fewest of its bytes.
 //!
 //! The log does not say which nodes are down, so a split may be given to one. The planner then has it reassigned.
 
@@ -103,7 +104,8 @@ impl Cluster {
         Partitions::new(self.partitions.into()).of_hash(placement_hash(&bucket.name, &[]))
     }
 
-    /// Orders the next splits of a bucket that has fewer groups than it is set to. The widest go first, in the middle.
+    /// Orders the next splits of a bucket that has fewer groups than it is set to. The groups with the most slots go
+    /// first, and are cut in half.
     pub(super) fn grow(&mut self, id: BucketId) {
         let Some((bucket, _)) = self.buckets.get(&id).filter(|(bucket, _)| bucket.groups > 0) else {
             return;

@@ -1,7 +1,7 @@
-//! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is
-//! unused until its first call creates it. It is never dropped, so its id is the same in every cluster, and of its
-//! settings only the replication and the groups can change. It is the one bucket that can be split after a time as a
-//! whole one, since the names of its records have always had their slots.
+//! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is unused until
+//! its first call creates it. It is never dropped, so its id is the same in every cluster, and of its settings only the
+//! replication and the groups can change. It is the only bucket that can begin as one Raft group (*whole*) and later
+//! get several (*split*), because its record keys always contain the slot by which a split bucket divides them.
 
 use crate::base::features;
 use crate::cluster::backups::JobKind;
@@ -42,7 +42,8 @@ impl Cluster {
             .then(|| self.to_adjust(new, wanted))
     }
 
-    /// A backup's cursor in a whole bucket means nothing in a split one.
+    /// Refuses a split before all nodes support it, and during a backup, whose cursor in the whole bucket would mean
+    /// nothing in the split one.
     pub(super) fn may_split_tables_bucket(&self) -> Result<(), Flaw> {
         match &self.backups().job {
             _ if !self.has_feature(features::SPLITS) => Err(Flaw::SplitsNotUpgraded),

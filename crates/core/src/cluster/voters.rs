@@ -1,5 +1,5 @@
-//! Choice of the cluster group's voters: few, so that a thousand nodes cost the group what five do, and spread as
-//! widely as the members are.
+//! Choice of the voters of the cluster group, the Raft group that decides on members and buckets: few, so that a
+//! thousand nodes cost the group what five do, and spread as widely as the members are.
 
 use std::collections::BTreeSet;
 
@@ -29,13 +29,15 @@ impl Cluster {
         is_down: impl Fn(NodeId) -> bool,
     ) -> Vec<NodeId> {
         let mut left: Vec<(NodeId, &Member)> = self.living().collect();
-        // A leaver counts until it is drained. It is removed only once it does not vote.
+        // A leaving member counts until it has handed over all its partitions. It is removed only once it does not
+        // vote.
         if self.holder_count() > 0 {
             left.retain(|(id, member)| member.may_hold() || self.parts().any(|part| part.names(*id)));
         }
         let mut chosen: Vec<(NodeId, &Member)> = Vec::new();
-        // A second vote on a machine bears no further loss of a machine, and may give that one the majority. With one
-        // or two machines no number helps, and the group should at least survive the loss of a node.
+        // A second voter on one machine does not help the group survive the loss of machines, and may give that machine
+        // the majority. With one or two machines no number helps, and the group should at least survive the loss of a
+        // node.
         let machines = BTreeSet::from_iter(left.iter().map(|(_, member)| member.machine())).len();
         let wanted = voters_wanted(if machines >= 3 { machines } else { left.len() });
         while chosen.len() < wanted {

@@ -1,4 +1,4 @@
-//! Failure detection for one member, with flap damping: a recent suspect must be heard steadily to come back.
+//! Failure detection for one member. A *second source* is another node whose probe of it has failed too.
 //!
 //! ```text
 //!            silence and failed probes              a second source, or nobody to ask
@@ -15,7 +15,7 @@ use crate::gossip::phi::Phi;
 
 /// The evidence at which a member is suspected: the chance that it is alive is one in 10⁸.
 const SUSPECT_EVIDENCE: f64 = 8.0;
-/// φ at which a member is late enough to be probed.
+/// The φ at which a member is late enough to be probed. φ measures how unlikely its silence is (`phi.rs`).
 const PROBE_PHI: f64 = 3.0;
 /// φ at which a member is late enough for others' reports of its death to be believed.
 const LATE_PHI: f64 = 1.0;
@@ -31,11 +31,13 @@ const FIRST_PROBES_MIN: u32 = 8;
 const UNREACHED_PROBES: u32 = 4;
 /// A member that was heard directly less than this many milliseconds ago is not believed dead.
 const DIRECT_MS_MIN: u64 = 2_000;
-/// How many suspicion times a member must be silent if there is nobody else to ask.
+/// If there is nobody else to ask, a suspect is dead after this many *suspicion times*: multiples of the silence after
+/// which it was suspected.
 const ALONE_SUSPICIONS: u64 = 3;
 /// The suspicion time of a member that was never heard.
 const FIRST_SUSPICION_MS: u64 = 5_000;
-/// How long the second suspicion in a row makes a member wait; doubled with each further one.
+/// Flap damping: after its second suspicion in a row, a member must be heard steadily for this long to count as alive.
+/// The time doubles with each further suspicion.
 const HOLD_MS_MIN: u64 = 4_000;
 const HOLD_MS_MAX: u64 = 16_000;
 /// More suspicions in a row than this make no difference.
@@ -94,8 +96,9 @@ pub struct Watch {
     failed_at: Time,
     /// Probes that failed since a message last came directly from the member.
     unreached_probes: u32,
-    /// Another member's own probe failed, or succeeded.
+    /// The last other member that reported a failed probe of this one, and when.
     witness: Option<(NodeId, Time)>,
+    /// When another member last reported a successful probe of this one.
     cleared_at: Option<Time>,
     /// Recent suspicions, which damp flapping, and the time from which the next one is being forgotten.
     flaps: u32,
@@ -202,7 +205,7 @@ impl Watch {
         self.on_returned(now);
     }
 
-    /// The member is heard of in another incarnation.
+    /// The member is heard of in another incarnation: it has restarted, or has refuted its death.
     pub(crate) fn on_returned(&mut self, now: Time) {
         if self.liveness == Liveness::Dead {
             self.turn(Liveness::Suspect, Reason::Returned, now);

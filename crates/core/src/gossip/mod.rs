@@ -2,6 +2,8 @@
 //! peers, and judges each member by how long its heartbeat has not risen. Suspects are probed directly and through
 //! other nodes; one that two nodes fail to reach is declared dead, and gossip spreads that. It steers routing only:
 //! nothing irreversible follows from it, and it never decides who owns what.
+//!
+//! A *digest* lists the versions of the member states that a node has, and is answered with the states that are newer.
 
 pub mod failure_detector;
 pub(crate) mod health;
@@ -80,6 +82,7 @@ pub struct Gossip {
     /// The failure detector of each member, in the order of the table; this node's own is not used.
     watches: Vec<Watch>,
     connected: Vec<bool>,
+    /// When each member was last sent a digest.
     said_at: Vec<Time>,
     probes: Probes,
     health: LocalHealth,
@@ -327,7 +330,7 @@ impl Gossip {
         self.watch(index, |watch| watch.die(now, Reason::Witnessed(witnesses)));
     }
 
-    /// A second source counts while it is not suspect itself.
+    /// True if this node's report of a failed probe counts, because it is not suspect itself.
     fn is_trusted(&self, node: NodeId) -> bool {
         self.peer(node)
             .is_some_and(|index| self.watches[index].liveness() == Liveness::Alive)

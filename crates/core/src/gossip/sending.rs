@@ -1,5 +1,5 @@
-//! Peer selection for gossip: digests go to random members, direct probes to those that are late, and indirect probes
-//! to suspects.
+//! Peer selection for gossip: digests (lists of the versions that this node knows) go to random members, direct probes
+//! to those that are late, and indirect probes, through other members (*helpers*), to suspects.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;

@@ -1,6 +1,9 @@
 //! The gossip table: the latest known state of every member, this node included. Entries merge by version, so any order
 //! and any repetition of messages converges on the same table. The members are those of the ring; nobody joins by
 //! gossip.
+//!
+//! A *digest* lists the versions of some entries, for a peer to compare with its own. *News* is a death or a new
+//! *incarnation* (a restart, or a member's denial of its death), and goes into several digests in a row.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};

@@ -1,4 +1,7 @@
 //! Buckets: named sets of keys, each with one mode and one set of defaults. The catalog is the set of all buckets.
+//!
+//! A consistent bucket is *whole* if it is one Raft group, and *split* if several groups share its *slots* (classes of
+//! keys). A *seal* is the signature on the tokens that clients get, such as contexts and cursors.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -27,7 +30,7 @@ pub const TABLES_BUCKET: &str = "ddb.";
 /// The id of the tables' bucket in every cluster, beyond those of the databases.
 pub const TABLES_BUCKET_ID: BucketId = BucketId(RESERVED_IDS + 256);
 
-/// The one language whose jobs a consistent bucket runs: DynamoDB's in the tables' bucket, and Redis's in all others.
+/// The command language that a consistent bucket runs: DynamoDB's in the tables' bucket, and Redis's in all others.
 #[must_use]
 pub fn language_of(bucket: BucketId) -> LanguageId {
     LanguageId((bucket == TABLES_BUCKET_ID).into())
@@ -109,8 +112,8 @@ pub struct Bucket {
     pub groups: u16,
     /// Only a consistent bucket can have an order other than the default.
     pub pipeline_order: PipelineOrder,
-    /// A random number drawn by the restore that created the bucket, else 0. Seals cover it, so contexts from the
-    /// original bucket are refused.
+    /// A random number drawn by the restore that created the bucket, else 0. It is part of what seals sign, so tokens
+    /// from the original bucket are refused.
     pub restore: u64,
     /// True while a restore fills the bucket. No request finds it by its name, which another bucket may have.
     pub is_hidden: bool,
@@ -129,7 +132,7 @@ impl Bucket {
         [&*self.name, if self.is_hidden { " (restoring)" } else { "" }].concat()
     }
 
-    /// The name that its seals cover.
+    /// The name under which its tokens are sealed. A restored bucket's differs from the original's.
     #[must_use]
     pub fn sealed_name(&self) -> Cow<'_, str> {
         match self.restore {

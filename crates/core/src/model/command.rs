@@ -1,4 +1,9 @@
 //! Commands: what a client asks for, independent of the protocol that it came by.
+//!
+//! A record is addressed by a partition key and a *sort key*. Concurrent writes are kept as *siblings*, or in an `lww`
+//! bucket the last writer wins. A *context* says which versions a client has seen. A Redis key has a *head* record
+//! under the empty sort key, and one more record for each field of a hash. A *call* carries a *job*, a batch of
+//! commands for a consistent bucket. The *shell* is the server or the simulator around the core.
 
 use bytes::Bytes;
 use torc_txn::Job;
@@ -35,7 +40,7 @@ pub struct Options {
     pub read: Option<QuorumSize>,
     /// `w`, instead of the bucket's.
     pub write: Option<QuorumSize>,
-    /// Replicas only; reads write back before they answer.
+    /// Only replicas count for the quorum, not fallbacks, and a read writes its result back before it answers.
     pub strict: bool,
     /// A follower of a consistent bucket may answer a read from its own records. Available buckets ignore it.
     pub stale: bool,
@@ -60,7 +65,7 @@ pub enum Command {
     Update(UpdateKey),
     /// Read a Redis key: its head and some of its fields.
     View(ViewKey),
-    /// The sort keys of one key.
+    /// List the sort keys under one partition key.
     List(List),
     /// The keys of a bucket, a page at a time.
     Keys(Keys),
@@ -81,7 +86,7 @@ pub enum Command {
 pub struct Call {
     pub bucket: BucketId,
     pub job: Job,
-    /// How long a job of one blocking command may wait for an element, in milliseconds; else 0.
+    /// How long a job of one blocking command (BLPOP, for example) may wait for an element, in milliseconds; else 0.
     pub wait_ms: u64,
     /// The deadline. The wait does not count for it.
     pub options: Options,
@@ -154,7 +159,8 @@ pub enum PutAction {
     Value(Value, Ttl),
     /// A tombstone.
     Delete,
-    /// `cleared_at` of a whole partition, made by `Command::Clear` and never by a client.
+    /// A `cleared_at` that hides all older records of the partition. It is made by `Command::Clear` and never by a
+    /// client.
     ClearPartition,
 }
 
@@ -163,7 +169,7 @@ pub enum PutAction {
 pub enum PutContext {
     /// The versions that the client has seen.
     Seen(crate::model::causality::ClientContext),
-    /// None: in a siblings bucket the new version becomes a sibling of the others.
+    /// No versions: in a siblings bucket the new version becomes a sibling of the others.
     Blind,
     /// Exactly what a quorum read at the replica finds (Redis SET and DEL in a siblings bucket). The answer's context
     /// names the put alone: its client was not shown what it replaced.
@@ -206,7 +212,7 @@ pub struct ViewKey {
     pub options: Options,
 }
 
-/// The sort keys of one key, in byte order.
+/// A listing of the sort keys under one partition key, in byte order.
 #[derive(Clone, PartialEq, Debug)]
 pub struct List {
     pub bucket: BucketId,
@@ -405,7 +411,8 @@ impl Command {
         matches!(self, Self::Put(put) if put.action.frees_space()) || frees_as_update()
     }
 
-    /// The target and options of a command that one replica stamps; `None` for every other command.
+    /// The target and options of a put or an update, which one replica gives its version; `None` for every other
+    /// command.
     #[must_use]
     pub fn write(&self) -> Option<(&Target, &Options)> {
         match self {

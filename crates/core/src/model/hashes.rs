@@ -1,5 +1,6 @@
-//! Hashes of ranges, by which replicas compare their copies and count their Merkle trees. The store makes them from the
-//! stored forms, on the thread that reads the range, and builds only the records that another node lacks.
+//! Hashes of the records in a range, by which replicas compare their copies and compute their Merkle trees. The store
+//! hashes the encoded records (their *stored forms*) on the thread that reads the range, and decodes only those that
+//! another node lacks.
 
 use bytes::Bytes;
 
@@ -9,7 +10,7 @@ use crate::model::causality::codec;
 use crate::model::key::RecordKey;
 use crate::model::storage::{Direction, Range, ScanPage, StoreOp, StoreReply};
 
-/// A record's weight is about this many bytes more than its stored form.
+/// A record's weight, the size by which budgets count it, is about this many bytes more than its stored form.
 const WEIGHT_BYTES: u64 = 96;
 
 /// A request to the store for the hashes of the first page of a range, as background work.

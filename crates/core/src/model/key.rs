@@ -18,7 +18,9 @@ use smallvec::SmallVec;
 use crate::base::id::BucketId;
 use crate::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 
+/// The bytes of the bucket id and the placement hash.
 const FIXED_BYTES: usize = 12;
+/// Ends the partition key.
 const END: [u8; 2] = [0x00, 0x01];
 
 /// The first byte of the sort key under which a field of a Redis hash lives.
@@ -143,8 +145,8 @@ impl RecordKey {
         Self(bytes)
     }
 
-    /// True for a partition's own record in its bucket, which holds what concerns all of it (`cleared_at` of FLUSHDB).
-    /// Its partition key is empty, which no client's can be.
+    /// True for a partition's *head* in its bucket: the record that says up to which clock FLUSHDB has cleared the
+    /// partition. Its partition key is empty, which no client's can be.
     #[must_use]
     pub fn is_partition_head(&self) -> bool {
         self.0[FIXED_BYTES..] == END

@@ -1,4 +1,7 @@
 //! Outcomes of commands. Three results are never confused: done, not applied, and unknown.
+//!
+//! *Siblings* are concurrent versions of a record, each identified by a *dot*. A *context* says which versions a client
+//! has seen. `n` is the number of replicas, and a *fallback* is a node that answers in place of an unreachable one.
 
 use std::sync::Arc;
 
@@ -83,7 +86,7 @@ pub struct Sibling {
     pub dot: Dot,
     /// Its bytes.
     pub value: Value,
-    /// When it was stamped.
+    /// The clock of the replica that took the write.
     pub written_at: Hlc,
     /// When it expires.
     pub expires_at: Option<Wall>,
@@ -98,7 +101,7 @@ pub struct Found {
     pub siblings: Vec<Sibling>,
     /// Hidden tombstones and expired versions.
     pub tombstones: u32,
-    /// `HashHead` under `lww`: the key is a Redis hash, which this read does not show.
+    /// In a last-writer-wins bucket: the key is a Redis hash, which this read does not show.
     pub is_hash: bool,
     /// Who answered.
     pub answered: Answered,
@@ -144,7 +147,7 @@ pub struct KeyItem {
     pub record: Option<Arc<Record>>,
     /// String or hash (`lww`); `String` for siblings.
     pub kind: KeyKind,
-    /// When the key's head expires.
+    /// When the key expires.
     pub expires_at: Option<Wall>,
 }
 

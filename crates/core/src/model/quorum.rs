@@ -1,5 +1,8 @@
 //! Quorums: how many answers an operation needs, and who has given one. A tally counts distinct nodes, never messages,
 //! so a duplicate acknowledgement counts once.
+//!
+//! A *fallback* is a node that answers in place of an unreachable replica. While one replica of a partition is being
+//! replaced, the sets before and after the change are its two *sides*, and a write needs a quorum of each.
 
 use std::ops::Deref;
 

@@ -24,7 +24,7 @@ pub enum ReadWant {
         records_max: u32,
         /// Most payload bytes.
         bytes_max: u32,
-        /// Records without a clock above this are left out: the asker knows what hides them.
+        /// Records without a clock above this are left out: the asker knows of a delete or a clear that hides them.
         above: Hlc,
         /// The answer is to be a summary with this detail. Needs [`crate::base::features::UPKEEP`].
         summary: Option<Detail>,

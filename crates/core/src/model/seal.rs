@@ -1,6 +1,7 @@
-//! Seals: message authentication codes on contexts and cursors, so that clients can return only what they were given
-//! (SipHash-2-4: Aumasson and Bernstein, "SipHash: a fast short-input PRF", 2012). The key is derived from the
-//! cluster's secret. A seal also covers the record's name, so a token for one key is not valid for another.
+//! Seals: message authentication codes on the tokens that clients get, which are contexts (the versions that a client
+//! has seen) and cursors of listings. So clients can return only what they were given (SipHash-2-4: Aumasson and
+//! Bernstein, "SipHash: a fast short-input PRF", 2012). The key is derived from the cluster's secret. A seal also
+//! covers the record's name, so a token for one key is not valid for another.
 //!
 //! Without a secret anybody can forge a seal. Seals then still detect corruption, and the contents are checked against
 //! bounds.
@@ -52,14 +53,14 @@ impl Seals {
         self.fingerprint() == fingerprint || self.other.is_some_and(|other| other.finish() == fingerprint)
     }
 
-    /// For contexts of a partition key and its sort keys. The bucket is named, not numbered: an export goes elsewhere
-    /// with its contexts.
+    /// The seal for the contexts of a partition key and its sort keys. It covers the bucket's name and not its id,
+    /// because an export takes its contexts to another cluster.
     #[must_use]
     pub fn of_key(&self, bucket: &str, key: &[u8]) -> Seal {
         Seal(*self).over(b"key").over(bucket.as_bytes()).over(key)
     }
 
-    /// For cursors of a walk over a bucket's keys.
+    /// The seal for the cursors of a walk over a bucket's keys.
     #[must_use]
     pub fn of_bucket(&self, bucket: &str) -> Seal {
         Seal(*self).over(b"bucket").over(bucket.as_bytes())

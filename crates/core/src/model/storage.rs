@@ -1,4 +1,9 @@
 //! The storage interface: the core's requests to a store and the store's replies, as plain values.
+//!
+//! A record's *name* is its [`RecordKey`], and its *stored form* is its encoding. A *hint* is a write that is kept for
+//! an unreachable replica. The *scrub* verifies everything on disk in the background. A *boot* is one start of a node,
+//! numbered by its *incarnation*; peers remember boots in order to notice a disk that was wiped or replaced by an older
+//! copy. The *shell* is the server or the simulator around the core.
 
 use std::sync::Arc;
 
@@ -119,7 +124,8 @@ pub struct GroupLog {
     pub snapshot: Bytes,
     /// The number of the entry before the first one that is here.
     pub start: u64,
-    /// The entries. At a start, those up to [`applied_in`](crate::consistent::applied_in) may come without their data.
+    /// The entries. When the node starts, those up to [`applied_in`](crate::consistent::applied_in) may come without
+    /// their data.
     pub entries: Vec<Bytes>,
 }
 
@@ -222,8 +228,8 @@ pub enum Meta {
     Delivered(NodeId, RecordKey),
     /// The GC generation of a partition of a bucket.
     Collected(PartitionId, BucketId, Generation),
-    /// The high-water mark of the hybrid clock. It shares the next sync, and is durable no later than what is asked for
-    /// after it. Nobody waits for its answer.
+    /// The high-water mark of the hybrid clock, from which the clock resumes after a crash. It shares the next sync,
+    /// and is durable no later than what is asked for after it. Nobody waits for its answer.
     ClockMark(Hlc),
 }
 
@@ -233,7 +239,7 @@ pub enum Meta {
 pub enum ReplicaState {
     /// It holds everything that it has ever acknowledged.
     Complete,
-    /// It may have lost data: it takes writes, but counts for no read until it is rebuilt from other replicas.
+    /// It may have lost data: it takes writes, but counts for no read quorum until it is rebuilt from other replicas.
     Rebuilding,
     /// A partial copy at the target of a move. No read asks it.
     Copying,
@@ -241,16 +247,17 @@ pub enum ReplicaState {
     Clearing,
 }
 
-/// The progress of tombstone GC in a partition of a bucket at one replica. All replicas pin a generation before any of
-/// them collects under it, so a node that has pinned less than another has collected runs on an older disk.
+/// The progress of tombstone GC in a partition of a bucket at one replica. A generation numbers one round of
+/// collection. All replicas *pin* it (record it durably) before any of them collects under it. So if a node has pinned
+/// less than another has collected, its disk was replaced by an older copy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Generation {
-    /// The last one that this replica has promised.
+    /// The last generation that this replica has pinned.
     pub pinned: u64,
     /// The last one under which it has collected something.
     pub collected: u64,
-    /// The place's ring epoch at that time: a node that joined later has promised nothing. At a fallback, the epoch
-    /// since which it has hints for the place.
+    /// The partition's epoch at that time: a node that became a replica later need not have pinned anything. At a node
+    /// that keeps hints for the partition, the epoch since which it does.
     pub epoch: Epoch,
 }
 
@@ -372,7 +379,7 @@ impl DiskSpace {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StoreHealth {
     pub space: DiskSpace,
-    /// Syncs take longer than their limit: this node does not stamp while others can.
+    /// Syncs take longer than their limit: this node leaves the coordination of writes to other replicas if it can.
     pub slow: bool,
     /// The store has met a damaged file, which the next scrub will report.
     pub is_damaged: bool,
@@ -406,7 +413,8 @@ pub trait AtHand {
     fn look_ahead(&self, _keys: &[RecordKey]) {}
 }
 
-/// What the clean marker of the last shutdown says.
+/// What a node writes when it stops cleanly, so that its next boot can go on numbering writes under the same ids
+/// ([`ActorId`](crate::base::id::ActorId)).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct CleanMarker {
     /// The actor epoch that ended cleanly.
@@ -436,7 +444,8 @@ pub struct BootState {
     /// What is remembered of each peer's boots.
     pub peers: Vec<(NodeId, PeerMemory)>,
     pub replica_states: Vec<(Place, ReplicaState)>,
-    /// `cleared_at` of every partition head on disk.
+    /// For each partition that FLUSHDB has cleared: the key of its head record, and the clock up to which its records
+    /// are gone.
     pub cleared: Vec<(RecordKey, Hlc)>,
     /// Where the scrub was.
     pub scrub: ScrubMemory,

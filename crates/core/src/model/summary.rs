@@ -1,9 +1,10 @@
 //! Summaries of ranges, for listings and counts: what a replica sends in place of its records. The store makes them on
 //! the thread that reads the range.
 //!
-//! The digest covers all that a merge and a listing look at: the names, the stored forms of the records, the clears,
-//! and where the page ends. So replicas with equal digests hold what their merge would hold. A digest of the visible
-//! keys would not do: two replicas can each show a key that their merge hides, or hide one that it shows.
+//! The digest covers all that a merge and a listing look at: the names, the encoded records, the *clears* (the clocks
+//! up to which FLUSHDB has removed a partition's records), and where the page ends. So replicas with equal digests hold
+//! what their merge would hold. A digest of the visible keys would not do: two replicas can each show a key that their
+//! merge hides, or hide one that it shows.
 
 use std::sync::Arc;
 

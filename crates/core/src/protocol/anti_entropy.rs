@@ -1,5 +1,8 @@
 //! Anti-entropy messages, with which two replicas compare Merkle trees to find the records that differ. The initiator
 //! holds the session's state; the responder is stateless.
+//!
+//! Each partition has a tree of three levels: a root, blocks, and leaves. The initiator sends digests level by level,
+//! and then lists its records under the leaves that differ. A record's *name* is its [`RecordKey`].
 
 use std::sync::Arc;
 
@@ -45,6 +48,7 @@ pub enum AntiEntropyMessage {
         /// The digests, each with the number of its partition, block or leaf.
         digests: Vec<(u16, u128)>,
     },
+    /// The reply to `Digests`.
     Differing {
         /// The operation of the request.
         op: OpId,
@@ -61,6 +65,7 @@ pub enum AntiEntropyMessage {
         /// Names and hashes, in order.
         entries: Vec<(RecordKey, u128)>,
     },
+    /// The reply to `Keys`.
     Records {
         /// The operation of the request.
         op: OpId,

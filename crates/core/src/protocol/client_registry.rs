@@ -1,4 +1,8 @@
-//! The messages that replicate each node's part of the client registry to its peers, and their encoding.
+//! The messages that replicate the client registry, and their encoding. In the registry each node has a *table* of its
+//! clients' subscriptions and connections, and a [`Status`]; every peer keeps a copy of both in memory.
+//!
+//! The *primary* is the one node to which Sentinel and Cluster clients are sent. *Bulk* requests bring data in, as a
+//! restore's do, and get only the capacity (the *room*) that other clients leave.
 
 use std::sync::Arc;
 
@@ -31,7 +35,8 @@ pub struct Status {
     pub address: Arc<str>,
     /// Clients may be sent to it.
     pub is_ready: bool,
-    /// Era and term, if it leads the group that the primary follows.
+    /// Set if the node leads the Raft group whose leader is preferred as the primary: the group's era, which rises when
+    /// it is founded anew, and the term.
     pub leads: Option<(u64, u64)>,
 }
 
@@ -43,8 +48,10 @@ pub enum RegistryMessage {
     Heartbeat(Version),
     /// Asks for a page of the receiver's table after this key, or from its beginning.
     Ask(Option<Bytes>),
+    /// The reply to `Ask`.
     Page(Page),
-    /// The sender has bulk requests to pace. Needs [`UPKEEP`](crate::base::features::UPKEEP).
+    /// Asks for the receiver's [`Room`], because the sender has bulk requests to pace. Needs
+    /// [`UPKEEP`](crate::base::features::UPKEEP).
     AskRoom,
     /// The reply to `AskRoom`.
     Room(Room),
@@ -124,7 +131,7 @@ impl Topology {
     }
 }
 
-/// News of a peer's table, for the driver.
+/// News of a peer's table, for the driver (the server or the simulator).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Update {
     pub node: NodeId,

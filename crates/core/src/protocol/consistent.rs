@@ -1,4 +1,10 @@
-//! Peer messages for consistent buckets, and their wire encoding.
+//! Peer messages for consistent buckets, and their wire encoding. Such a bucket is one Raft group or, if it is *split*,
+//! several. A *call* asks a group's leader to run a *job*, a batch of commands. A member that lacks records *pulls*
+//! them from another one page by page, which is Raft's snapshot transfer.
+//!
+//! A group's *era* rises each time that the group is founded anew; members of different eras ignore one another. The
+//! *group's time* is the leader's count of milliseconds by which keys expire. An idle group is *quiescent*: it sends no
+//! heartbeats.
 
 use bytes::Bytes;
 use torc_txn::groups::Redirect;
@@ -15,8 +21,8 @@ pub enum ConsistentMessage {
     Group(GroupId, Box<GroupMessage>),
     /// A channel, and a message for its subscribers.
     Published(Bytes, Bytes),
-    /// The receiver's bytes reach the sender, but its recent messages wait behind older ones. It concerns all groups.
-    /// Needs [`SPLIT_RECOVERY`](crate::base::features::SPLIT_RECOVERY).
+    /// Tells the receiver that its link to the sender lags: bytes arrive, but recent messages wait behind older ones.
+    /// It concerns all groups. Needs [`SPLIT_RECOVERY`](crate::base::features::SPLIT_RECOVERY).
     Lagging,
     /// The groups in which the sender is still quiescent, each with its era and last entry. Leaders tell their
     /// followers, and followers their leaders. Needs [`UPKEEP`](crate::base::features::UPKEEP).
@@ -106,9 +112,9 @@ pub struct CallRequest {
     pub job: Job,
     /// The caller gives up after this long.
     pub left_ms: u32,
-    /// How long the job may wait for an element.
+    /// How long a blocking command, such as BLPOP, may wait for an element.
     pub wait_ms: u32,
-    /// How long its client has waited already. The longest wait is served first.
+    /// How long its client has been blocked already. The longest wait is served first.
     pub waited_ms: u64,
 }
 

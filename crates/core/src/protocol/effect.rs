@@ -1,4 +1,6 @@
-//! The interface between the core and its driver (the server or the simulator): inputs in, effects out.
+//! The interface between the core and its driver (the server or the simulator): inputs in, effects out. A driver that
+//! does the IO is also called the *shell*. The *cluster group* is the Raft group that decides on members and buckets,
+//! and the *ring* says which nodes hold which partition.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -28,8 +30,8 @@ pub enum Input {
     Request(Box<Request>),
     /// A message from another node.
     Message { from: NodeId, envelope: Box<Envelope> },
-    /// Bytes have come from another node, and all whole messages among them were handed in. The driver says so at most
-    /// once in [`ARRIVING_MS`].
+    /// Bytes have come from another node, and all whole messages among them were handed in. This shows that a link is
+    /// alive while a long message is on its way. The driver says so at most once in [`ARRIVING_MS`].
     Arriving { from: NodeId },
     /// A store effect is answered. For a synced commit this means durable.
     Stored { token: Token, reply: StoreReply },
@@ -72,9 +74,11 @@ pub enum Input {
     Publish { channel: Bytes, message: Bytes },
     /// Subscriptions or connections of this node's clients have changed.
     Presence(Vec<client_registry::Change>),
-    /// The node is about to stop, and is to be the primary no longer.
+    /// The node is about to stop, and is no longer to be the primary, the node to which Sentinel and Cluster clients
+    /// are sent.
     Withdraw,
-    /// Somebody is about to hear that the node is ready, and must then find a primary.
+    /// The node is about to report that it is ready. What it tells clients is checked again at once, so that they find
+    /// a primary.
     CheckClients,
     /// An operator wants to see the groups of consistent buckets: their nodes are asked.
     PollGroups,
@@ -131,12 +135,13 @@ pub enum Notice {
     },
     /// A peer belongs to another cluster.
     RingConflict { node: NodeId },
-    /// This node took a new actor epoch, and why.
+    /// This node took a new actor epoch: the random id under which it numbers its writes.
     NewActorEpoch {
         /// The reason, in a few words.
         reason: &'static str,
     },
-    /// This node had forgotten something that a peer remembers; it rebuilds.
+    /// This node's disk was wiped or replaced by an older copy, as a peer's memory shows. The node refills its replicas
+    /// from the others.
     Regressed,
     /// Members of a Raft group have committed different entries at one index, and the leader's win.
     Diverged {
@@ -161,13 +166,15 @@ pub enum Notice {
         /// Damaged records found.
         damaged: u64,
     },
-    /// Two replicas hold different bytes under the same dots, and neither follows from the other: both are kept.
+    /// Two replicas hold different bytes under the same write ids (dots), and neither follows from the other: both are
+    /// kept.
     Contradiction { key: crate::model::key::RecordKey },
     /// A record failed its checksum and was treated as unknown.
     DamagedRecord { key: crate::model::key::RecordKey },
     /// The only copy of a record was damaged and has been replaced by a client's write: what it held is lost.
     LostRecord { key: crate::model::key::RecordKey },
-    /// The sweep could not read what a trim has cut off a collection, and has left some of its records behind.
+    /// The background removal of elements that were trimmed off a Redis collection could not read them, and has left
+    /// some of their records behind.
     TrimUnswept { bucket: crate::base::id::BucketId },
     /// A client put dropped the oldest entries of a context that had grown too long: what they had replaced may
     /// come back.

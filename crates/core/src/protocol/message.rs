@@ -1,4 +1,10 @@
 //! Messages between nodes. Every message may be lost, repeated, late, or from an earlier run of its sender.
+//!
+//! To *stamp* a write is to give it its dot or timestamp. A *fallback* keeps writes as *hints* for an unreachable
+//! replica. A partition's *epoch* rises whenever its replicas change. Each node issues a *session token* and rotates it
+//! every minute; writes to the node must carry a recent one, so that a very late write can't bring back a collected
+//! record. A *GC generation* numbers the rounds of tombstone GC in a partition ([`Generation`]). After a start, a node
+//! sends [`Boot`] to its peers, to learn whether its disk was wiped or replaced by an older copy.
 
 use std::sync::Arc;
 
@@ -20,7 +26,7 @@ use crate::model::summary::Summary;
 /// A message, with the header fields that every message carries.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Envelope {
-    /// The sender's ring.
+    /// The version of the sender's ring, which says which nodes hold which partition.
     pub epoch: RingEpoch,
     /// The sender's hybrid logical clock.
     pub hlc: Hlc,
@@ -69,7 +75,7 @@ pub enum Message {
 /// A message's priority, which decides what leaves first where several wait.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Urgency {
-    /// Liveness, boots and durability.
+    /// Gossip, the boot handshake, Raft, and the acknowledgements and refusals of requests.
     Control,
     /// What a client waits for.
     Client,
@@ -106,8 +112,9 @@ impl Message {
         }
     }
 
-    /// Whether a message asks for something that a node may be given only once its disk has been recognised. A forward
-    /// is refused elsewhere, after it has been noted; replies belong to what was asked of the node before.
+    /// True if the message is accepted only from an *introduced* sender: one whose disk the boot handshake has
+    /// verified. A `Forward` needs that too, but is checked elsewhere, after it has been noted. Replies need no check,
+    /// since they answer what this node has asked.
     #[must_use]
     pub(crate) fn is_for_introduced(&self) -> bool {
         match self {
@@ -133,7 +140,8 @@ impl Message {
         }
     }
 
-    /// The operation that waits for an answer to this message: a refusal must reach it.
+    /// The operation that waits for an answer to this message: a refusal must reach it. `Some(None)` is a write for
+    /// which nobody waits; `None` is a message of any other kind.
     #[must_use]
     pub fn awaited_op(&self) -> Option<Option<OpId>> {
         match self {
@@ -230,12 +238,13 @@ pub struct ReadAnswer {
     pub damaged: Vec<RecordKey>,
     /// For a range: the answer is complete below this name; `None`: to the end of the range.
     pub complete_up_to: Option<Bytes>,
-    /// `cleared_at` of the partitions and buckets that the answer touches, where there is one.
+    /// For each partition that the answer touches and that FLUSHDB has cleared: the clock up to which its records are
+    /// gone.
     pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
-    /// If a partition's head was asked for: no record of that partition and bucket has a higher clock. What clears the
-    /// partition is stamped above it.
+    /// If a partition's head (the record that holds its `cleared_at`) was asked for: no record of that partition and
+    /// bucket has a higher clock. A FLUSHDB takes a clock above this one.
     pub highest: Hlc,
-    /// This replica is rebuilding: what it holds is merged, but it counts for no r.
+    /// This replica is rebuilding: what it holds is merged, but it does not count towards the read quorum.
     pub rebuilding: bool,
     /// If not 0, the records are left out because they exceed the reader's limit. This is their size; for a range, the
     /// size of the first one.
@@ -309,10 +318,10 @@ pub struct WriteReply {
 /// What became of a write at one replica.
 #[derive(Clone, PartialEq, Debug)]
 pub enum WriteResult {
-    /// Durable (or applied, in a buffered bucket). In `lww` buckets: the greatest timestamp that now stands there above
-    /// one of the records sent.
+    /// Durable (or applied, in a buffered bucket). In a last-writer-wins bucket, a record that was sent may have lost
+    /// to one that the replica holds.
     Done {
-        /// `None` if the records that were sent won.
+        /// The greatest timestamp to which one has lost; `None` if the records that were sent won.
         winner: Option<Timestamp>,
     },
     /// The replica's disk is full. Nothing was written.
@@ -332,14 +341,15 @@ pub struct Forward {
     pub epoch: Epoch,
     /// What to run; its time to live is already absolute.
     pub command: Command,
-    /// Milliseconds that the receiver's client still waits.
+    /// Milliseconds that the client still waits.
     pub deadline_ms: u32,
     /// The receiver's session token, as the sender knew it: a forward that is older than two rotations, or meant for an
     /// earlier boot of the receiver, is not run.
     pub session: u64,
     /// An earlier replica may have run the command: ask N−W+1 replicas for its client request id first.
     pub retry: bool,
-    /// No replica can stamp the write, as far as the sender knows: the receiver is to act as a fallback.
+    /// No replica can stamp the write, as far as the sender knows: the receiver is to stamp it in their place, as a
+    /// fallback.
     pub fallback: bool,
 }
 
@@ -389,17 +399,17 @@ pub struct Boot {
     pub incarnation: u64,
     /// Random, new at every boot: tells a repeated message from another boot with the same number (a restored backup).
     pub nonce: u64,
-    /// Nonces of the boots that its disk remembers, this one included.
+    /// The nonces of the sender's boots that its disk remembers, this one included.
     pub lineage: Vec<u64>,
     /// The sender knows that its disk is not the one it had, and has recorded that on the disk: earlier boots may be
     /// forgotten.
     pub settled: bool,
     /// The sender asks for the receiver's `Boot` in return.
     pub asks: bool,
-    /// The sender runs on an older disk, and must learn what tombstone GC has collected since before it deals with
-    /// anybody.
+    /// The sender's disk was replaced by an older copy. The sender must learn what tombstone GC has collected since
+    /// before it deals with anybody.
     pub must_learn: bool,
-    /// The GC generations that it has promised, where there are any.
+    /// For each partition that has one: the last GC generation in which the sender has agreed to collect records.
     pub pinned: Vec<(PartitionId, BucketId, u64)>,
     /// Partitions of which its disk held hints or an unfinished transfer, and since which epoch of each.
     pub kept_since: Vec<(PartitionId, BucketId, u64)>,
@@ -418,7 +428,7 @@ pub struct BootReply {
     pub collected: Option<Generations>,
 }
 
-/// What a node that runs on an older disk is told about the tombstones collected since.
+/// What a node whose disk was replaced by an older copy is told about the tombstones collected since.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Generations {
     /// The GC generations that are above 0.
@@ -462,6 +472,7 @@ pub struct PullReply {
     pub has_clients: bool,
     /// The rate that the peer can bear beside its clients. Release 0.3.0 names none.
     pub bytes_per_second: Option<u64>,
-    /// How far tombstone GC has come in the partition: a node that takes over the replica takes over its promises too.
+    /// How far tombstone GC has come in the partition: a node that takes over the replica takes over this generation
+    /// too.
     pub generation: Generation,
 }

@@ -1,5 +1,6 @@
-//! Messages that spread the metadata log to all nodes and forward proposals, apart from the Raft RPCs between its
-//! voters.
+//! Messages that spread the metadata log to all nodes, and forward proposals to its leader. The metadata log is the
+//! Raft log of the cluster group, which decides on members, buckets and placements. Only a few nodes vote in that
+//! group; the others ask for its committed entries with these messages.
 
 use bytes::Bytes;
 
@@ -14,7 +15,7 @@ pub enum ClusterMessage {
         /// A digest of the cluster state as of that entry. Release 0.3.0 neither sends nor reads one.
         digest: Option<u64>,
     },
-    /// These entries follow; all of them are committed.
+    /// A reply to `Ask`: these entries follow; all of them are committed.
     Entries {
         /// The index of the entry before the first one.
         after: u64,
@@ -25,7 +26,7 @@ pub enum ClusterMessage {
     Snapshot(Bytes),
     /// Asks the leader to propose this command.
     Propose(Bytes),
-    /// The sender has no later entries.
+    /// A reply to `Ask`: the sender has no later entries.
     Level {
         /// The sender knows of a leader. The asking node may have no vote, and hear no leader itself.
         is_led: bool,

@@ -1,5 +1,5 @@
-//! Relayed requests: a node asks another one about itself on behalf of an HTTP client (`?node=NAME`). The shells of the
-//! two nodes exchange these frames on their link; no protocol of the core sees them.
+//! Relayed requests: a node asks another one about itself on behalf of an HTTP client (`?node=NAME`). The two servers
+//! exchange these frames on their link; no protocol of the core sees them.
 
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use crate::base::packed::{Packed, enums};
 pub enum Relay {
     /// A GET of this path, for a client with these rights.
     Request { id: u64, path: Arc<str>, rights: Rights },
+    /// The HTTP response to the request with this `id`.
     Response {
         id: u64,
         status: u16,

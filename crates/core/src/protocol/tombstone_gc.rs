@@ -1,5 +1,11 @@
-//! Tombstone GC messages, exchanged before records are collected. The primary replica of a partition asks; the others
-//! keep no state between requests, except for what they have pinned.
+//! Tombstone GC messages, with which the replicas of a partition agree to remove deleted and expired records for good.
+//! The primary (first) replica asks whether all hold the same records (`Ask`), and whether any node still keeps a
+//! *hint*, a write for a replica that was unreachable (`Outstanding`). Then each replica *pins* the records: it notes
+//! them under a *generation*, the number of this round. `Gc` has them collected. The other nodes keep no state between
+//! requests, except for what they have pinned.
+//!
+//! An *actor epoch* is the random id under which a node numbers its writes until it crashes. `Fold` removes ended ones
+//! from the version vectors (contexts) of live records.
 
 use crate::base::id::{ActorEpoch, BucketId, OpId, PartitionId};
 use crate::model::causality::ActorEpochs;
@@ -8,7 +14,8 @@ use crate::model::key::RecordKey;
 /// A message of tombstone GC.
 #[derive(Clone, PartialEq, Debug)]
 pub enum GcMessage {
-    /// Asks whether the receiver durably holds exactly these records, and no field under a head among them.
+    /// Asks whether the receiver durably holds exactly these records, and no field of a Redis hash whose head record is
+    /// among them.
     Ask {
         /// Echoed in the reply.
         op: OpId,
@@ -17,7 +24,7 @@ pub enum GcMessage {
         /// If above 0, the receiver is to pin the records under this generation, and make the generation durable before
         /// it replies.
         generation: u64,
-        /// The receiver is to confirm only records that it has held for the whole wait. Needs
+        /// The receiver is to confirm only records that it has held for the whole grace period of tombstone GC. Needs
         /// [`UPKEEP`](crate::base::features::UPKEEP).
         is_aged: bool,
         /// Names and hashes, sorted.
@@ -42,9 +49,11 @@ pub enum GcMessage {
         op: OpId,
         partition: PartitionId,
         bucket: BucketId,
-        /// The receiver makes this durable before it answers that it has none: an older disk of its own may have some.
+        /// The receiver makes this durable before it answers that it has none: an older copy of its disk may have some,
+        /// and is later recognised by its lower generation.
         generation: u64,
     },
+    /// The reply to `Outstanding`.
     Clear {
         /// The operation of the request.
         op: OpId,

@@ -11,7 +11,8 @@ pub enum Work {
     Scrub,
     /// Collecting dead records that all replicas agree upon.
     TombstoneGc,
-    /// Copying partitions from other replicas, for moves and rebuilds. A pause holds up moves alone.
+    /// Copying partitions from other replicas, for moves (rebalancing) and rebuilds (after data loss). A pause holds up
+    /// only moves.
     Transfers,
 }
 
@@ -37,7 +38,7 @@ impl Work {
     }
 }
 
-/// What an operator changes of a pace; `None` leaves it as it is.
+/// An operator's change to the pace of one kind of work; `None` leaves a setting as it is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct PaceChange {
     /// Pause or resume.

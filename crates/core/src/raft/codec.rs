@@ -1,4 +1,4 @@
-//! Encoding of Raft entries and of the log's head, the same on disk and on the wire. Numbers are little-endian.
+//! Encoding of Raft entries and of the log's [`Head`], the same on disk and on the wire. Numbers are little-endian.
 //!
 //! ```text
 //! entry: | term u64 | 0 | data |      or | term u64 | 1 | member id … |

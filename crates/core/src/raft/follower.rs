@@ -1,5 +1,8 @@
 //! Log replication, the follower's side. It truncates only entries that conflict with the leader's, never committed
 //! ones, and acknowledges entries once they are durable.
+//!
+//! The *records* are the state machine's data; a snapshot transfer copies them page by page from another member.
+//! Applied entries are *trimmed* (dropped from the log) or *unloaded* (their data stay only on disk).
 
 use std::iter::once;
 
@@ -24,8 +27,8 @@ pub(crate) struct Following {
 }
 
 impl Append {
-    /// Turns this into a heartbeat that probes for the end of its entries. A member with no capacity for them refuses
-    /// that, and gets them again.
+    /// For a member with no capacity for the entries: turns this into a heartbeat whose `previous` is the last of them.
+    /// The member refuses that, and so gets them again.
     pub(crate) fn drop_entries(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {

@@ -1,6 +1,8 @@
 //! Log replication, the leader's side. It pipelines appends, backtracks where a follower refuses, and commits an entry
 //! once it is of the current term and durable on a majority; its own disk counts only when its save is done. Heartbeats
 //! confirm that it still leads, which is all that a read waits for (ReadIndex).
+//!
+//! An *unloaded* entry has its data only on disk. The *window* bounds the bytes in flight to one follower.
 
 use bytes::Bytes;
 
@@ -22,7 +24,8 @@ pub(crate) struct Leadership {
     pub heartbeat: u64,
     /// The last heartbeat that a majority has answered.
     confirmed: u64,
-    /// The commit index at the last two timed heartbeats, the earlier first.
+    /// The commit index at the last two timed heartbeats, the earlier first. A member that has reached the earlier one
+    /// counts as caught up.
     pub levels: [u64; 2],
     /// The log's bytes up to the commit index, as of the last time that this was announced to all members at once.
     announced_bytes: u64,

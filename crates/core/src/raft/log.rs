@@ -1,5 +1,7 @@
 //! The Raft log of one member: its untrimmed entries, the voters that they name, and how much is durable. An entry
-//! counts as durable once the save that holds this very entry is done, whatever had its index before.
+//! counts as durable once the save that holds this very entry is done, whatever had its index before. A *save* is one
+//! write to the disk. Entries that are in the *records* (the state machine's data) may be *trimmed*, which drops them,
+//! or *unloaded*, which leaves their data only on disk.
 
 use std::collections::VecDeque;
 

@@ -2,6 +2,9 @@
 //! any majority after it. A change begins only when the last entry that names voters is committed, and each term's
 //! first entry is such an entry: otherwise two leaders could each know a change that the other does not (Ongaro 2015).
 //! A leader never removes itself. It transfers leadership, and its successor removes it.
+//!
+//! A member *lacks records* while a snapshot transfer brings it the state machine's data. A node that has lost its disk
+//! returns under a new member id, and its old one is *purged* from the voters.
 
 use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
@@ -27,6 +30,7 @@ impl Raft {
             return;
         }
         let (voters, wanted) = (self.log.voters(), &self.goal.voters);
+        // The planted bug that would skip the wait for the last change to be committed.
         let hurry = if self.commit < leadership.first {
             Mutant::ChangeBeforeOwnEntry
         } else {

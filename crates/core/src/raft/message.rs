@@ -1,5 +1,6 @@
 //! Raft's RPCs, and the effects that a member requests from its node. A peer's message is not trusted: it is checked
-//! against what this member knows, and at worst it is ignored.
+//! against what this member knows, and at worst it is ignored. The *records* are the state machine's data, which a
+//! snapshot transfer copies from another member.
 
 use bytes::Bytes;
 
@@ -121,7 +122,7 @@ pub struct Append {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: u64,
-    /// The leader's last heartbeat. Term and number name it for ever, since no member leads in one term twice.
+    /// The number of the leader's last heartbeat. With the term it is unique, since no member leads in one term twice.
     pub heartbeat: u64,
     /// Entries after this one may be needed by members during a snapshot transfer: nobody may trim them.
     pub keep_after: u64,

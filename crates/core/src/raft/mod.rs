@@ -2,6 +2,10 @@
 //! is a state machine without IO: messages, finished saves and time go in, effects come out. Whatever it promises is
 //! durable before it is sent. Safety never depends on a clock: time decides only when an election starts and when a
 //! leader steps down.
+//!
+//! The *records* are the state machine's data, which the node keeps. A member that *lacks records* gets them by a
+//! snapshot transfer (`copying`), and follows the log meanwhile. A *save* is one atomic write of term, vote and
+//! entries.
 
 mod codec;
 mod election;
@@ -115,6 +119,7 @@ pub struct Raft {
     /// The last term whose leader this member has known, or the term in which it started.
     led_term: u64,
     deadline: Time,
+    /// The group is idle, and this member's timers are stopped (`quiescence.rs`).
     is_quiescent: bool,
     /// See [`Raft::delay_abdication`].
     delays_abdication: bool,

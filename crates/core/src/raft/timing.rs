@@ -43,7 +43,8 @@ struct Stopwatch {
 }
 
 impl Stopwatch {
-    /// Gives the time of a lap that has just ended.
+    /// Ends the running lap if `reached` has come to its target, and returns its time. If no lap runs and `reached` is
+    /// below `goal`, starts one with that target.
     fn read(&mut self, reached: u64, goal: u64, now: Time) -> Option<u64> {
         let lap_ms = self.running.take_if(|running| running.0 <= reached).map(|(_, since)| {
             (self.laps, self.began_at) = ([Some(since.ms_until(now)), self.laps[0]], since);

@@ -1,4 +1,6 @@
-//! Read-only accessors: what a node may ask its Raft member about the log and the other members.
+//! Read-only accessors: what a node may ask its Raft member about the log and the other members. The *records* are the
+//! state machine's data, which a member lacks during a snapshot transfer. An *unloaded* entry has its data only on
+//! disk.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};

@@ -1,6 +1,7 @@
-//! Backups and restores as jobs of the cluster group, one at a time. A job is a list of *tasks* in *stages*. A node
-//! claims a task of the lowest unfinished stage, and reports its result. A task whose node is away is claimed anew, so
-//! every task must be safe to run twice, also at the same time. The group does not know what a task does.
+//! Backups and restores as jobs of the cluster group (the Raft group that keeps the cluster state), one at a time. A
+//! job is a list of *tasks* in *stages*. A node claims a task of the lowest unfinished stage, and reports its result. A
+//! task whose node is away is claimed anew, so every task must be safe to run twice, also at the same time. The group
+//! does not know what a task does. The *target* is where backups are stored.
 //!
 //! A restore fills *hidden* buckets, which already have their final names, but which no request finds. One entry
 //! publishes them all. The end of the job drops those that are still hidden.
@@ -34,7 +35,8 @@ const TASKS_MAX: usize = 4 * BUCKETS_MAX;
 /// A task that checks another one is left to other nodes for this many milliseconds. After that, the node that ran the
 /// checked task may claim it too.
 const CHECK_WAITS_MS: u64 = 2_000;
-/// A node with other settings fails a job if no node has taken a task for this many milliseconds.
+/// A node whose backup settings differ from the job's fails the job if no node has taken a task for this many
+/// milliseconds.
 const UNCLAIMED_MS_MAX: u64 = 60_000;
 /// A scheduled backup that has failed is tried again after this many milliseconds, if it is not due sooner.
 const RETRY_MS: u64 = 30 * 60_000;
@@ -72,6 +74,7 @@ pub struct Job {
     pub changed_ms: u64,
     /// A hash of the backup target and key. A node whose settings have another hash takes no task.
     pub settings: u64,
+    /// What the tasks are to do, in a form that only the workers read.
     pub plan: Bytes,
     /// The tasks, sorted by stage. The last one is alone in its stage, and ends the job.
     pub tasks: Vec<Task>,
@@ -98,10 +101,12 @@ pub struct TaskProgress {
     pub bytes: u64,
 }
 
-/// A change of the job that `Command::Job` names by its number. For `Begin` that is the number of the previous job.
+/// A change of the job that `Command::Job` names by its number. For `Begin` that is the number of the previous job, so
+/// that a repeated `Begin` starts no second one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum JobChange {
     Begin(Job),
+    /// The node `to` takes a task. Refused unless `from` is its current worker.
     Claim {
         task: u32,
         from: Option<NodeId>,

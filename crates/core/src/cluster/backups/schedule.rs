@@ -1,7 +1,8 @@
 //! The schedule of backups: which node begins one that is due, and when one is overdue.
 //!
-//! The schedule is a setting of each node, and the leader may lack it. So every node that has one takes its turn, the
-//! leader first. If two begin at once, the cluster group accepts only the first proposal.
+//! The schedule is a setting of each node, and the leader may lack it. So every node that has one gets a *turn*, a
+//! delay after which it begins the backup if nobody else has; the cluster group's leader comes first. If two begin at
+//! once, the cluster group accepts only the first proposal.
 
 use super::{Backups, JobKind};
 use crate::base::id::NodeId;

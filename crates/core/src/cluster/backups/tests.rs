@@ -1,4 +1,4 @@
-//! Jobs, from their first entry to their last.
+//! Tests of backup and restore jobs in the cluster state, from the log entry that begins one to the entry that ends it.
 
 use super::*;
 use crate::base::random::Random;

@@ -15,6 +15,7 @@ use crate::model::seal::Seals;
 #[derive(Debug)]
 pub struct Bootstrap {
     own: Hello,
+    /// The [`Hello::process`] of the node that this one follows, once that has answered.
     follows: Option<u64>,
     seeker: Option<Member>,
 }

@@ -1,5 +1,7 @@
 //! The join gate: a member's side of the handshake. Of two members, the one with the smaller id opens the link. The
-//! other one dials too while there is none, to announce its current address and to learn whether it was removed.
+//! other one dials too while there is none, to announce its current address and to learn whether it was removed. A
+//! *snapshot* is the whole cluster state, which is sent to a caller that joins or is behind; a *ring* is one version of
+//! that state.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -149,8 +151,8 @@ impl JoinGate<'_> {
     /// Whether to believe a node that this one has called, if it says that this one was removed.
     #[must_use]
     pub fn believes(&self, teller: &Hello) -> bool {
-        // After two rescues each side has removed the other. Neither side may stop the other's nodes, so a removed node
-        // is not believed.
+        // If both sides of a network cut have founded the cluster group anew (a rescue), each has removed the other.
+        // Neither side may stop the other's nodes, so a removed node is not believed.
         let has_a_say = |its: Standing| its.cluster == self.cluster.id() && !self.cluster.was_removed(its.node);
         teller.standing.is_some_and(has_a_say)
     }

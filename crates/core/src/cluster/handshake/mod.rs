@@ -2,8 +2,8 @@
 //! Only after [`Reply::Linked`] does the connection stay open for messages.
 //!
 //! `join_gate.rs` decides what a member replies, and what a member believes of a reply. `bootstrap.rs` decides for a
-//! node that has no cluster yet. A caller never brings a snapshot, so a node learns of its own removal only from a node
-//! that it has called.
+//! node that has no cluster yet. A caller never brings a snapshot of the cluster state, so a node learns of its own
+//! removal only from a node that it has called.
 
 mod bootstrap;
 mod join_gate;
@@ -33,9 +33,9 @@ pub struct Hello {
     pub member: Member,
     /// Its [`PROTOCOL`].
     pub version: u32,
-    /// The fingerprint of its secret.
+    /// The fingerprint of its `secret`, the key with which it signs the tokens that clients hold.
     pub seals: u64,
-    /// It takes and makes no plain links.
+    /// It accepts and opens only links with TLS.
     pub is_tls_only: bool,
     /// A random number, drawn when its process starts. By it a node recognises that it has called itself under another
     /// address.

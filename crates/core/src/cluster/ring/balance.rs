@@ -2,15 +2,16 @@
 //! one unit from one node to another within one partition; a chain of them leaves the nodes in between as they were.
 //!
 //! First every load becomes its share, rounded down or up (`level`); then cancelling negative cycles saves moves
-//! (`save`). Where the possible loads are those of a flow, as they are for both users, no such cycle is left exactly
-//! when the moves are fewest (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.6).
+//! (`save`). Where the possible loads are those of a flow, as they are for replicas and for primaries (`placement.rs`),
+//! no such cycle is left exactly when the moves are fewest (Ahuja, Magnanti, Orlin, "Network Flows", ch. 9.6).
 
 /// An assignment of partitions to nodes whose loads can be balanced by exchanges.
 pub(super) trait Exchange {
     /// The load of each node.
     fn loads(&self) -> &[u32];
-    /// Calls `visit(to, partition, merit)` for every exchange that takes a unit from `from`. Of exchanges between the
-    /// same two nodes the one of greater merit is taken.
+    /// Calls `visit(to, partition, merit)` for every exchange that takes a unit from `from`. For `save`, the merit is 2
+    /// if the exchange saves a move (a copy of a partition), 1 if it changes nothing, and 0 if it costs one. Of
+    /// exchanges between the same two nodes the one of greater merit is taken.
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8));
     fn exchange(&mut self, partition: usize, from: usize, to: usize);
 }

@@ -67,8 +67,8 @@ impl Partitions {
         (u128::from(partition.0) << 64).div_ceil(u128::from(self.0)) as u64
     }
 
-    /// The name of the partition's own record in a bucket, which holds what concerns all of it (`cleared_at` of
-    /// FLUSHDB). It is the first of the partition's names.
+    /// The key of the partition's *head* in a bucket: the record that says up to which clock FLUSHDB has cleared the
+    /// partition. It sorts before the partition's other records.
     #[must_use]
     pub fn head(self, (partition, bucket): Place) -> RecordKey {
         RecordKey::new(bucket, self.first_hash(partition), &[], &[])

@@ -1,6 +1,6 @@
-//! Replica placement. For one `n`, every partition gets replicas on distinct nodes, spread over data centres, then
-//! racks, then machines, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share rounded up or
-//! down (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
+//! Replica placement. For one replication factor, every partition gets replicas on distinct nodes, spread over data
+//! centres, then racks, then machines, as evenly as their nodes allow (`spread.rs`). Each node's load is its fair share
+//! rounded up or down (`share.rs`). Of all placements that do so, this is one that copies the least (`balance.rs`).
 //!
 //! Pure and deterministic: whole numbers and the four basic operations of IEEE 754, no transcendental function, so that
 //! a plan is the same on whichever machine it is made.
@@ -246,10 +246,12 @@ impl Exchange for Draft {
     }
 }
 
-/// Chooses primary replicas. The primary coordinates and stamps its partition's writes, so that role is balanced too.
+/// Chooses primary replicas. The primary coordinates its partition's writes and gives them their versions, so that role
+/// is balanced too.
 struct Primaries<'a> {
     replicas: &'a mut [Vec<u16>],
     loads: Vec<u32>,
+    /// For each node, the partitions of which it is the primary replica.
     led: Vec<Vec<u32>>,
 }
 
@@ -282,6 +284,7 @@ impl Primaries<'_> {
     }
 }
 
+/// The index in `left` of the replica that has this position (`role`) least often, relative to all that it holds.
 fn least_served(left: &[u16], role: &[u32], held: &[u32], partition: usize, topology: &Topology) -> usize {
     let served = |replica: u16| {
         let node = usize::from(replica);

@@ -1,6 +1,7 @@
 //! Fair shares: how many replicas each node should hold. Proportional to capacity among data centres, then among the
 //! racks of each, their machines and their nodes, within what the spread allows at every step: a small rack or machine
-//! must take a replica of every partition if there are no more of them than replicas, whatever its capacity.
+//! must take a replica of every partition if there are no more of them than replicas, whatever its capacity. A *base*
+//! is what a failure domain takes of every partition, and *extras* are the replicas that are left over (`spread.rs`).
 
 use crate::cluster::ring::spread::{Balance, Topology};
 

@@ -1,6 +1,6 @@
 //! Failure-domain constraints: replicas are spread evenly over data centres, then racks, then machines, as far as these
-//! have nodes. The remainder goes one each to those with a node to spare, and of them to those with the emptiest
-//! machine. A set is admitted if this flow can route it, where each extra enters a domain that has none yet.
+//! have nodes. What a domain gets in any case is its *base*. The remainder, the *extras*, go one each to domains with a
+//! node to spare, those with the emptiest machine first. A set of replicas is admitted if this flow can route it:
 //!
 //! ```text
 //! extras of the partition ─→ data centre ─→ rack ─→ machine ─→ nodes

@@ -1,5 +1,6 @@
-//! The ring as the rest of the core sees it: members, replicas of each partition, preference lists. Every lookup uses
-//! arrays that are built once for each ring.
+//! The ring as the rest of the core sees it: one version of the cluster state, with the members, the replicas of each
+//! partition, and preference lists. Every lookup uses arrays that are built once for each ring. A [`Place`] is one
+//! partition of one bucket. Buckets with the same replication share a *placement*, and so have the same replicas.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

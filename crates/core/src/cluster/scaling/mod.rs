@@ -4,7 +4,8 @@
 //! busy   0 ─────────── 40 % ──── 50 % ──────── 70 % ──────▶
 //!          fewer, until here │    │ here, until more
 //! ```
-//! Hysteresis: the load must fall by a fifth to undo a scale-out, and rise by three quarters to undo a scale-in.
+//! A scale-out begins above 70 % and aims at 50 %; a scale-in must leave the nodes below 40 %. So the load must fall by
+//! a fifth to undo a scale-out, and rise by three quarters to undo a scale-in.
 
 mod history;
 mod scaler;

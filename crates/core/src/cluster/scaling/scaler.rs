@@ -1,6 +1,6 @@
 //! The autoscaler. It runs at every node, and acts at the leader of the cluster group. A decision goes into the log as
-//! a change request before any machine is touched, and the executor's order is read from the log. So a new leader goes
-//! on where the last stopped.
+//! a change request before any machine is touched, and the order to the *executor*, which starts and stops machines, is
+//! read from the log. So a new leader goes on where the last stopped.
 //!
 //! ```text
 //! out: change request "wait for N nodes" ──▶ order N ──nodes join, partitions move──▶ settled
@@ -81,8 +81,11 @@ pub struct Scaler {
     removed: BTreeSet<Arc<str>>,
     /// The node count of the last order that the executor has accepted from this leader.
     executed: Option<usize>,
+    /// No order is given before this time, so that a failed one is not repeated at once.
     orders_from: Time,
+    /// Nothing is done before this time; see [`NEW_LEADER_MS`].
     acts_from: Time,
+    /// The time of the last check, from which a pause of this node shows.
     looked_at: Time,
 }
 

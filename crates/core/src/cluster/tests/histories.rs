@@ -1,6 +1,6 @@
 //! Randomized tests of the cluster state: members come and go, buckets change, plans are made and called off, steps are
 //! taken in any order, and commands arrive that are old, repeated or made up. None may break an invariant, and every
-//! goal must end.
+//! partition must reach the replicas that were planned for it (its *goal*).
 
 use crate::base::id::{BucketId, NodeId, PartitionId};
 use crate::base::random::Random;

@@ -1,4 +1,5 @@
-//! Tests of machines: what is kept apart, and what older releases are shown.
+//! Tests of members that share a machine: replicas and voters are kept apart, and releases that know no machines are
+//! shown none.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

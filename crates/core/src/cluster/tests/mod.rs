@@ -34,7 +34,7 @@ pub(super) fn copies(replicas: &[u32]) -> Copies {
     }
 }
 
-/// The log and what has come of it.
+/// Stands in for the cluster group: the state, and the index of the last command that was applied to it.
 pub(super) struct Group {
     pub(super) cluster: Cluster,
     pub(super) index: u64,

@@ -1,4 +1,5 @@
-//! Tests of the planner, with nodes that take their steps at random.
+//! Tests of the planner, which turns changes of the membership into moves of partitions. The nodes take the steps of
+//! those moves in random order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

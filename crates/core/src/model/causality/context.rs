@@ -1,5 +1,6 @@
-//! Causal contexts: the set of dots seen, as a version vector plus single dots. A context is exact: a dot joins the
-//! vector only when every counter below it is known, so a context never claims an unseen write.
+//! Causal contexts: the set of writes seen, as a version vector plus single dots. A [`Dot`] identifies one write by its
+//! *actor* (the node that took it) and that actor's counter. A context is exact: a dot joins the vector only when every
+//! counter below it is known, so a context never claims an unseen write.
 
 use crate::base::id::ActorId;
 use crate::base::mutants::{Mutant, active};
@@ -124,7 +125,7 @@ impl Context {
         }
     }
 
-    /// Forgets one actor: for folding and pruning, never part of a merge.
+    /// Forgets one actor: only to shorten a long context (`pruning.rs`), never as part of a merge.
     pub fn forget(&mut self, actor: ActorId) {
         self.vector.retain(|entry| entry.0 != actor);
         self.dots.retain(|dot| dot.actor != actor);

@@ -1,4 +1,5 @@
-//! Dots: a dot identifies one write by the actor that stamped it and that actor's counter.
+//! Dots: a dot identifies one write by the actor that stamped it and that actor's counter. The *actor* is the node that
+//! took the write ([`ActorId`]), and to *stamp* a write is to give it its dot.
 
 use crate::base::id::ActorId;
 

@@ -1,5 +1,6 @@
-//! Growth times: when each entry of a long context last grew, which decides what pruning drops. Short contexts have
-//! none. A merge takes each actor's later time, independently of the rest of the record, so that replicas converge.
+//! Growth times: when each entry of a long version vector (a *context*, with an entry for each writing *actor*) last
+//! grew. When the context gets too long, pruning drops the oldest entries. Short contexts have no times. A merge takes
+//! each actor's later time, independently of the rest of the record, so that replicas converge.
 
 use crate::base::id::ActorId;
 use crate::base::time::Wall;

@@ -1,5 +1,10 @@
-//! Last-writer-wins records (`conflict = "lww"`): three registers, each merged by its own clock, and no version vector.
-//! A value is never merged in parts; of concurrent writes, the one with the greatest timestamp wins.
+//! Last-writer-wins records (`conflict = "lww"`): three registers (value, `cleared_at` and expiry), each merged by its
+//! own clock, and no version vector. A value is never merged in parts; of concurrent writes, the one with the greatest
+//! timestamp wins.
+//!
+//! A *head* is the record under a key's empty sort key; the fields of a Redis hash are records of their own. A
+//! partition has a head too, for FLUSHDB. A *mark* remembers a client's request id, so that a retry is not applied
+//! twice.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -138,7 +143,7 @@ impl LwwRecord {
         self.trim_marks();
     }
 
-    /// The winning write has the newest mark, if it has one.
+    /// Drops the oldest marks. None needs protecting: the winning write has the newest mark, if it has one.
     fn trim_marks(&mut self) {
         self.marks.trim(|_| false);
     }

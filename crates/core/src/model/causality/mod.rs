@@ -1,4 +1,8 @@
 //! Causality: dots, contexts, versions, and the two kinds of record (siblings and last-writer-wins).
+//!
+//! A *dot* identifies one write by an *actor* (the node that took it, see [`ActorId`](crate::base::id::ActorId)) and a
+//! counter. To *stamp* a write is to give it its dot or timestamp. A *context* is a set of dots that were seen.
+//! *Siblings* are concurrent versions of one key.
 
 #[cfg(test)]
 pub(crate) mod arbitrary;

@@ -2,6 +2,9 @@
 //! nothing older is left anywhere. Pruning is the last resort, and only client puts do it: it drops the entries that
 //! grew longest ago, so versions that they had replaced may come back. Folding needs every replica, so only pruning
 //! bounds a context while one is down. Neither touches an actor with a live sibling.
+//!
+//! An *actor* is the author of writes (it *stamps* them): a node during one *actor epoch*, which ends when it crashes.
+//! A record's *context* is its version vector, and its *siblings* are its current, concurrent versions.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::{

@@ -1,4 +1,5 @@
-//! Records: what a replica holds for one key, under either conflict policy.
+//! Records: what a replica holds for one key, under either conflict policy: concurrent versions (*siblings*), or the
+//! last writer's (`lww`). Both kinds carry *marks*, which remember clients' request ids so that retries are recognised.
 
 use bytes::Bytes;
 
@@ -22,7 +23,7 @@ pub enum Record {
 pub struct KindMismatch;
 
 impl Record {
-    /// The head of a partition in which everything up to `cleared_at` is gone.
+    /// The record that says that FLUSHDB has removed everything in a partition up to `cleared_at`.
     #[must_use]
     pub fn partition_head(cleared_at: Hlc) -> Self {
         Self::Lww(LwwRecord {

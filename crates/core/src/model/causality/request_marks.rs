@@ -1,6 +1,8 @@
 //! Request deduplication: a record carries a mark for each client request id that it has answered, and the marks
 //! replicate with it. So a retried put is answered rather than applied twice, and versions that one request left at
 //! replicas that had not heard from each other are recognized as one write with several dots (its "names").
+//!
+//! A replica *stamps* a write by giving it a [`Dot`], its unique id. A write is *live* until another one replaces it.
 
 use smallvec::{SmallVec, smallvec};
 use twox_hash::XxHash3_64;
@@ -238,9 +240,9 @@ impl RequestMarks {
         self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))
     }
 
-    /// Trims the excess: the oldest marks shrink to replaced requests unless their write is live, and the oldest
-    /// replaced requests are dropped. Whatever a subset of the marks drops, their union would drop too, so merging
-    /// stays associative.
+    /// Trims the excess. `stands` says whether a write is live: the oldest marks shrink to replaced requests unless
+    /// their write is live, and the oldest replaced requests are dropped. Whatever a subset of the marks drops, their
+    /// union would drop too, so merging stays associative.
     pub fn trim(&mut self, stands: impl Fn(Dot) -> bool) {
         let Some(lists) = &mut self.0 else { return };
         let mut surplus = lists.marks.len().saturating_sub(REQUEST_MARKS_MAX);

@@ -1,6 +1,9 @@
 //! Dotted version vector sets (Preguiça et al., "Dotted Version Vectors", 2010): the record of a
 //! `conflict = "siblings"` bucket. It holds concurrent versions, each with its own dot, and the context of all writes
 //! that the replica has seen.
+//!
+//! A [`Dot`] identifies one write, and a replica *stamps* a write by giving it one. A retried request may be stamped at
+//! several replicas; its dots are then the *names* of one write, which the record's request *marks* tie together.
 
 use smallvec::SmallVec;
 

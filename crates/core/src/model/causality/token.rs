@@ -1,5 +1,6 @@
-//! Context tokens: the opaque, versioned and sealed form in which a context travels to clients and back. Between nodes
-//! a context has a separate form, in checksummed frames.
+//! Context tokens: the opaque, versioned form in which a context (the versions of a key that a client has seen) travels
+//! to clients and back. A token is *sealed*: signed with the cluster's secret. Between nodes a context has a separate
+//! form, in checksummed frames.
 
 // Numbers are little-endian; `dots` are actors and single dots as in `codec::v1`.
 // to clients, base64url: | form u8: 0x20 dots, 0x21 clock | dots or hlc u64 | seal, 8 bytes |
@@ -65,8 +66,8 @@ impl From<Malformed> for TokenError {
     }
 }
 
-/// True if [`decode`] takes the token of this context, also after a few more actors have stamped. No put and no import
-/// lets the context of a record grow beyond that.
+/// True if [`decode`] takes the token of this context, also after a few more nodes have written the key. No put and no
+/// import lets the context of a record grow beyond that.
 #[must_use]
 pub fn fits(context: &Context) -> bool {
     const SPARE_BYTES: usize = 512;

@@ -1,4 +1,6 @@
 //! Chained updates of one key: each is applied to the result of the one before, with one read and one batch of writes.
+//! The key's *head* is its record under the empty sort key. A write is a set of last-writer-wins *registers* (value,
+//! expiry, clear) to merge into a record.
 
 use std::collections::BTreeMap;
 

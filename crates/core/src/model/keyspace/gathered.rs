@@ -1,6 +1,10 @@
 //! Read planning for Redis keys: which records to read, and when that is enough. A field means nothing without the
 //! key's head, so every read includes the head. Deciding whether a hash exists takes one visible field, or the end of
 //! the key.
+//!
+//! The *head* is the record under the key's empty sort key, with its string or type and its expiry; each field of a
+//! hash is a record of its own. A field *shows* unless it is deleted, expired, or older than a `cleared_at`, the clock
+//! of the last SET or DEL of its key or FLUSHDB of its partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,8 +75,8 @@ impl Gathered {
         }
     }
 
-    /// Forgets the fields read so far, none of which is visible, before more are read. The head hides any field without
-    /// a clock above the one returned.
+    /// Forgets the fields read so far, none of which is visible, before more are read. Returns the head's `cleared_at`:
+    /// only fields with a higher clock need to be read.
     pub fn pass_over(&mut self) -> Hlc {
         self.passed = self.highest();
         self.fields.clear();

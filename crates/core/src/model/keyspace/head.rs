@@ -1,4 +1,4 @@
-//! The type and visibility of a Redis key, derived from its registers in the same way for views and updates:
+//! A Redis key's type, from its *head* (the record with its value and expiry) and the partition's *clear* (FLUSHDB):
 //!
 //! ```text
 //! expired    the expiry register counts and its time has come: the key is absent, whatever else there is
@@ -26,7 +26,8 @@ pub(super) enum Kind {
     NoHead,
 }
 
-/// A key's head, interpreted.
+/// A key's head, interpreted in the same way for views and updates. Its `cleared_at` is the clock of the key's last SET
+/// or DEL, and hides older fields.
 pub(super) struct Head {
     pub(super) kind: Kind,
     /// The time of the expiry register, if it counts. It may have passed.

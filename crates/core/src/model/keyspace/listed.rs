@@ -1,4 +1,6 @@
-//! Which records make their key appear in a listing or a count.
+//! Which records make their key appear in a listing or a count. A key's *head* is its record under the empty sort key;
+//! the fields of a Redis hash are records of their own. `cleared_at` is the clock up to which FLUSHDB has removed the
+//! partition's records.
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{LwwRecord, Payload, Record};

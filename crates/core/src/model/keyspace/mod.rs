@@ -1,5 +1,6 @@
-//! The Redis keyspace over last-writer-wins records: a key's head lives under the empty sort key, field `f` of a hash
-//! under `01 ‖ f`. Pure functions decide what a key looks like, and what an update writes.
+//! The Redis keyspace over last-writer-wins records: a key's *head*, the record with its string or type and its expiry,
+//! lives under the empty sort key, and field `f` of a hash under `01 ‖ f`. Pure functions decide what a key looks like,
+//! and what an update writes.
 
 use std::sync::Arc;
 
@@ -62,7 +63,8 @@ pub struct Position {
 }
 
 impl Position {
-    /// The beginning, for a caller that has memory for a part of any length.
+    /// The beginning, for a caller that has memory for a part of any length. It counts as many parts as read, so that
+    /// `part_bytes_max` is at its limit from the start.
     #[must_use]
     pub fn with_budget() -> Self {
         Self {

@@ -1,5 +1,9 @@
 //! Updates of a Redis key: what to write, given the records that a quorum holds. Writes are registers to merge, never
 //! whole records, so an update sends only what it means to change.
+//!
+//! A *register* is a part of a last-writer-wins record that is merged by its own clock: the value, the expiry, or
+//! `cleared_at`, which hides older fields. The *head* is the record under the key's empty sort key; each field of a
+//! hash is a record of its own, and *shows* if a client can see it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Views of a Redis key: what a client sees, given the records that a quorum holds.
+//! Views of a Redis key: what a client sees, given the records that a quorum holds. The key's *head* is the record with
+//! its string or type and its expiry; each field of a hash is a record of its own.
 
 use bytes::Bytes;
 
@@ -6,8 +7,8 @@ use crate::base::time::Wall;
 use crate::model::keyspace::head::{Head, Kind};
 use crate::model::keyspace::{Gathered, KeyView, Position, Want};
 
-/// The key as a client sees it. For `Want::Fields` a hash is told from no key by what was asked for alone: `Absent` if
-/// neither the head nor one of the fields says that there is a hash.
+/// The key as a client sees it. For `Want::Fields` only the head and the named fields were read, so the result is
+/// `Absent` if none of these says that there is a hash.
 #[must_use]
 pub fn view(gathered: &Gathered, want: &Want, wall: Wall) -> KeyView {
     let head = Head::of(gathered, wall);

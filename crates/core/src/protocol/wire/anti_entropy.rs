@@ -1,4 +1,5 @@
-//! Wire format of anti-entropy messages. Lists are single fields, little-endian, as in `lists`:
+//! Wire format of [`AntiEntropyMessage`], with which replicas compare their Merkle trees. All variants share one prost
+//! message. Lists are single fields, little-endian, as in `lists`:
 //!
 //! ```text
 //! digests:  (number u16, digest u128)*      numbers:  (u16)*      hashes:  (u128)*, one for each key
@@ -14,16 +15,19 @@ use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::wire::message::{pack_range, unpack_range};
 use crate::protocol::wire::{WireError, lists, v1};
 
+// Values of `kind`, one for each variant of `AntiEntropyMessage`.
 const DIGESTS: u32 = 1;
 const DIFFERING: u32 = 2;
 const KEYS: u32 = 3;
 const RECORDS: u32 = 4;
 const RECOUNT: u32 = 5;
 
+// Values of `level_code`: the level of the tree that digests are of.
 const ROOTS: u32 = 1;
 const BLOCKS: u32 = 2;
 const LEAVES: u32 = 3;
 
+// Values of `class_code`: where the compared buckets are stored.
 const ON_DISK: u32 = 1;
 const IN_MEMORY: u32 = 2;
 

@@ -1,14 +1,22 @@
-//! Wire format of metadata log messages.
+//! Wire format of [`ClusterMessage`], with which nodes fetch the metadata log (the Raft log that decides on members,
+//! buckets and placements) and forward proposals to its leader. All variants share one prost message. Its `kind` is one
+//! of the constants below, and says what the other fields hold.
 
 use crate::protocol::metadata::ClusterMessage;
 use crate::protocol::wire::raft::{entries, push_entries};
 use crate::protocol::wire::{WireError, counted, v1};
 
+/// Asks for the committed entries after the index `after`. `data` is a digest of the sender's cluster state, or empty.
 const ASK: u32 = 1;
+/// A reply to `ASK`: the sender has no later entries, and knows of a leader.
 const LED: u32 = 2;
+/// A reply to `ASK`: `entry_list` has the entries after the index `after`.
 const ENTRIES: u32 = 3;
+/// A reply to `ASK`: the entries were trimmed, and `data` is the snapshot that replaces them.
 const SNAPSHOT: u32 = 4;
+/// Asks the leader to propose the command in `data`.
 const PROPOSE: u32 = 5;
+/// Like `LED`, but the sender knows of no leader.
 const NOT_LED: u32 = 6;
 
 pub(super) fn pack(message: &ClusterMessage) -> v1::Cluster {

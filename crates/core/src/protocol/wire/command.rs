@@ -1,4 +1,6 @@
-//! Wire format of forwarded commands: puts and updates. Every other command runs where it was received.
+//! Wire format of the commands that a node forwards to a replica of their key: puts and updates. Every other command
+//! runs where it was received. Each group of constants numbers the variants of one enum, for the `…_code` field of its
+//! name.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -83,7 +85,8 @@ pub(super) fn unpack(forward: v1::Forward) -> Result<Command, WireError> {
     };
     let options = forward.options.ok_or(WireError::Malformed)?;
     let options = Options {
-        // Only calls can be stale, and they are not forwarded as commands.
+        // These three options are not sent. Only calls to consistent buckets can be stale, and they are not forwarded
+        // as commands.
         stale: false,
         by_key: false,
         is_bulk: false,
@@ -102,7 +105,7 @@ pub(super) fn unpack(forward: v1::Forward) -> Result<Command, WireError> {
     }
 }
 
-/// A context in the bytes of its token.
+/// Encodes a context (the versions that a client has seen) in the form that nodes send to one another.
 pub(super) fn pack_context(context: &ClientContext) -> Bytes {
     let mut raw = SmallVec::new();
     token::push_raw(context, &mut raw);
@@ -322,7 +325,8 @@ fn unpack_condition(code: u32) -> Result<ExpireIf, WireError> {
     })
 }
 
-/// Quorums of a data centre carry its number in the lower half.
+/// The code of a quorum within one data centre has its kind in the upper 16 bits, and the data centre's number in the
+/// lower.
 const DC_MASK: u32 = 0xffff_0000;
 const ONE_IN: u32 = 1 << 16;
 const QUORUM_IN: u32 = 2 << 16;

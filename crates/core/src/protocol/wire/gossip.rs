@@ -1,5 +1,5 @@
-//! Wire format of gossip messages. Lists are single fields, as in `lists`; variable-length integers are LEB128, since
-//! digests are most of an idle node's traffic:
+//! Wire format of [`GossipMessage`]: heartbeats and probes. Lists are single fields, of a `version` ([`Freshness`]) or
+//! a `state` ([`MemberState`]) each. Untyped numbers are LEB128, since digests are most of an idle node's traffic:
 //!
 //! ```text
 //! version:  node u32 | boot | refutation × 2 + dead | heartbeat
@@ -15,6 +15,7 @@ use crate::gossip::member::{Freshness, Incarnation, Load, MemberState, Usage, Wi
 use crate::gossip::message::GossipMessage;
 use crate::protocol::wire::{WireError, counted, v1};
 
+// Values of `kind`, one for each variant of `GossipMessage`.
 const DIGEST: u32 = 1;
 const DELTA: u32 = 2;
 const PROBE: u32 = 3;
@@ -22,9 +23,11 @@ const PROBE_REPLY: u32 = 4;
 const PROBE_FOR: u32 = 5;
 const PROBE_REPORT: u32 = 6;
 
+// Flags of a usage: the node is ready; the seconds that its transfers still need follow.
 const READY: u8 = 1;
 const TIMED: u8 = 2;
 
+// Flags of a state: the node's disk is full; its syncs are slow; a usage follows.
 const FULL: u8 = 1;
 const SLOW: u8 = 2;
 const MEASURED: u8 = 4;

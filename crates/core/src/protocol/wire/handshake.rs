@@ -1,4 +1,5 @@
-//! Wire format of the handshake. Its texts end up in logs, so they are short and have no control characters.
+//! Wire format of the handshake that opens a connection between nodes: the caller's [`Hello`] and the [`Reply`] to it.
+//! Their texts end up in logs, so they must be short and have no control characters.
 
 use crate::base::id::NodeId;
 use crate::base::limits::MEMBER_TEXT_BYTES_MAX;
@@ -6,6 +7,7 @@ use crate::cluster::handshake::{Hello, Reply, Standing};
 use crate::cluster::{Member, Snapshot};
 use crate::protocol::wire::{HELLO_BYTES_MAX, WireError, counted, v1};
 
+// Values of `reply_code`, one for each variant of `Reply`.
 const LINKED: u32 = 1;
 const NOTED: u32 = 2;
 const SNAPSHOT: u32 = 3;

@@ -85,7 +85,7 @@ pub(super) fn records(list: &Bytes) -> Result<Vec<(RecordKey, Arc<Record>)>, Wir
     Ok(records)
 }
 
-/// Encodes the session token of each receiver.
+/// Encodes the session token of each receiver, which shows the receiver that a write is recent.
 pub(super) fn push_sessions(sessions: &[(NodeId, u64)]) -> Bytes {
     let mut out = Vec::with_capacity(sessions.len() * SESSION_BYTES);
     for (node, token) in sessions {
@@ -105,7 +105,7 @@ pub(super) fn sessions(list: &Bytes) -> Result<SmallVec<[(NodeId, u64); 3]>, Mal
     Ok(sessions)
 }
 
-/// Encodes `cleared_at` by partition and bucket.
+/// Encodes `cleared_at` by partition and bucket: the clock up to which FLUSHDB has removed the records there.
 pub(super) fn push_cleared(cleared: &[(PartitionId, BucketId, Hlc)]) -> Bytes {
     let mut out = Vec::with_capacity(cleared.len() * CLEARED_BYTES);
     for (partition, bucket, hlc) in cleared {

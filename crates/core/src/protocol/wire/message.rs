@@ -1,4 +1,5 @@
-//! Conversion between envelopes and prost messages.
+//! Conversion between an [`Envelope`] (a message between nodes with its header) and its prost form in `v1`. Bytes from
+//! a peer are not trusted, so unpacking checks every code and range.
 
 use bytes::Bytes;
 
@@ -21,10 +22,12 @@ use crate::protocol::wire::{
     tombstone_gc, v1,
 };
 
+// Values of `result_code`, one for each variant of `WriteResult`.
 const WRITE_DONE: u32 = 1;
 const WRITE_DISK_FULL: u32 = 2;
 const WRITE_FAILED: u32 = 3;
 
+// Values of `detail_code`, one for each variant of `Detail`. 0 asks for records instead of a summary.
 const DETAIL_NOTHING: u32 = 1;
 const DETAIL_KEYS: u32 = 2;
 const DETAIL_COUNT: u32 = 3;

@@ -35,8 +35,8 @@ pub use frame::{
     encode_reply_frame,
 };
 
-/// Checks a counter, such as a boot number or a GC generation. None gets past the limit by counting, and a higher value
-/// would be the last for ever, since numbers are never reused.
+/// Checks a counter, such as a boot number or a GC generation. No real counter reaches the limit. A corrupt value near
+/// the maximum must be refused, because the counter could never rise above it.
 fn counted(number: u64) -> Result<u64, WireError> {
     const COUNTED_MAX: u64 = 1 << 62;
     if number <= COUNTED_MAX {

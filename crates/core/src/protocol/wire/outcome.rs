@@ -1,4 +1,4 @@
-//! Wire format of the outcomes of forwarded commands: written, updated, failed.
+//! Wire format of the [`Outcome`] of a put or an update that was forwarded to a replica: written, updated or failed.
 
 use crate::model::causality::token;
 use crate::model::keyspace::UpdateReply;
@@ -7,10 +7,12 @@ use crate::protocol::message::ForwardReply;
 use crate::protocol::wire::message::byte;
 use crate::protocol::wire::{EncodeError, WireError, command, v1};
 
+// Values of `reply_code`, one for each variant of `UpdateReply`.
 const REPLY_DONE: u32 = 1;
 const REPLY_INTEGER: u32 = 2;
 const REPLY_VALUE: u32 = 3;
 
+// Values of `cause_code`, one for each variant of `Cause`.
 const BAD_REQUEST: u32 = 1;
 const BAD_CONTEXT: u32 = 2;
 const NO_SUCH_BUCKET: u32 = 3;

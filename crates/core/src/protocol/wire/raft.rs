@@ -1,4 +1,5 @@
-//! Wire format of Raft RPCs. A number too high to be reached by counting is refused: its successor must fit too.
+//! Wire format of Raft's [`Rpc`]s. All share one prost message, whose `kind` is one of the constants below. A term or
+//! an index that no real log reaches is refused, so that its successor can't overflow.
 
 use bytes::{Bytes, BytesMut};
 
@@ -8,13 +9,18 @@ use crate::base::packed::Packed;
 use crate::protocol::wire::{WireError, counted, lists, v1};
 use crate::raft::{Ack, Append, Election, Entry, Message, Position, Rpc, push_member_ids, read_member_id};
 
+/// `Rpc::RequestVote`.
 const ASK: u32 = 1;
+/// `Rpc::Vote`: the vote is granted.
 const YES: u32 = 2;
 const APPEND: u32 = 3;
 const ACK: u32 = 4;
 const REFUSE: u32 = 5;
+/// Tells the receiver that its term is over.
 const NEWER: u32 = 6;
+/// `Rpc::TimeoutNow`: a leadership transfer.
 const LEAD: u32 = 7;
+/// The addressed member is gone from its node, which has another member id now.
 const OTHER_MEMBER_ID: u32 = 8;
 
 pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {

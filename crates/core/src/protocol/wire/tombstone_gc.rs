@@ -1,4 +1,5 @@
-//! Wire format of tombstone GC messages; lists as in `anti_entropy`.
+//! Wire format of [`GcMessage`], with which replicas agree to remove dead records. All variants share one prost
+//! message. Lists are encoded as in `anti_entropy`.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -9,13 +10,15 @@ use crate::protocol::tombstone_gc::GcMessage;
 use crate::protocol::wire::anti_entropy::{numbers, push_numbers, small, u128_of};
 use crate::protocol::wire::{WireError, counted, lists, v1};
 
+// Values of `kind`, one for each variant of `GcMessage`.
 const ASK: u32 = 1;
 const ANSWER: u32 = 2;
 const OUTSTANDING: u32 = 3;
 const CLEAR: u32 = 4;
 const GC: u32 = 5;
 const FOLD: u32 = 6;
-/// An aged request is a message kind of its own: an older node would ignore a new field, and confirm young records.
+/// An `Ask` for records that the receiver has held for the whole grace period. It is a kind of its own, because an
+/// older release would ignore a new field, and confirm younger records too.
 const ASK_AGED: u32 = 7;
 
 /// The bytes of a node's id and its actor epoch.

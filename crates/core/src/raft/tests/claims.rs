@@ -66,7 +66,7 @@ fn any_rpc(random: &mut Random) -> Rpc {
     }
 }
 
-/// Lets a node do whatever it may do after a claim.
+/// Lets a node do whatever it may do after such a message.
 fn advance(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
     let now = raft.deadline();
     let out = &mut Vec::new();

@@ -1,6 +1,6 @@
 //! Bounded model checking: every order of events among three members, any of which may start an election, write, read,
-//! crash or finish a save at any time. A message may arrive now, later, often or never, in any order. The world checks
-//! each step.
+//! crash or finish a save at any time. A message may arrive now, later, often or never, in any order. The harness in
+//! `world.rs` checks each step.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -49,11 +49,13 @@ struct Event {
 
 #[derive(Clone, Debug)]
 enum Step {
+    /// The member starts an election.
     Stand(usize),
     Write(usize),
     Read(usize),
     Save(usize),
     Crash(usize),
+    /// The first node, which leads, adds the second to the voters, or removes it if it is one.
     Change(usize, usize),
     Deliver(Rc<Message>),
 }

@@ -1,4 +1,7 @@
-//! Tests of membership changes and snapshot transfers: what the group may and may not do while they run.
+//! Tests of membership changes and snapshot transfers: what the group may and may not do while they run. In the harness
+//! (`world.rs`), `stand` starts an election, `talk` lets the given nodes exchange messages, and `wipe` replaces a
+//! node's disk, which gives it a new member id. A *copy* is a snapshot transfer of the *records*, the state machine's
+//! data.
 
 use crate::raft::tests::traps::{is_append, settled};
 use crate::raft::tests::world::{World, member_id};

@@ -10,9 +10,11 @@ use crate::raft::tests::world::{Disk, World, member_id};
 use crate::raft::{Content, MemberId, Message};
 
 const TICK_MS: u64 = 10;
+/// A run has this many ticks with faults, and then `CALM_TICKS` without.
 const STORM_TICKS: u64 = 3_000;
 const CALM_TICKS: u64 = 2_000;
 
+/// A group under test, with the faults that currently affect it.
 struct Weather {
     world: World,
     random: Random,
@@ -190,6 +192,7 @@ impl Weather {
         }
     }
 
+    /// Draws at most one fault, change of the membership or repair for this tick.
     fn strike(&mut self, counts: &mut Counts) {
         let (node, other, now) = (self.any(), self.any(), self.world.now);
         match self.random.below(2_000) {

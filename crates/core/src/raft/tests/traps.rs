@@ -1,4 +1,6 @@
-//! Known pitfalls of Raft implementations, each as a short test. Node 0 leads first.
+//! Known pitfalls of Raft implementations, each as a short test. Node 0 leads first. In the harness (`world.rs`),
+//! `stand` starts an election, `talk` lets the given nodes exchange messages until none is left, and `save` finishes
+//! one write to a disk.
 
 use std::cell::Cell;
 

@@ -1,4 +1,5 @@
-//! The encoding of request marks. The `whole` form is for marks that the `plain` form can't hold.
+//! The encoding of [`RequestMarks`], by which a record remembers clients' request ids. The `plain` form has no room for
+//! `ahead_ms` or replaced requests; marks with either take the `whole` form. `v` is a LEB128 number.
 //! ```text
 //! plain: | count v, (order u64, length u8, id, body u64, actor or its index v, counter v)* |
 //! whole: | count v, (order u64, ahead v, length u8, id, body u64, actor or its index v, counter v)*

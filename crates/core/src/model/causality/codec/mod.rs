@@ -5,7 +5,7 @@
 //! | version u8 | form u8 | body (v1, v2) | CRC32C u32 LE of everything before |
 //! ```
 //!
-//! Version 2 adds the growth times of context entries; version 3 is for records whose request marks need it.
+//! Version 2 adds when each entry of the version vector last grew; version 3 has more room for clients' request ids.
 
 use bytes::Bytes;
 use twox_hash::XxHash3_128;
@@ -26,7 +26,7 @@ mod v3;
 pub const VERSION: u8 = 1;
 /// The version of a record with growth times.
 pub(crate) const VERSION_TIMED: u8 = 2;
-/// The version of a record that remembers many requests, or one that was marked by a clock behind the others.
+/// The version of a record that remembers many requests, or has a request mark with a nonzero `ahead_ms`.
 pub(crate) const VERSION_MARKED: u8 = 3;
 const CHECKSUM_BYTES: usize = 4;
 

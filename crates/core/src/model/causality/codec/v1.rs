@@ -1,4 +1,8 @@
 //! Version 1 of the record encoding; the layout is drawn below the imports. The format is frozen.
+//!
+//! A record is either an [`LwwRecord`] or a [`SiblingsRecord`], which document the fields. A siblings record lists its
+//! *actors* (the authors of its writes) once, in a table, and refers to them by index. A *moment* is a Unix time in
+//! milliseconds, and *marks* remember clients' request ids.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -27,6 +31,7 @@ use crate::model::causality::{
 // Numbers are little-endian, `v` is LEB128. Actors, dots, siblings and marks are sorted and unique; every actor of the
 // table is used.
 
+// The bits of the form byte.
 pub(super) const LWW: u8 = 1;
 const LWW_PAYLOAD_SHIFT: u8 = 1;
 const LWW_CONTENT_TYPE: u8 = 1 << 3;
@@ -42,9 +47,11 @@ const TOMBSTONE: u8 = 0;
 const HASH_HEAD: u8 = 1;
 const VALUE: u8 = 2;
 
+// The bits of a sibling's flags.
 const VERSION_CONTENT_TYPE: u8 = 1 << 2;
 const VERSION_EXPIRES: u8 = 1 << 3;
 
+// The shortest encodings, which bound a list's count by the bytes that are left.
 const ACTOR_BYTES_MIN: usize = 13;
 const DOT_BYTES_MIN: usize = 2;
 const SIBLING_BYTES_MIN: usize = DOT_BYTES_MIN + 9;
@@ -174,6 +181,7 @@ pub(super) fn read_lww(
         timestamp: expiry_timestamp,
         at: expires_at,
     };
+    // The encoding is canonical: a record that has a shorter form is refused.
     let is_one_form = match own_timestamp {
         EXPIRY_NEVER_SET => expiry == Expiry::default(),
         EXPIRY_OWN_TIMESTAMP => expiry_timestamp != timestamp && expiry != Expiry::default(),

@@ -5,7 +5,7 @@
 //! form 0 and body as in v1, then | moments: count v, at least 1, (actor index v, Unix time in milliseconds v)* |
 //! ```
 //!
-//! Moments are sorted by actor, one each, and of actors in the context only.
+//! `v` is LEB128. The *context* is the version vector; each of its actors (writers) has at most one moment, in order.
 
 use bytes::Bytes;
 

@@ -1,4 +1,5 @@
-//! Version 3 of the record encoding: a record whose request marks the plain form can't hold. The format is frozen.
+//! Version 3 of the record encoding: a record whose request marks (the request ids that it remembers) need the `whole`
+//! form of `marks.rs`. The format is frozen.
 //!
 //! ```text
 //! siblings: form 0 and body as in v1, with whole marks, then moments as in v2, perhaps none

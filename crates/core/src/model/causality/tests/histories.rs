@@ -35,7 +35,7 @@ enum Step {
 struct Asked {
     context: Context,
     is_delete: bool,
-    /// Where it was stamped.
+    /// The dots that replicas have given it: one for each that took it for a new request.
     names: Vec<Dot>,
     is_replaced: bool,
 }

@@ -1,5 +1,6 @@
 //! The rules of Redis's data types in an available bucket, one by one, above all those that only concurrent writers
-//! meet.
+//! meet. A key's *head* is the record with its string or type and its expiry; each field of a hash is a record of its
+//! own. The first argument of most helpers is the write's clock.
 
 use std::sync::Arc;
 

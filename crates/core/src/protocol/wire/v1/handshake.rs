@@ -1,8 +1,9 @@
-//! Prost messages of the handshake.
+//! Prost messages of the handshake that opens a connection between nodes. `cluster::handshake` documents their fields,
+//! at `Hello` and `Reply`.
 
 use bytes::Bytes;
 
-/// A `node` or `to` of 0 is none. Tag 5 is reserved: older versions send their boot number in it.
+/// In `node` and `to`, 0 stands for no node. Tag 5 is reserved: older versions send their boot number in it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::protocol::wire) struct Hello {
     #[prost(string, tag = "1")]

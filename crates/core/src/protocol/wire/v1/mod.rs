@@ -1,5 +1,7 @@
 //! Version 1 of the wire schema, as prost messages. A tag is never reused; new fields get new tags. Fields named
-//! `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`.
+//! `…_list` have the layouts of `lists`, `…_code` the numbers of `message`, `command` and `outcome`. A message with a
+//! `kind` holds any variant of an enum. The fields are documented at the types that these messages encode, most of
+//! which have the same names in `protocol::message`.
 
 mod groups;
 mod handshake;
@@ -69,6 +71,7 @@ pub(super) enum Body {
     Raft(Box<Raft>),
     #[prost(message, tag = "26")]
     Cluster(Box<Cluster>),
+    /// This variant and the next two are not prost messages: their bytes are encoded by `base::packed`.
     #[prost(bytes = "bytes", tag = "27")]
     Consistent(Bytes),
     #[prost(bytes = "bytes", tag = "28")]
