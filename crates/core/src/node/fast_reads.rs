@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::found::{Shown, found, shown};
 use crate::available::coordinator::put_alone::ALONE;
+use crate::available::coordinator::visible_values::{Shown, found, shown};
 use crate::available::replica::LocalReplica;
 use crate::base::id::BucketId;
 use crate::base::limits::{GATHER_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};

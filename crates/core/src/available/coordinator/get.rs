@@ -1,9 +1,9 @@
 //! Quorum reads: ask all replicas, answer once r have counted, then run read repair on the stale ones.
 
-use crate::available::coordinator::found::found;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::validate;
+use crate::available::coordinator::visible_values::found;
 use crate::model::command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Failure, Outcome};

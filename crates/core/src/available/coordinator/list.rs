@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::available::coordinator::found::found;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::coordinator::visible_values::found;
 use crate::base::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::base::time::Hlc;
 use crate::model::bucket::Conflict;

@@ -11,9 +11,7 @@ pub(crate) mod batch;
 pub(crate) mod busy_replicas;
 pub(crate) mod coalesced;
 pub(crate) mod digest_round;
-pub(crate) mod earlier;
 pub(crate) mod forward;
-pub(crate) mod found;
 pub(crate) mod get;
 pub(crate) mod hedging;
 pub(crate) mod idempotence;
@@ -32,8 +30,10 @@ pub(crate) mod repair_damage;
 pub(crate) mod replicate;
 pub(crate) mod ring_mismatch;
 pub(crate) mod update;
+pub(crate) mod update_retry;
 pub(crate) mod validate;
 pub(crate) mod view;
+pub(crate) mod visible_values;
 
 /// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved
 /// around while they start.

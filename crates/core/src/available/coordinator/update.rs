@@ -9,11 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
-use crate::available::coordinator::earlier::Earlier;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
+use crate::available::coordinator::update_retry::Earlier;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
 use crate::available::eligibility::hand_over;

@@ -3,5 +3,5 @@
 pub(super) mod disk_shortage;
 pub(super) mod leadership_transfer;
 mod overlay;
-mod queue;
+mod ready_and_blocked_jobs;
 pub(super) mod service;

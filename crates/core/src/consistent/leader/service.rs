@@ -20,7 +20,7 @@ use crate::consistent::budget::{Held, Share};
 use crate::consistent::job_context::job_context;
 use crate::consistent::leader::disk_shortage::DiskShortage;
 use crate::consistent::leader::overlay::Overlay;
-use crate::consistent::leader::queue::{Queue, QueuedCall};
+use crate::consistent::leader::ready_and_blocked_jobs::{Queue, QueuedCall};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
 use crate::consistent::records;

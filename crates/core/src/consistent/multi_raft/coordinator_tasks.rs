@@ -19,7 +19,7 @@ use crate::consistent::calls::{self, Request};
 use crate::consistent::job_context::bucket_context;
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::{has_majority, part_of};
-use crate::consistent::sending::publish;
+use crate::consistent::pubsub_and_group_messages::publish;
 use crate::model::bucket::language_of;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::protocol::effect::Effect;
