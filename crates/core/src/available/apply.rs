@@ -1,5 +1,7 @@
-//! Applying a write to one record: a pure step from the current record to the next. Writes are stamped here and nowhere
-//! else, on state that includes what is not yet durable, so that two puts in one batch never share a dot.
+//! Applying a write to one record: a pure step from the current record to the next. Writes are *stamped* (given their
+//! dot or timestamp) here and nowhere else, on state that includes what is not yet durable, so that two puts in one
+//! batch never share a dot. A put's `base` is what a quorum read found before it. A record's `marks` remember the
+//! client request ids that it has answered, so that a retry is not applied twice.
 
 use std::sync::Arc;
 
@@ -51,6 +53,7 @@ pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record
     }
 }
 
+/// Drops the context entries of ended actor epochs, if the record is still the one with this hash.
 fn folded(
     key: &RecordKey,
     hash: u128,

@@ -1,6 +1,6 @@
 //! Cleanup of obsolete records: those on this node's disk that other replicas have since collected, or whose partition
-//! has moved away. They are removed page by page in the background, and a place is clear once a full scan finds
-//! nothing.
+//! has moved away. They are removed page by page in the background, and a *place* (one partition of one bucket) is
+//! clear once a full scan finds nothing.
 //!
 //! ```text
 //! left ──a page: remove what it shows──▶ the next page ──at the end: was there any?──yes: look again──no: clear
@@ -33,13 +33,14 @@ const REMOVING_MAX: usize = 8;
 const AGAIN_MS: u64 = 1;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// Spread-out work goes at the rate that would finish it in a second divided by this.
+/// With `is_spread`, the rate is what is left times this, which would finish it in a quarter of a second.
 const SPREAD_PARTS: u64 = 4;
 
 /// How much of a place must go.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Extent {
-    /// All records except the partition's clear, which only rises, and without which cleared records would show.
+    /// All records except the one with the time of the partition's last FLUSHDB, which only rises, and without which
+    /// cleared records would show.
     Records,
     /// All there is: this node is no replica any more.
     Everything,
@@ -50,6 +51,7 @@ pub(crate) struct Cleanup {
     left: BTreeMap<Place, Extent>,
     /// Where the scan of the first place continues; `None`: at its beginning.
     next: Option<Bytes>,
+    /// This scan has removed something, so another must follow.
     has_found_some: bool,
     /// The share of the first place that has been scanned.
     scanned: f64,

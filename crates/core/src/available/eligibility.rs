@@ -1,4 +1,6 @@
-//! Coordinator selection: whether this node may coordinate a write, and whether another replica would do it better.
+//! Coordinator selection: whether this node may coordinate a write, and whether another replica would do it better. The
+//! coordinator *stamps* the write: gives it its dot or timestamp. It can't with a full disk, a failed store, a skewed
+//! clock, a damaged copy of the record, or a restored disk that is still being checked.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
@@ -112,7 +114,7 @@ pub(crate) fn hand_over(origin: Origin, command: Command, deadline: Time, site: 
     is_better_elsewhere
 }
 
-/// True if this node may stamp a put as a fallback: slow syncs are better than no write.
+/// True if this node may coordinate a put in place of replicas that are down: slow syncs are better than no write.
 #[must_use]
 pub(crate) fn can_be_fallback(command: &Command, site: &Site) -> bool {
     is_able_to_stamp(command, site)

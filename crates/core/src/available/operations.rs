@@ -1,6 +1,6 @@
-//! The table of operations that this node coordinates. An id names a slot and a generation, which starts at a random
-//! number at every boot, so that a late reply to an earlier boot's operation matches nothing (delays can outlast a
-//! reboot).
+//! The table of operations (the state machines of commands in flight) that this node coordinates. An id names a slot
+//! and a generation, which starts at a random number at every boot, so that a late reply to an earlier boot's operation
+//! matches nothing (delays can outlast a reboot).
 
 use crate::available::coordinator::Operation;
 use crate::base::id::OpId;
@@ -8,12 +8,14 @@ use crate::base::limits::PARTS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 
+/// The low bits of an id are its slot, and the others its generation.
 const SLOT_BITS: u32 = PARTS_MAX.trailing_zeros();
 const SLOT_MASK: u64 = (1 << SLOT_BITS) - 1;
 
 /// A slab of operations.
 #[derive(Debug)]
 pub(crate) struct Operations {
+    /// Each slot's generation and operation.
     slots: Vec<(u64, Option<Operation>)>,
     free: Vec<u32>,
     generation: u64,

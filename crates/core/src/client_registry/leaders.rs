@@ -1,6 +1,7 @@
-//! The leaders of database 0's groups, for Cluster clients. Each node lists the groups that it leads in its table of
-//! the client registry, so nodes that have no replica of a group know its leader too, and forget one that they can't
-//! reach.
+//! The leaders of the Raft groups of Redis database 0, for Redis Cluster clients. Each node lists the groups that it
+//! leads in its table of the client registry, so nodes that have no replica of a group know its leader too, and forget
+//! one that they can't reach. An entry, shown below, has a tag and the group as its key. Its value is a format version,
+//! the *era* (which founding of the group it is) and the Raft term.
 //!
 //! ```text
 //! 0xff | group → 1 | era | term

@@ -1,6 +1,6 @@
-//! Replicates the client registry: soft state about the clients of each node. A node has a table, in which its driver
-//! lists subscriptions and connections, and a status that says where clients find it. Every reachable peer keeps a copy
-//! of both.
+//! Replicates the client registry: soft state about the clients of each node. A node has a table, in which its *driver*
+//! (the server around this crate) lists subscriptions and connections, and a status that says where clients find it.
+//! Every reachable peer keeps a copy of both.
 //!
 //! Changes are numbered. A peer that has missed one, or has just become reachable, copies the table page by page. Later
 //! changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as
@@ -52,6 +52,7 @@ struct Peer {
     version: Option<Version>,
     status: Option<Status>,
     led: Led,
+    /// The request for the next page, while the peer's table is being copied.
     asking: Option<Asking>,
 }
 
@@ -262,6 +263,7 @@ fn send_to_all(message: RegistryMessage, site: &mut Site) {
     }
 }
 
+/// Passes changes of a peer's table to the driver. With `is_reset` they replace all that it knew of that peer.
 fn tell(node: NodeId, is_reset: bool, changes: Vec<Change>, site: &mut Site) {
     if is_reset || !changes.is_empty() {
         site.out.push(Effect::Presence(Update {

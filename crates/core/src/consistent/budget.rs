@@ -3,7 +3,7 @@
 //!
 //! Every limit works the same way ([`MemoryBudget`]). Any group may grow until half of the limit is used. The other
 //! half is reserved for groups that hold very little, so a few busy or stuck groups don't stop the rest. One entry, job
-//! or page may overshoot a limit.
+//! or page may overshoot a limit. A *job* is a batch of commands that a client sends to a group.
 
 use torc_txn::limits::JobLimits;
 
@@ -95,7 +95,8 @@ impl Held {
         }
     }
 
-    /// The total. A leader holds the records of its uncommitted entries twice: in the log and in the overlay.
+    /// The total. A leader holds the records of its uncommitted entries twice: in the log and in the overlay through
+    /// which its jobs read them.
     pub(crate) fn bytes(self) -> u64 {
         self.log + self.undecided + self.pages + self.queued + self.waiters
     }

@@ -1,9 +1,10 @@
 //! Client sessions: forwards the calls of this node's clients to one bucket's leader, and retries them without running
 //! them twice.
 //!
-//! A call takes a lane (a session with one call at a time) and a sequence number. It is resent with the same number if
-//! the leader changes or stays silent. The group stores the last answer of each lane, so a job runs once however often
-//! it is sent. A call that never left this node ends as not applied; any other unanswered call ends as unknown.
+//! A *call* asks a group to run a *job*, a batch of commands. It takes a *lane* (a session with one call at a time) and
+//! a sequence number. It is resent with the same number if the leader changes or stays silent. The group stores the
+//! last answer of each lane, so a job runs once however often it is sent. A call that never left this node ends as not
+//! applied; any other unanswered call ends as unknown.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -37,6 +38,7 @@ pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 /// A leader of a group. Later leaders compare greater.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Leader {
+    /// Names the founding of the group under which it leads; terms compare only within an era.
     pub era: u64,
     pub term: u64,
     pub node: NodeId,
@@ -48,12 +50,14 @@ pub(crate) struct Request {
     pub origin: Origin,
     pub bucket: BucketId,
     pub job: Job,
+    /// What groups that redirected the job have said it needs, for routing it again.
     pub needs: Needs,
     pub since: Time,
     /// A blocking command may wait for an element until then. It equals `since` for other commands.
     pub waits_until: Time,
     /// The request times out this many milliseconds after `waits_until`.
     pub timeout_ms: u64,
+    /// The client accepts a stale read from a follower.
     pub is_stale: bool,
 }
 
@@ -356,8 +360,8 @@ impl Calls {
         Some((self.sent_to?.node, CallId { caller, lane, number }))
     }
 
-    /// Reroutes all calls of clients, even those that were sent. Only the planted bug [`Mutant::RepeatRerouted`] does
-    /// that.
+    /// Reroutes all calls of clients, even those that were sent. Only the simulator's deliberate bug
+    /// [`Mutant::RepeatRerouted`] does that.
     pub(crate) fn redirect_all(&mut self, SlotRange { first, end }: SlotRange) {
         let is_of_client = |pending: &Pending| matches!(pending.request.origin, Origin::Client(_));
         for lane in 0..self.lanes.len() as u32 {

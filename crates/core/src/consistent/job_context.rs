@@ -1,5 +1,6 @@
 //! What the state machine is told of the node and the cluster: its bucket's language, and the context of each job, such
-//! as the time, a random seed, limits and enabled features.
+//! as the time, a random seed, limits and enabled features. A *job* is a batch of commands, and a *language* is the
+//! command set in which it is written, such as Redis's or DynamoDB's. The context also says whether the disk is full.
 
 use torc_txn::slots::SlotRange;
 use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};

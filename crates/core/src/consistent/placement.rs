@@ -27,6 +27,7 @@ pub(super) fn bucket_of(group: GroupId) -> BucketId {
     group.bucket().expect("the group holds a bucket")
 }
 
+/// The ring's entry for the partition whose replicas hold the group.
 pub(super) fn part_of(group: GroupId, site: &Site) -> Option<&Part> {
     let cluster = site.routing.ring().cluster();
     cluster.part(cluster.place_of_group(group)?)

@@ -1,5 +1,6 @@
 //! Record encoding: the layout of a consistent bucket's records in the store and in Raft log entries. The store's key
-//! order is the order of the names.
+//! order is the order of the names. A *name* is the key by which the state machine knows a record; its first eight
+//! bytes serve as the store's hash.
 //!
 //! ```text
 //! in the store: | bucket u32 BE | the name's first 8 bytes | 'r' 00 01 | the rest of the name |
@@ -21,6 +22,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
 
+/// The store's keys need a partition key. All records get the same, so that it does not affect their order.
 const PARTITION_KEY: &[u8] = b"r";
 const NAME_BYTES: std::ops::RangeInclusive<usize> = 8..=4_096;
 const CLASS: StorageClass = StorageClass::Disk;

@@ -4,7 +4,8 @@ use torc_txn::Languages;
 
 use crate::consistent::budget::Budget;
 
-/// How many steps a group's jobs may take in one turn of the node: one or two milliseconds of work.
+/// How many steps of the state machine a group's jobs may take between two ticks of the node: one or two milliseconds
+/// of work.
 pub(crate) const TURN_STEPS: usize = 1_000;
 
 /// Node-wide settings and conditions that apply to every group.

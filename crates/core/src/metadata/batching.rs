@@ -1,5 +1,6 @@
-//! Proposal batching: the leader collects the move steps that nodes propose at about the same time, and writes them as
-//! one entry. Each entry costs every node two syncs and a new ring, and clients wait behind that work.
+//! Proposal batching: the leader of the cluster group collects the steps of partition moves that nodes propose at about
+//! the same time, and writes them as one entry. Each entry costs every node two syncs and a new ring, and clients wait
+//! behind that work.
 
 use crate::base::time::Time;
 use crate::cluster::{Command, PartId, Step};
@@ -12,6 +13,7 @@ const STEPS_MAX: usize = 10_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Gathering {
+    /// Each step with its partition, and the epoch (version in the ring) of that partition for which it was proposed.
     steps: Vec<(PartId, u64, Step)>,
     until: Option<Time>,
 }

@@ -1,4 +1,4 @@
-//! Detects and mends diverged cluster states. Raft trusts a voter's disk. If one has gone back in time unnoticed, two
+//! Detects and repairs diverged cluster states. Raft trusts a voter's disk. If one has gone back in time unnoticed, two
 //! leaders can commit different entries at one index, and the nodes then apply all later entries to different states.
 //! So nodes compare digests when they ask one another for news, and the leader writes its own state into the log.
 

@@ -1,6 +1,7 @@
-//! This node's part in the cluster group. A few members vote (`raft`); every node pulls committed entries from its
-//! peers, at once when a message names a newer ring, and once a second from a random peer. So changes reach a thousand
-//! nodes quickly, and cost the leader little.
+//! This node's part in the cluster group, the Raft group that decides on members, buckets and the ring. A few members
+//! vote (`raft`); every node pulls committed entries from its peers, at once when a message names a newer ring, and
+//! once a second from a random peer. So changes reach a thousand nodes quickly, and cost the leader little. A *rescue*
+//! founds the group anew after it has lost its majority for good, and begins a new *era* of its log.
 
 use std::fmt;
 
@@ -359,10 +360,10 @@ impl Group {
         self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
     }
 
-    /// Takes a new member id, because a peer remembers boots that this disk does not know, so it may have forgotten a
-    /// vote. `later_boots` has the seeds of this node's boots since, and the new id is drawn from the first. An id that
-    /// one of those boots has drawn has forgotten nothing and is kept, or each peer with an old memory would cost the
-    /// group a voter again.
+    /// Takes a new member id (this node's identity in Raft), because a peer remembers boots that this disk does not
+    /// know, so it may have forgotten a vote. `later_boots` has the seeds of this node's boots since, and the new id is
+    /// drawn from the first. An id that one of those boots has drawn has forgotten nothing and is kept, or each peer
+    /// with an old memory would cost the group a voter again.
     pub fn forget(&mut self, later_boots: &[u64], site: &mut Site) {
         let has_drawn = |seed: &u64| drawn_member_id(site.id, *seed) == self.metadata_log.member_id();
         let may_keep_id = later_boots.iter().any(has_drawn) && !active(Mutant::OldMemoryTakesMemberId);

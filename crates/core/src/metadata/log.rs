@@ -1,6 +1,7 @@
-//! The metadata log on this node, and the cluster state that it has led to. An entry is applied once this disk holds
-//! both the entry and the fact that it is committed. So nobody acts on a change, or learns of it here, that this node
-//! could forget.
+//! The metadata log (the Raft log of the cluster group) on this node, and the cluster state that it has led to. An
+//! entry is applied once this disk holds both the entry and the fact that it is committed. So nobody acts on a change,
+//! or learns of it here, that this node could forget. The log's *head* is its hard state on disk. A *member id* is a
+//! node's identity in Raft, which it changes when its disk may have forgotten a vote.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,5 +1,5 @@
 //! The backlogs of background work, as operators see them. All estimates of remaining time that a node reports come
-//! from here.
+//! from here. The *expiry sweep* is the deletion of expired keys by the leaders of consistent buckets.
 
 use super::Node;
 use crate::protocol::work::Work;

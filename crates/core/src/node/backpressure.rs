@@ -6,7 +6,8 @@ use crate::base::id::{NodeId, OpId};
 use crate::model::command::Command;
 use crate::site::backlog::{Account, JOB_BYTES};
 
-/// A disk is behind if a write waits so long to be stamped, in milliseconds: as long as a slow sync takes.
+/// A disk is behind if a write waits so long for its turn at the local replica, in milliseconds: as long as a slow sync
+/// takes.
 const BEHIND_MS: u64 = 500;
 /// The node then reports itself slow for this long, in milliseconds, so that writes don't flap between replicas.
 const SLOW_MS: u64 = 2_000;

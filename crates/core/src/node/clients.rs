@@ -1,5 +1,7 @@
 //! Client routing: tells the client registry whether this node is ready and which groups it leads, which decides where
-//! clients are sent.
+//! clients are sent. The *registry* is what the nodes tell one another about their clients. Sentinel and Cluster
+//! clients are sent to one node, the *primary*. If Redis database 0 orders pipelines by key, each of its ranges of
+//! slots also has an *owner* for Cluster clients.
 
 use std::sync::Arc;
 
@@ -26,6 +28,7 @@ const OWNERS_CHECK_MS: u64 = 500;
 pub(super) struct Clients {
     registry: RegistryReplication,
     primary: Primary,
+    /// What the driver was last told about where to send clients.
     topology: Arc<Topology>,
     is_withdrawn: bool,
     check_at: Time,

@@ -1,6 +1,6 @@
-//! Single-replica fast path for reads: answered synchronously from records that the store has at hand, without an
-//! operation or a message. Anything else (other replicas, a commit in flight, a record to fetch, an invalid command)
-//! takes the normal path, which gives the same answer.
+//! Single-replica fast path for reads: answered synchronously from records that the store has *at hand* (in memory),
+//! without an operation or a message. Anything else (other replicas, a commit in flight, a record to fetch, an invalid
+//! command) takes the normal path, which gives the same answer.
 
 use std::sync::Arc;
 
@@ -25,8 +25,8 @@ use crate::node::Node;
 use crate::site::Site;
 
 impl Node {
-    /// Answers a read that takes no step: this node alone holds what it asks for, and `storage` has it at hand. `None`:
-    /// make it an `Input::Request`, whose outcome is the same.
+    /// Answers a read without a call of `step`, if this node alone holds what it asks for, and `storage` has it at
+    /// hand. `None`: make it an `Input::Request`, whose outcome is the same.
     pub fn answer_now(&mut self, now: Now, command: &Command, storage: &mut impl AtHand) -> Option<Outcome> {
         // A clock that jumped is judged by a step, before anything expires by it.
         if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {

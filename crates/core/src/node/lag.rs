@@ -1,4 +1,5 @@
-//! Lagging links: tells every timer that waits for a peer that the peer's messages are on their way.
+//! Lagging links: a link *lags* while bytes arrive from a peer but its messages wait behind a large one. This tells
+//! every timer that waits for the peer that its messages are on their way.
 
 use super::Node;
 use crate::base::features;

@@ -1,4 +1,6 @@
-//! Message dispatch: routes each message from a peer to the part of the node that handles it.
+//! Message dispatch: routes each message from a peer to the part of the node that handles it. A request carries the
+//! *epoch* of its partition (the last ring change that affected it), and is *in time* if that is still current here. A
+//! *fallback* is a node that takes writes for a replica that is down, and keeps them as hints.
 
 use super::Node;
 use crate::available::coordinator::validate::CheckedTarget;
@@ -197,7 +199,7 @@ impl Node {
             self.site.refuse(from, write.op, write.attempt, Refusal::StaleSession);
             return;
         }
-        // On an old disk that has not settled, the write would be removed along with the obsolete records.
+        // While a restored disk is being cleaned up, the write would be removed along with the obsolete records.
         if self.site.is_unsettled {
             self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
             return;

@@ -1,5 +1,7 @@
 //! The node: the top-level state machine that connects all protocols. Each input goes to the operation, replica or
-//! protocol that it concerns, and whatever these ask of one another is done before the step ends.
+//! protocol that it concerns, and whatever these ask of one another is done before the step ends. A *step* is the
+//! handling of one input, and an *operation* is the state machine of one command. The *driver*, the server or the
+//! simulator, feeds the inputs and carries out the effects.
 
 mod admission;
 mod backlogs;
@@ -104,10 +106,12 @@ pub struct Node {
     /// Peers that have refused an operation because of the ring, and have named no newer one since.
     on_other_ring: BTreeSet<NodeId>,
     scrub: Scrub,
+    /// This node's part in the cluster group.
     group: Group,
     consistent: Groups,
     /// `None` until the driver says where clients find this node.
     clients: Option<Clients>,
+    /// Pages that the store is reading for peers that rebuild.
     pulls: BTreeMap<Token, Giving>,
     /// The node is about to stop.
     is_leaving: bool,
@@ -316,8 +320,8 @@ impl Node {
         }
     }
 
-    /// The replicas to try for a command that stamps, if this node is not the one to run it. Commands that fail their
-    /// checks run here, to say so.
+    /// The replicas to try for a write, if this node is not the one to run it. Commands that fail their checks run
+    /// here, to say so.
     fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Replica>> {
         let site = &self.site;
         if let Command::Put(put) = command {

@@ -1,4 +1,6 @@
-//! Rebalancing at one node: each ring change gives it partitions to copy, to complete or to clean up.
+//! Rebalancing at one node: each ring change gives it partitions to copy, to complete or to clean up. A *place* is one
+//! partition of one bucket. To *hold* a place is to record its replica state on disk. A move advances by *steps*, which
+//! the nodes propose to the cluster group once they have done their share.
 
 use std::sync::Arc;
 

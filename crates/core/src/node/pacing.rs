@@ -1,10 +1,12 @@
-//! Feeds the controller of background work with its signals, and with the backlog of transfers.
+//! Feeds the controller of background work with its signals, and with the backlog of transfers. The controller slows
+//! that work down when clients wait. *Transfers* are the copying and cleanup of moves and rebuilds.
 
 use super::Node;
 use crate::protocol::message::{Message, WriteRecords};
 use crate::protocol::work::Work;
 
-/// A plan assumes that moves go at most this fast, in bytes a second. On an idle node the budget says little.
+/// The time estimate of a rebalancing plan assumes that moves go at most this fast, in bytes a second. On an idle node
+/// the budget says little.
 const PLANNED_RATE_MAX: u64 = 32 << 20;
 
 impl Node {

@@ -1,5 +1,5 @@
 //! Replica recovery: connects scrub, rebuild and the local replica. A replica that can't be relied on is marked, pulled
-//! from the others, and counts for reads again once it is complete.
+//! from the others, and counts for reads again once it is complete. A *place* is one partition of one bucket.
 
 use std::sync::Arc;
 
@@ -149,7 +149,8 @@ impl Node {
     }
 
     /// A store file is corrupt. The replicas that may have records in it stop counting, and once that is durable the
-    /// store discards the file. Older versions may then show, so this actor epoch stamps no more.
+    /// store discards the file. Older versions may then show, whose dots must not be continued, so the node begins a
+    /// new actor epoch.
     pub(super) fn give_up(&mut self, corrupt: Corruption) {
         let (places, can_rebuild) = scrub::touched(&corrupt, &self.site);
         let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);

@@ -1,7 +1,7 @@
-//! Single-replica fast path for writes: a plain put whose only replica is this node is stamped and committed at once,
-//! from what the store has at hand, without a store read or a quorum. Anything else takes the normal path of
-//! `Input::Request`, which gives the same answer. The same goes for the puts of a batch, most of which start when the
-//! store has answered an earlier one.
+//! Single-replica fast path for writes: a plain put whose only replica is this node gets its timestamp and is committed
+//! at once, from what the store has *at hand* (in memory), without a store read or a quorum. Anything else takes the
+//! normal path of `Input::Request`, which gives the same answer. The same goes for the puts of a batch, most of which
+//! start when the store has answered an earlier one.
 
 use std::sync::Arc;
 

@@ -27,7 +27,7 @@ use crate::site::background::Background;
 use crate::site::circuit::CircuitView;
 use crate::site::stats::Stats;
 
-/// How long an overlong context is reported, in milliseconds: two walks of tombstone GC, which may fold it.
+/// How long an overlong context is reported, in milliseconds: two walks of tombstone GC, which may shorten it.
 const LONG_CONTEXT_MS: u64 = 10 * 60 * 1_000;
 
 impl Node {

@@ -1,5 +1,9 @@
-//! The boot handshake: after a start, a node and its peers establish whether its actor epoch may resume, and whether
-//! its disk is the one it had or was wiped or restored from a backup.
+//! The boot handshake: after a start (a *boot*, named by a number and a random nonce), a node greets its peers, which
+//! remember its earlier boots. Their answers establish whether its *actor epoch*, the identity in the dots that it
+//! issues, may resume. They also show whether its disk is the one it had, or was wiped or restored from a backup
+//! (*regressed*). Such a node *settles* by recording that it knows; peers exchange no data with it before. A disk
+//! restored within one boot shows by its GC *generations*: the numbered rounds of tombstone GC that it has promised
+//! (*pinned*) in each *place*, one partition of one bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +25,7 @@ const WELCOME_MS_MAX: u64 = 10_000;
 /// This node's boot, and what it remembers of its peers'.
 #[derive(Debug)]
 pub(crate) struct Boots {
+    /// This boot's number.
     incarnation: u64,
     /// Nonces of this directory's last boots, this one at the end.
     lineage: Vec<u64>,
@@ -32,6 +37,7 @@ pub(crate) struct Boots {
     learning: bool,
     /// This node keeps asking for GC generations, although it holds nothing that could be older.
     asks_generations: bool,
+    /// What the last clean stop wrote, while its actor epoch may still resume.
     marker: Option<CleanMarker>,
     /// Peers for whom the marker's boot was the last one.
     confirmed: BTreeSet<NodeId>,
@@ -41,6 +47,7 @@ pub(crate) struct Boots {
     /// Places for which the disk held hints or an unfinished copy, each with the epoch since which it did.
     kept_since: Vec<(PartitionId, BucketId, u64)>,
     started: Time,
+    /// What this node remembers of each peer's boots.
     peers: BTreeMap<NodeId, PeerMemory>,
     /// Answers that wait until what they rest on is durable.
     replies: BTreeMap<Token, (NodeId, BootReply)>,

@@ -1,5 +1,6 @@
 //! Partition moves (rebalancing), as one node sees them. The ring gives the node a role in each move; once it has done
-//! that role's work, it proposes the next step. After a crash it resumes from what the ring says.
+//! that role's work, it proposes the next step to the cluster group. After a crash it resumes from what the ring says.
+//! A *place* is one partition of one bucket.
 //!
 //! ```text
 //! target:  copies ──Join──▶ takes writes, catches up ──Switch──▶ replica

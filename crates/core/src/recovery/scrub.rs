@@ -33,7 +33,7 @@ const CALLED_PERIOD_MS: u64 = 60_000;
 const SAVE_PERIOD_MS: u64 = 30_000;
 /// The pause after a boot, and that between saves, is at most the period divided by this.
 const PERIOD_PARTS: u64 = 100;
-/// A part takes about this long at the rate in force, in milliseconds.
+/// A *part*, what the store verifies for one request, takes about this long at the rate in force, in milliseconds.
 const PART_MS: u64 = 250;
 /// Least bytes of a part.
 const PART_BYTES_MIN: u64 = 4 << 10;
@@ -74,9 +74,11 @@ enum Discard {
 pub(crate) struct Scrub {
     /// A pass begins this long after the one before began.
     period_ms: u64,
+    /// What is stored, so that a pass resumes after a restart.
     memory: ScrubMemory,
     progress: ScrubProgress,
     deadline: Deadline,
+    /// The store request for the current part, and when it was made.
     asked: Option<(Token, Time)>,
     due: Time,
     saved_at: Time,
@@ -177,7 +179,8 @@ impl Scrub {
         }
     }
 
-    /// Handles a store reply, and returns the places to pull now.
+    /// Handles a store reply, and returns the places (each one partition of one bucket) to pull from other replicas
+    /// now.
     ///
     /// # Errors
     /// Returns the reply if it is not for the scrub.

@@ -1,6 +1,8 @@
-//! Actor epochs: the identity under which this node stamps dots, none of which may be stamped twice. An epoch survives
-//! a restart only after a clean stop, and if a majority of the peers confirm that nothing happened since. A failed
-//! commit or disk corruption ends it. Contexts never do, since they come from clients.
+//! Gives writes their dots and timestamps ("stamps" them), so that no dot is ever issued twice. A dot is a counter and
+//! an *actor*: this node, its *actor epoch* (a random id, new after a crash), and a *key epoch* (new whenever the node
+//! writes a key whose record has no actor that it may continue). An actor epoch survives a restart only after a clean
+//! stop, and if a majority of the peers confirm that nothing happened since. A failed commit or disk corruption ends
+//! it. A context from a client never does.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::CONTEXT_ENTRIES_MAX;
@@ -17,7 +19,7 @@ const COLLECTED_RANGES_MAX: usize = 100_000;
 /// must not make the counter overflow.
 const COUNTER_MAX: u64 = 1 << 62;
 
-/// Derives from a random actor epoch a successor that is as good as random.
+/// An odd multiplier that derives the next actor epoch from a random one, as good as at random.
 const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Which actor the next dot of a key continues.
@@ -35,14 +37,16 @@ pub(crate) enum Lineage {
 pub struct Stamper {
     node: NodeId,
     actor_epoch: ActorEpoch,
+    /// The last key epoch that was issued.
     key_epoch: u64,
     /// Counter of timestamps, which have no record of their own to count in.
     timestamps: u64,
+    /// Once true, the actor epoch from before the clean stop can't resume.
     has_stamped: bool,
     /// Key epochs of this actor epoch whose record was collected or whose entry was pruned: none of them stamps again.
     collected: Numbers,
-    /// Key epochs that stamped as a fallback. Their dots may be only partly known here, so this node does not continue
-    /// them if it becomes a replica.
+    /// Key epochs used while this node stood in for a replica that was down. Their dots may be only partly known here,
+    /// so this node does not continue them if it becomes a replica.
     as_fallback: Numbers,
     /// This actor epoch has stamped a record of a memory bucket, which no restart preserves.
     stamps_in_memory: bool,

@@ -16,11 +16,13 @@ use crate::base::time::Time;
 
 /// The node counts as under pressure for this long after a request had to wait, so that background work does not flap.
 const PRESSED_MS: u64 = 1_000;
+/// Clients' deadlines are rounded up to multiples of this, in microseconds.
 const SLOT_US: u64 = 16_000;
 /// Bounds on the retry delay that a shed client is told.
 const RETRY_AFTER_MS_MIN: u64 = 100;
 const RETRY_AFTER_MS_MAX: u64 = 5_000;
-/// A forwarded command was admitted by its sender. It never waits here, or two nodes could wait for each other.
+/// So many forwarded commands may run for each client request that may. Further ones are refused: they never wait here,
+/// or two nodes could wait for each other.
 const FORWARDED_PER_RUNNING: usize = 2;
 
 /// The bounds, each named in docs/operations/overload.md.
@@ -229,7 +231,8 @@ impl<R> Admission<R> {
         entry.since.plus_ms(self.waiting_ms_max(entry.since))
     }
 
-    /// A standing queue is no burst, and waiting in it helps nobody, so its time limit is shorter.
+    /// A queue that has not been empty for a while is no burst, and waiting in it helps nobody, so its time limit is
+    /// shorter.
     fn waiting_ms_max(&self, since: Time) -> u64 {
         let is_standing = self
             .standing_since

@@ -24,10 +24,10 @@ const SCRUB_FLOOR: u64 = 512 << 10;
 const GC_DOUBLINGS_MAX: u64 = 3;
 /// The rate of a scrub that is in no hurry, in bytes a second.
 const SCRUB_LEISURE: u64 = 4 << 20;
-/// Removing a record costs its weight divided by this.
+/// Against a rate, removing a record counts as its size divided by this.
 pub(crate) const REMOVAL_PARTS: u64 = 2;
 
-/// A page holds what its work may do in this part of a second.
+/// Work is done in pages of records, sized so that about this many fit into a second at its rate.
 const PAGES_PER_SECOND: u64 = 64;
 /// For a page's size, a record counts as at least so many bytes: small ones cost processor time by their number.
 const PAGE_RECORD_BYTES: u64 = 1 << 10;
@@ -107,7 +107,9 @@ pub(crate) fn microseconds_at(bytes_per_second: u64, bytes: u64) -> u64 {
 /// ```
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Runs {
+    /// `Pace::runs_asked` at the last check.
     seen: u64,
+    /// `Pace::rate_changes` at the last check.
     rates_seen: u64,
     is_going: bool,
     /// The current or last pass has missed nothing that the run asks for.
@@ -189,6 +191,7 @@ pub struct Background {
     /// Transfers replace a replica that is lost.
     pub(crate) restores_redundancy: bool,
     scrub_needs: ScrubNeeds,
+    /// How often the floor of tombstone GC is doubled now.
     gc_doublings: u64,
     /// The backlog of tombstone GC when its floor was last doubled.
     gc_raised_at_records: u64,

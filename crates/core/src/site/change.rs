@@ -1,5 +1,7 @@
 //! Record changes: what a coordinator asks a replica to do to one record, and the result. `available::apply` performs
-//! them.
+//! them. To *stamp* a write is to give it its dot or timestamp. A Redis key's *head* is its record with the empty sort
+//! key; the fields of a hash are further records under it. A *clear* (FLUSHDB) hides all records of a partition up to a
+//! clock reading.
 
 use std::sync::Arc;
 
@@ -18,11 +20,12 @@ pub enum Change {
     TakePut(Arc<Record>),
     /// Stamp a new version.
     Put(Box<PutToStamp>),
-    /// Merge registers whose timestamps were stamped by the operation (Redis updates).
+    /// Merge last-writer-wins registers (value, expiry) that a Redis update has already given timestamps.
     Registers(Registers),
     /// Remove the record if it still hashes to this: then all replicas hold the same.
     Gc(u128),
-    /// Drop the context entries of ended actor epochs, if the record still hashes to this.
+    /// Drop the context entries of actors that can stamp no more (their actor epoch has ended), if the record still
+    /// hashes to this.
     Fold(u128, Arc<ActorEpochs>),
 }
 
@@ -97,7 +100,7 @@ pub enum PutKind {
         /// its client may have retried elsewhere meanwhile, and then deleted the value.
         looked_up: Option<Hlc>,
     },
-    /// `cleared_at` of a partition head.
+    /// Clears the partition, by raising `cleared_at` in the one record that stands for all of it.
     ClearPartition {
         /// No record of the partition that was acknowledged before is above it.
         floor: Hlc,

@@ -46,11 +46,13 @@ pub struct CircuitView {
 
 #[derive(Debug)]
 struct Circuit {
+    /// The unanswered reads, oldest first: operation, attempt number, and when each was sent.
     in_flight: VecDeque<(OpId, u16, Time)>,
     limit: f64,
     decreased_at: Time,
     answered_at: Time,
     connected_at: Time,
+    /// The lowest latency in this window; `floor_before_us` is that of the window before.
     floor_us: u64,
     floor_before_us: u64,
     floor_ends_at: Time,

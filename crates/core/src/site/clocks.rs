@@ -1,5 +1,6 @@
-//! A node's clocks. Its wall clock is unhealthy while it is far from its peers' clocks, and then it neither stamps
-//! writes nor expires keys. Its hybrid clock leaves a high-water mark on disk, from which it resumes after a crash.
+//! A node's clocks. Its wall clock is unhealthy while it is far from its peers' clocks, and then it neither gives
+//! writes dots or timestamps nor expires keys. Its hybrid clock leaves its highest reading on disk (the *mark*), from
+//! which it resumes after a crash.
 
 use super::Site;
 use crate::base::mutants::{Mutant, active};

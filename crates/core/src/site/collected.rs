@@ -1,8 +1,8 @@
 //! The records that tombstone GC has just removed here. Replicas remove them one after the other, so a repair may find
-//! one missing and bring it back. Its old clock would then make the whole partition wait again
+//! one missing and bring it back. A write with so old a clock would restart the grace period of the whole partition
 //! ([`recent_writes`](super::recent_writes)). Ignoring that repair is safe: all replicas have agreed to forget exactly
 //! this record. It is remembered only briefly, because a replica that has missed the agreement keeps it, and all must
-//! hold it again for the next one.
+//! hold it again before they can agree anew.
 
 use std::sync::Arc;
 

@@ -45,6 +45,7 @@ enum State {
 pub struct Damage {
     records: BTreeMap<RecordKey, State>,
     being_repaired: usize,
+    /// Something was found or repaired since `take_due` last ran.
     is_pressing: bool,
     found: u64,
 }
@@ -124,7 +125,7 @@ impl Damage {
     /// True if a record of the same partition key is damaged.
     #[must_use]
     pub(crate) fn is_known_under(&self, key: &RecordKey) -> bool {
-        // Names are in the order of their bytes, and that without a sort key is the first.
+        // Names are in the order of their bytes, and the name without a sort key comes first.
         let group = key.with_sort_key(&[]);
         let first = self.records.range(&group..).next();
         first.is_some_and(|(found, _)| found.as_bytes().starts_with(group.as_bytes()))

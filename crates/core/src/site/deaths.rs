@@ -1,6 +1,8 @@
-//! Expected deaths: how many records become garbage when, in each slice of the partitions whose primary replica this
-//! node is. Writes and scans feed the estimate, and it decides only where tombstone GC scans. A slice is due once an
-//! eighth of it is garbage, so collecting a record costs about eight reads however many live beside it.
+//! Estimates where and when records become garbage (*die*, by a delete or an expiry), so that tombstone GC scans only
+//! where that pays. Each *place* (one partition of one bucket) whose primary replica this node is has one or more
+//! *slices*, ranges of key hashes, each with a histogram that writes and scans feed. A slice is *due* for a scan once
+//! an eighth of it is garbage, so collecting a record costs about eight reads however many live beside it. A Redis
+//! key's *head* is its record with the empty sort key; the fields of a hash are further records under it.
 
 use bytes::Bytes;
 
@@ -17,7 +19,7 @@ use crate::site::Site;
 
 /// An expired head hides its fields, but an earlier PERSIST may still be in flight for this long, in milliseconds.
 pub(crate) const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
-/// A slice is due once this part of its bytes is garbage.
+/// A slice is due once its garbage is at least its bytes divided by this.
 const GARBAGE_PART: u128 = 8;
 /// A slice with less garbage waits for as long as a scan of all slices would take at this rate.
 const DELAY_BYTES_PER_SECOND: u64 = 1 << 20;
@@ -120,6 +122,7 @@ struct Expected {
 pub(crate) struct Covered {
     place: Place,
     partitions: Partitions,
+    /// For each slice, its estimate from before the scan; `None` if the scan skips it.
     before: Vec<Option<Slice>>,
 }
 
@@ -216,6 +219,7 @@ impl Deaths {
         }
     }
 
+    /// Keeps ordinary scans out of a place until then.
     pub(crate) fn rest(&mut self, place: Place, until: Time) {
         if let Some(expected) = self.places.get_mut(&place) {
             expected.rests_until = expected.rests_until.max(until);

@@ -1,4 +1,5 @@
-//! The events that drive an operation: replies, lost connections and timers.
+//! The events that drive an *operation*, the state machine that coordinates one command on an available bucket:
+//! replies, lost connections and timers.
 
 use crate::base::id::NodeId;
 use crate::model::key::RecordKey;

@@ -1,6 +1,7 @@
 //! Deduplication of forwarded commands: a duplicate or late message must not run a command twice. A command is
-//! remembered for longer than its session token is valid, so a forgotten one can't be accepted. Each node numbers its
-//! forwards to a peer consecutively, from a random start at every boot, so any number of them takes little memory.
+//! remembered for longer than its session token (a number that the receiver issues and rotates) is valid, so a
+//! forgotten one can't be accepted. Each node numbers its forwards to a peer consecutively, from a random start at
+//! every boot, so any number of them takes little memory.
 
 use crate::base::id::NodeId;
 use crate::base::limits::FORWARD_GAPS_MAX;

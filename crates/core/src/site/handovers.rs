@@ -1,7 +1,7 @@
-//! Graceful handover of the primary replica, which runs a partition's updates (`APPEND`, `HSET`). An update in flight
-//! when the primary changes ends `unknown`, so the primary proposes that step itself, after holding back new updates
-//! and draining the others. No guarantee rests on this: if the primary takes too long, another replica proposes the
-//! step.
+//! Graceful handover of a partition's primary replica, which runs its updates (`APPEND`, `HSET`). The primary changes
+//! by a *step* of a partition move, which some node proposes to the cluster group. An update in flight at that moment
+//! ends `unknown`, so the primary proposes that step itself, after holding back new updates and draining the others. No
+//! guarantee rests on this: if the primary takes too long, another replica proposes the step.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ const TIMEOUT_MS: u64 = 1_000;
 /// The partitions whose next step gives them another primary replica.
 #[derive(Debug)]
 pub struct Handovers {
-    /// Since when the step is ready, by place and epoch.
+    /// Since when the step is ready, by partition and that partition's version in the ring (its epoch).
     since: BTreeMap<(PartId, u64), Time>,
     /// How long updates and the other replicas wait for a step, in milliseconds. With 0 nobody waits.
     pub timeout_ms: u64,

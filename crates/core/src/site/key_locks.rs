@@ -1,4 +1,6 @@
 //! Per-key locks: read-modify-writes of one key are serialized at their replica, or each would miss the other's write.
+//! The holder may *coalesce* waiting updates: run them with its own, in one commit. A lock is named by `group`, the
+//! prefix that all records of one key share.
 
 use std::collections::VecDeque;
 

@@ -8,7 +8,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::ELECTION_TIMEOUT_MS;
 
-/// The sender's clock is followed in steps of at least so many milliseconds.
+/// A message is noted as a *step* if the sender's clock has advanced by so many milliseconds since the last step.
 const STEP_MS: u64 = 100;
 /// A link lags if it has brought no step for so long, in milliseconds. That is noticed before a call is resent.
 const LAG_MS: u64 = 250;
@@ -49,8 +49,9 @@ impl LinkProgress {
         self.steps.push_back(Step { sent_ms, arrived_at });
     }
 
-    /// Call this while bytes arrive. If the link lags, returns the earliest start of a silence that the lag excuses. A
-    /// silence that began earlier has lasted for an election timeout by the peer's own clock.
+    /// Call this while bytes arrive. If the link lags, returns a time: a timer that has waited for the peer only since
+    /// then should be extended, as the lag explains the silence. A silence that began earlier has lasted for an
+    /// election timeout by the peer's own clock.
     pub(crate) fn lag_excuses_since(&self, now: Time) -> Option<Time> {
         let (first, last) = self.steps.front().zip(self.steps.back())?;
         let since = if active(Mutant::LagExcusesForEver) {

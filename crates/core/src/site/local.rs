@@ -1,4 +1,6 @@
 //! Local work items: what the parts of a node ask of one another within a step, and who awaits an operation's outcome.
+//! A *step* is the handling of one input, and an *operation* is the state machine of one command. A *fallback* is a
+//! node that takes writes for a replica that is down, and keeps them as hints.
 
 use std::sync::Arc;
 

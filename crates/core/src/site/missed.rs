@@ -1,7 +1,7 @@
 //! The names of the records that this node wrote while another replica could not take them. With them anti-entropy
 //! sends just those records. Merkle trees would find them too, but only by reading every leaf that holds one, which has
 //! a thousand records at a billion keys. So nothing relies on the names: they are lost at a restart, and beyond a
-//! bound.
+//! bound. A *place* is one partition of one bucket.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,8 @@
 //! The shared context of a node's protocols: its clocks, ring, buckets and peers, the effects that it asks for, and the
-//! replies queued for local operations. It makes no decisions.
+//! replies queued for local operations. It makes no decisions. A *place* is one partition of one bucket. To *stamp* a
+//! write is to give it its dot or timestamp. An *actor epoch* is the identity under which the node does that. A
+//! *fallback* is a node that takes writes for a replica that is down, and keeps them as hints. A *step* is the handling
+//! of one input.
 
 pub(crate) mod actor;
 pub mod admission;
@@ -146,7 +149,7 @@ pub struct Site {
     pub out: Outbox,
     /// Whether each local replica is complete.
     pub replica_states: ReplicaStates,
-    /// GC generations.
+    /// How far tombstone GC has come in each place, as numbered rounds (generations).
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// How long all replicas must have held a dead record before it is collected, in milliseconds.
     pub gc_grace_ms: u64,
@@ -162,8 +165,8 @@ pub struct Site {
     pub context_limits: ContextLimits,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
-    /// This node runs on an older disk and does not know yet what tombstone GC has collected since. It stamps nothing
-    /// and takes no hints.
+    /// This node's disk was restored from an older copy, and the node does not know yet what tombstone GC has collected
+    /// since. It stamps nothing and takes no hints.
     pub is_unsettled: bool,
     clock_healthy: bool,
     clock_error_ms: i64,
@@ -179,6 +182,7 @@ pub struct Site {
     pub(crate) snapshots_given_until: Time,
     /// The removals of replicas that this node has given up share one pace, which allows no further page until then.
     pub(crate) clearing_paid_until: Time,
+    /// The last number that `next_attempt` gave.
     attempts: u16,
     next_token: u64,
 }
@@ -435,7 +439,8 @@ impl Site {
         })
     }
 
-    /// A request names the epoch that it was planned with; the planted bug names the node's newest.
+    /// A request names the partition's epoch (its version in the ring) that it was planned with. The simulator's
+    /// deliberate bug names the node's newest instead.
     fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Routing) -> Epoch) -> Attempt {
         if active(Mutant::EpochOfNode) {
             let epoch = newest(&self.routing);
@@ -469,9 +474,9 @@ impl Site {
         self.generations.get(&(partition, bucket)).copied().unwrap_or_default()
     }
 
-    /// Persists the epoch before the first hint of a place is stored, or a copy begins. A replica that collects under
-    /// this epoch or a later one has this node's promise, or its confirmation that it has cleaned up. So a disk that
-    /// still has that data is an old one.
+    /// Persists a place's epoch (its version in the ring) before this node stores its first hint for it, or begins to
+    /// copy it. Tombstone GC under this epoch or a later one needs this node's promise, or its confirmation that it has
+    /// cleaned up. So a disk that has the data without that promise was restored from an older copy.
     pub(crate) fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
         if own.epoch != epoch {

@@ -1,4 +1,6 @@
-//! The peer table: connections, liveness as the failure detector judges it, session tokens, and clock offsets.
+//! The peer table: connections, liveness as the failure detector judges it, session tokens, and clock offsets. A
+//! *session token* is a random number that a node issues and rotates. Writes to the node must carry a recent one, so a
+//! message that was delayed for long is refused.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +21,8 @@ const WALL_MS_MAX: u64 = 1 << 48;
 #[derive(Debug, Default)]
 struct Peer {
     connected: bool,
-    /// The peer's boot message came on this connection, and its disk is either the one it had or durably marked as
-    /// replaced.
+    /// The peer's boot message came on this connection, and its disk is *verified*: either the one it had, or durably
+    /// marked as replaced.
     introduced: bool,
     /// The peer has accepted this node's disk on this connection, so it answers requests.
     accepting: bool,
@@ -30,6 +32,7 @@ struct Peer {
     unreachable: bool,
     liveness: Liveness,
     since: Time,
+    /// The session token in its last message.
     session: u64,
     /// The ring that its last message named.
     ring_number: u64,
@@ -62,6 +65,7 @@ impl Peer {
 pub struct Peers {
     peers: BTreeMap<NodeId, Peer>,
     session: u64,
+    /// The token before the current one, which is still accepted; 0 if there is none.
     session_before: u64,
     forwards: ForwardsSeen,
     /// Where this boot's forward numbers start; they must not overlap those of another boot.

@@ -1,6 +1,7 @@
-//! Recent writes: proves that this replica has held a record for as long as tombstone GC must wait, without a list of
-//! records. For each partition it keeps the lowest clock of all records written meanwhile, so a record with a lower
-//! clock is none of them. That holds whatever the clocks say: a late hint or an import only lowers the bound.
+//! Proves that this replica has held a record for as long as tombstone GC must wait, without a list of records. For
+//! each *place* (one partition of one bucket) it keeps the lowest clock of all records written meanwhile, so a record
+//! with a lower clock is none of them. That holds whatever the clocks say: a late hint or an import only lowers the
+//! bound. Writes are grouped into windows of time, each of which goes through these states:
 //!
 //! ```text
 //! open ──a sixteenth of the wait──▶ closed ──its commits are answered──▶ settled ──the wait──▶ forgotten
@@ -25,8 +26,9 @@ const TICKS_MS: u64 = 2_000;
 /// Most spans of removed fields for a place in one window. Further ones widen the last.
 const SPANS_MAX: usize = 16;
 
-/// How long a replica must have held a record, in milliseconds: the grace period, and the time from the question about
-/// hints to the last pin. So the grace period was over at all replicas when that question was asked.
+/// How long a replica must have held a record, in milliseconds: the grace period, and an allowance for the last phase
+/// of tombstone GC, from asking the fallbacks whether they have hints until all replicas have confirmed the record. So
+/// the grace period was over at all replicas when that question was asked.
 pub(crate) const fn age_ms(grace_ms: u64) -> u64 {
     grace_ms + grace_ms / 8
 }
@@ -43,7 +45,7 @@ struct Span {
 struct Written {
     /// The lowest of the records' highest clocks.
     lowest: Hlc,
-    /// The last clear of the partition.
+    /// The partition's last *clear* (FLUSHDB), which hides all its records up to this clock.
     cleared: Hlc,
     /// Where fields of hashes were removed.
     removed: Vec<Span>,
@@ -99,8 +101,8 @@ pub(crate) struct Age {
 }
 
 impl Age {
-    /// True if the record with this highest clock was here throughout the wait. A head must also have lost no field
-    /// meanwhile: a copy of the field may be in flight, and only the head would hide it.
+    /// True if the record with this highest clock was here throughout the wait. The head (main record) of a hash must
+    /// also have lost no field meanwhile: a copy of the field may be in flight, and only the head would hide it.
     pub(crate) fn covers(&self, key: &RecordKey, clock: Hlc) -> bool {
         let is_within = |span: &Span| (span.first..=span.last).contains(&key.hash64());
         let has_lost_fields = self.removed.iter().any(is_within) && key.sort_key().is_empty();

@@ -1,6 +1,6 @@
 //! Replica states: how complete this node's data is for each partition of each bucket, as recorded on disk. A replica
 //! without a recorded state counts for no read, whatever the ring says, so neither a new disk nor an old one is trusted
-//! for data it lacks.
+//! for data it lacks. A *place* is one such partition of one bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 

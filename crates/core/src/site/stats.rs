@@ -1,6 +1,6 @@
 //! A node's counters, for metrics.
 
-/// Plain counters, read by the shell when it is scraped.
+/// Plain counters, which the server reads when its metrics are scraped.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Requests begun.
@@ -67,13 +67,13 @@ pub struct Stats {
     pub copied_bytes: u64,
     /// Hints stored for replicas that were down.
     pub hints_kept: u64,
-    /// Puts that this node stamped as a fallback, since no replica could.
+    /// Puts that this node coordinated and kept as hints, since no replica of the key could.
     pub hints_stamped: u64,
     /// Hints refused for lack of space.
     pub hints_refused: u64,
     /// Hints examined to find those that can be sent.
     pub hints_looked_at: u64,
-    /// Hints dropped because this node runs on an older disk.
+    /// Hints dropped because this node's disk was restored from an older copy, or the ring no longer names it for them.
     pub hints_dropped: u64,
     /// Anti-entropy exchanges, completed or aborted.
     pub entropy_exchanges: u64,

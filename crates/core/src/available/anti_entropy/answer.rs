@@ -1,5 +1,6 @@
 //! The responder's side of an anti-entropy exchange: reports which digests differ from its own, and sends the records
-//! that differ. It keeps no state between requests except the page being read.
+//! that differ. It keeps no state between requests except the page being read. A *listing* is the last phase of an
+//! exchange, in which the names and hashes of records are compared page by page.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ const ANSWERS_MAX: usize = 64;
 struct Asked {
     node: NodeId,
     op: OpId,
+    /// The names and hashes of the peer's records, sorted.
     entries: Vec<(RecordKey, u128)>,
 }
 

@@ -1,5 +1,6 @@
 //! The descent through two replicas' Merkle trees, one request at a time. It compares roots (twice, so that writes in
-//! flight can land), then blocks and leaves, and yields runs of leaves that differ.
+//! flight can land), then blocks and leaves, and yields runs of leaves that differ. Those are then *listed*: compared
+//! record by record.
 
 use std::collections::VecDeque;
 

@@ -1,6 +1,6 @@
-//! The initiator's side of an exchange with one peer. Where roots are not equal, it first replays the writes that the
-//! peer is known to have missed. Then it descends to the leaves that still differ, and lists several runs of them at a
-//! time.
+//! The initiator's side of an anti-entropy exchange with one peer. Where roots are not equal, it first replays the
+//! writes that the peer is known to have missed. Then it descends to the leaves that still differ, and *lists* them
+//! (compares their records), several runs of neighbouring leaves at a time.
 //!
 //! ```text
 //! roots ──differ──▶ pause ──▶ roots ──differ──▶ replay ──▶ blocks ──▶ leaves ──▶ pages of keys ──▶ merge, send

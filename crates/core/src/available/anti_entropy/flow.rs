@@ -1,5 +1,6 @@
-//! Flow control of an exchange: its pace, its window of pages in flight, and the repairs that are not durable yet. The
-//! window starts at one page and grows with each that succeeds, so a replica that takes nothing is sent little.
+//! Flow control of an anti-entropy exchange with one peer: its pace, its window of pages in flight, and the repairs
+//! that are not durable yet. The window starts at one page and grows with each that succeeds, so a replica that takes
+//! nothing is sent little.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -140,8 +141,9 @@ impl Flow {
         Some(attempt.op)
     }
 
-    /// A write with an operation id replaces no damaged record, which one replica's state must not do. Its number is 0,
-    /// since a client's put, which may prune a context, counts from 1.
+    /// Registers a repair. It gets an operation id, because a write without one may replace a damaged record, and one
+    /// replica's state is not enough for that. Its attempt number is 0: numbers from 1 mark a client's put, which may
+    /// prune a context.
     fn begin_write(&mut self, records: &Records, site: &mut Site) -> Option<Attempt> {
         let epoch = site.routing.epoch_at(site.routing.place_of(&records.first()?.0));
         site.stats.entropy_keys_repaired += records.len() as u64;

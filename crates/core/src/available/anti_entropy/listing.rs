@@ -1,5 +1,6 @@
-//! The comparison of a run of differing leaves, page by page: this node sends the names and hashes of its records, and
-//! the peer answers with its own that differ. Records are only ever merged, and only if that changes something.
+//! The comparison of a run of neighbouring Merkle leaves that differ, page by page: this node sends the names and
+//! hashes of its records, and the peer answers with its own that differ. Records are only ever merged, and only if that
+//! changes something.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -28,9 +29,12 @@ const ENTRY_BYTES: usize = 20;
 /// What a peer answers to a list of keys.
 #[derive(Debug)]
 pub(super) struct Answered {
+    /// The peer has compared only the names below this; `None` if it has compared all.
     pub(super) complete_up_to: Option<Bytes>,
     pub(super) records: Records,
+    /// Listed records that the peer lacks.
     pub(super) missing: Vec<RecordKey>,
+    /// The peer could not read its page.
     pub(super) failed: bool,
 }
 

@@ -1,5 +1,5 @@
 //! The replay of missed writes: reads the records whose names this node has noted for a peer, and sends their present
-//! state. It costs the same for each record, however many the partition has.
+//! state. It costs the same for each record, however many the partition has. A *place* is one partition of one bucket.
 
 use std::collections::BTreeMap;
 

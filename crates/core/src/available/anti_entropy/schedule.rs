@@ -1,5 +1,6 @@
 //! Anti-entropy scheduling: when this node builds ("counts") its Merkle trees, and with whom it compares them. Ranges
-//! known to differ go first, then every peer and partition in turn, at the pace of `Work::AntiEntropy`.
+//! known to differ go first, then every peer and partition in turn, at the pace of `Work::AntiEntropy`. A *dirty* range
+//! is one known to differ. A *run* is a full pass that an operator has asked for.
 //!
 //! ```text
 //! idle ──every 5 s, when a peer comes up, or asked for──▶ round: dirty ranges, then all peers ──one at a time──▶ idle
@@ -64,6 +65,7 @@ pub struct AntiEntropyProgress {
 pub(crate) struct AntiEntropy {
     random: Random,
     op: u64,
+    /// The store's read of a page for a tree, while it is under way.
     counting: Option<Token>,
     count_due: Time,
     round_at: Time,
@@ -73,6 +75,7 @@ pub(crate) struct AntiEntropy {
     rounds: u16,
     /// The peers that are far behind, and can't be asked.
     away: Vec<NodeId>,
+    /// The exchanges that this round has yet to begin.
     left: VecDeque<(NodeId, TreeSet, Vec<PartitionId>)>,
     exchange: Option<Exchange>,
     answers: Answers,

@@ -1,6 +1,6 @@
 //! Batches: several commands in one request, with no atomicity. Items on one key run in order, each after the previous
 //! one has its outcome. Items on different keys overlap, a few at a time, so that other requests to this node and its
-//! peers get a turn between them.
+//! peers get a turn between them. A *clear* (FLUSHDB) and an import run as batches too, with items for each partition.
 
 use std::collections::VecDeque;
 
@@ -41,6 +41,7 @@ enum Kind {
 #[derive(Debug)]
 pub(crate) struct Batching {
     meta: Meta,
+    /// Each item's command, until it starts.
     waiting: Vec<Option<Command>>,
     /// For each item, the next one on the same key.
     next_on_key: Vec<Option<usize>>,
@@ -49,6 +50,7 @@ pub(crate) struct Batching {
     outcomes: Vec<Option<Outcome>>,
     /// For each item, whether it may have written. If so, its outcome is never dropped to free memory.
     may_write: Vec<bool>,
+    /// How many items have no outcome yet.
     left: usize,
     /// The bytes that reads have found, which count against the memory budget.
     found_bytes: usize,

@@ -20,6 +20,7 @@ const COALESCED_MAX: usize = 256;
 const WEIGHT_MAX: usize = 64 << 10;
 /// Most bytes of a string that all of them together copy in one step.
 const COPIED_BYTES_MAX: usize = 4 << 20;
+/// What a field counts for beside its payload.
 const FIELD_BYTES: usize = 32;
 /// By how much an update's deadline may exceed that of the leader, whose deadline it then shares.
 const DEADLINE_SLACK_MS: u64 = 1_000;
@@ -185,7 +186,8 @@ impl CoalescedUpdates {
         had_any
     }
 
-    /// A planted bug: the updates are answered before their commit is durable anywhere.
+    /// A deliberate bug that the simulator must catch: the updates are answered before their commit is durable
+    /// anywhere.
     pub(crate) fn tell_too_early(&mut self, site: &mut Site) {
         if active(Mutant::CoalescedAnsweredEarly) {
             self.tell(&Ok(Answered::default()), site);

@@ -2,8 +2,8 @@
 //! the lister's digest is that of a quorum, its answer is that quorum's merge. Otherwise the caller merges the records,
 //! which also repairs them, and follows a change of the ring.
 //!
-//! A summary costs a replica as much as reading the range, so only a quorum is asked at first. The others are *spares*:
-//! they are asked if one of those fails, disagrees or is late.
+//! A *summary*, either kind of answer, costs a replica as much as reading the range, so only a quorum is asked at
+//! first. The others are *spares*: they are asked if one of those fails, disagrees or is late.
 
 use smallvec::SmallVec;
 
@@ -54,7 +54,9 @@ pub(crate) struct DigestRound {
     lister: NodeId,
     /// Reachable replicas that have not been asked.
     spares: SmallVec<[NodeId; 3]>,
+    /// The lister's answer, once it has come.
     listed: Option<(ReadAnswer, Summary)>,
+    /// Digests that wait to be compared with the lister's.
     digests: SmallVec<[(NodeId, u128); 3]>,
     /// Counts the replicas whose records a merge would count.
     heard: Tally,

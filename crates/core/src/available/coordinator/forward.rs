@@ -34,14 +34,18 @@ use crate::site::silence::Wait;
 pub(crate) struct Forwarding {
     meta: Meta,
     command: Command,
+    /// The replicas that have not been tried, best first.
     candidates: VecDeque<NodeId>,
-    /// Who may stamp it when no replica would, best first; this node may be one of them.
+    /// The nodes that may take the write as a hint when no replica would run it, best first; this node may be one of
+    /// them.
     fallbacks: VecDeque<NodeId>,
+    /// The node that was asked last is a fallback.
     asks_fallback: bool,
     /// The node whose answer is awaited; `None` before the first send.
     wait: Option<Wait>,
+    /// How many replicas the key has.
     n: u8,
-    /// The epoch of the key's partition when the replicas were looked up.
+    /// The epoch (version in the ring) of the key's partition when the replicas were looked up.
     epoch: Epoch,
     /// Set if the replica is on another ring than this node; the command is then planned anew.
     other_ring: OtherRing,

@@ -1,6 +1,6 @@
 //! Import: merges whole exported records at w replicas, those of a partition with one read and one write. Dots,
 //! contexts and expiry are kept, so importing is idempotent. In last-writer-wins buckets, what was deleted or cleared
-//! since is stamped anew, so that a backup restores what it holds. A record is untrusted input: merged with the
+//! since gets a new timestamp, so that a backup restores what it holds. A record is untrusted input: merged with the
 //! existing one it may not exceed the limits of a put, and a clock in the future is not taken over, since a later `DEL`
 //! of a hash would not hide such a field.
 //!
@@ -164,7 +164,8 @@ impl Importing {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
         }
-        // A head among the imported records hides its fields just as a stored one does. It sorts before them.
+        // The head (main record) of a hash among the imported records hides its fields just as a stored one does. It
+        // sorts before them.
         let mut brought_head: Option<(RecordKey, Hlc)> = None;
         for (key, record) in &mut self.records {
             let mut cleared_at = merged.cleared_at(key);

@@ -221,7 +221,8 @@ impl KeyRanges {
         Ok(())
     }
 
-    /// What to ask of the lister; `None` if the records are needed. A strict scan may have to write them back.
+    /// What to ask of the one replica that sends more than a digest; `None` if the records are needed. A strict scan
+    /// may have to write them back.
     fn detail(&self, site: &Site) -> Option<Detail> {
         let may_summarize =
             site.routing.ring().cluster().has_feature(features::UPKEEP) || active(Mutant::UpkeepAssumed);
@@ -251,6 +252,7 @@ impl KeyRanges {
     }
 }
 
+/// The first partition after `first` that the round can't include; `None` if it reaches to the end of the bucket.
 fn end_of_window(
     first: PartitionId,
     replicas: &Replicas,

@@ -1,5 +1,6 @@
 //! Key scans: one page of a bucket's keys in ring order, or their count. The records of each [range](super::key_ranges)
-//! are filtered. A page ends when it is full or when enough was read for it, and says where the next one begins.
+//! are filtered. A page ends when it is full or when enough was read for it, and says where the next one begins. A
+//! Redis key's *head* is its record with the empty sort key; the fields of a hash are further records under it.
 
 use std::sync::Arc;
 
@@ -47,6 +48,7 @@ pub(crate) struct Walking {
     items: Vec<KeyItem>,
     counted: u64,
     bytes: usize,
+    /// The hash of the last record that was looked at.
     last_hash: u64,
     /// Nothing before this name is returned. If it is inside a hash, the hash's head is read first, alone.
     begin: Bytes,

@@ -1,4 +1,5 @@
-//! Listings: the sort keys of one partition key, page by page in byte order, merged from r replicas.
+//! Listings: the sort keys of one partition key, page by page in byte order, merged from r replicas. A Redis key's
+//! *head* is its record with the empty sort key; the fields of a hash are further records under it.
 
 use std::sync::Arc;
 

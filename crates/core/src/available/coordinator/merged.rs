@@ -1,4 +1,6 @@
-//! Merged read replies: the records of all replicas that answered, and the clears (FLUSHDB) of the partitions read.
+//! Merged read replies: the records of all replicas that answered, and the clears (FLUSHDB) of the partitions read. A
+//! clear hides every record up to its clock. It is kept in the partition's *head*, a record that stands for the whole
+//! partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -144,7 +146,7 @@ impl ReadPlaces {
     }
 }
 
-/// A record of which a replica holds nothing.
+/// An empty record of the bucket's kind, which replaces a damaged one of which no replica holds anything.
 pub(super) fn empty_record(key: &RecordKey, site: &Site) -> Option<Arc<Record>> {
     let record = match site.catalog.bucket(key.bucket())?.conflict {
         Conflict::Siblings => Record::Siblings(SiblingsRecord::default()),
@@ -153,7 +155,7 @@ pub(super) fn empty_record(key: &RecordKey, site: &Site) -> Option<Arc<Record>> 
     Some(Arc::new(record))
 }
 
-/// The planted bug: what has expired is written back as if it never would.
+/// A deliberate bug that the simulator must catch: what has expired is written back as if it never would.
 pub(super) fn revived((key, record): (RecordKey, Arc<Record>), wall: Wall) -> (RecordKey, Arc<Record>) {
     let mut record = (*record).clone();
     match &mut record {

@@ -49,9 +49,9 @@ pub(crate) enum Operation {
     Update(Box<update::Updating>),
     /// Redis reads.
     View(Box<view::View>),
-    /// Sort keys of a key.
+    /// Listings of the sort keys under one partition key.
     List(Box<list::Listing>),
-    /// Keys of a bucket.
+    /// Scans and counts of a bucket's keys.
     Keys(Box<keys::Walking>),
     /// Several commands.
     Batch(Box<batch::Batching>),

@@ -1,5 +1,5 @@
-//! Quorum writes: a put or delete, coordinated by a replica of its key or a fallback. Stamps the new version, sends the
-//! whole record to the other replicas while the local commit syncs, and answers once w replicas hold it durably.
+//! Quorum writes: a put or delete, coordinated by a replica of its key or a stand-in (*fallback*). *Stamps* the version
+//! with a dot or timestamp, replicates the record during the local sync, and answers once w replicas hold it durably.
 //!
 //! ```text
 //! (reads first: request ids, Redis SET on siblings) ─▶ stamping ─▶ spreading ─w durable─▶ answered
@@ -45,11 +45,14 @@ pub(crate) struct Putting {
     command: command::Put,
     /// Set if this node is no replica of the key, and stamps as the fallback for this one.
     fallback_for: Option<NodeId>,
+    /// The hash of what the client asked for, by which a retry is recognized.
     body: u64,
     expires_at: Option<Wall>,
+    /// What the read before the put has found.
     base: Option<Arc<Record>>,
+    /// The put's timestamp must be above this.
     floor: Hlc,
-    /// 1, plus one for each time the put was outbid and stamped again.
+    /// 1, plus one for each time the put was *outbid* (a replica held a greater timestamp) and stamped again.
     attempt: u16,
     stamped: Stamped,
     stage: Stage,
@@ -417,7 +420,7 @@ impl Putting {
         }
     }
 
-    /// The whole record; the planted bug sends only the new version.
+    /// The whole record; the simulator's deliberate bug sends only the new version.
     fn as_sent(&self, record: Arc<Record>) -> Arc<Record> {
         if active(Mutant::OnlyNewVersionSent)
             && let (Record::Siblings(whole), Stamped::Dot(dot, _)) = (&*record, &self.stamped)
@@ -494,7 +497,7 @@ pub(crate) fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<
     Some(site.routing.replicas_at(hash, bucket))
 }
 
-/// Checks a put's target, which for a partition head is the partition's number.
+/// Checks a put's target, which for the clear (FLUSHDB) of a partition is the partition's number.
 ///
 /// # Errors
 /// As `validate::plan`.

@@ -1,5 +1,5 @@
-//! Single-replica fast path for puts: a stamped last-writer-wins put whose only replica is this node waits for its
-//! commit and nothing else. Its outcomes are the same as those of [`super::put`].
+//! Single-replica fast path for puts: a last-writer-wins put that already has its timestamp and whose only replica is
+//! this node waits for its commit and nothing else. Its outcomes are the same as those of [`super::put`].
 
 use crate::available::coordinator::lifecycle::OperationProgress;
 use crate::available::coordinator::put::check;

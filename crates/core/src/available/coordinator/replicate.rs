@@ -1,6 +1,7 @@
-//! Write replication with a sloppy quorum: sends records of one partition to the other replicas in parallel
-//! with the local commit, until w hold them durably. A fallback takes a hint for each unreachable replica, unless the
-//! write is `strict`. After a ring change replicas refuse the records, and the coordinator plans anew.
+//! Write replication with a sloppy quorum: sends records of one partition to the other replicas in parallel with the
+//! local commit, until w hold them durably. A *fallback*, the next node on the ring, takes a hint for each unreachable
+//! replica, unless the write is `strict`. After a ring change replicas refuse the records, and the coordinator plans
+//! anew.
 
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::site::event::Event;
 /// How often one replica may say that our session token is too old.
 const SESSION_RETRIES_MAX: u8 = 3;
 
-/// Who stamped the records, and who else may count for them.
+/// Who gave the records their dots or timestamps, and who else may count for them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StampedBy {
     /// A replica.
@@ -59,6 +60,7 @@ pub(crate) struct Replication {
     stamped_by: StampedBy,
     records: Vec<(RecordKey, Arc<Record>)>,
     tally: Tally,
+    /// How often each node has refused this node's session token as too old.
     retries: SmallVec<[(NodeId, u8); 3]>,
     /// Unused fallbacks, best first.
     fallbacks: SmallVec<[Replica; 3]>,
@@ -66,8 +68,11 @@ pub(crate) struct Replication {
     hired: SmallVec<[(NodeId, NodeId); 2]>,
     /// Nodes at which these records won: whatever they stamp from then on has seen them.
     taken_by: SmallVec<[NodeId; 3]>,
+    /// The greatest timestamp that has beaten these records without having seen them.
     outbid: Option<Timestamp>,
+    /// Being outbid is accepted, and no longer reported.
     yields: bool,
+    /// How many replicas have refused because their disk is full.
     full: u8,
     other_ring: OtherRing,
     busy: BusyReplicas,

@@ -1,6 +1,8 @@
 //! Read-modify-write of a Redis key, at its first healthy replica: take the key's lock, read at quorum, compute, commit
 //! head and fields in one batch while replicating them, and answer once w replicas hold them durably. Updates of the
-//! same kind that wait for the lock are coalesced with it (`coalesced.rs`).
+//! same kind that wait for the lock are coalesced with it (`coalesced.rs`). A Redis key's *head* is its record with the
+//! empty sort key; the fields of a hash are further records under it. An update is *outbid* if a replica holds a
+//! greater timestamp that its read missed; it is then computed again.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -41,13 +43,16 @@ pub(crate) struct Updating {
     plan: CheckedTarget,
     read_size: QuorumSize,
     write_need: Need,
+    /// The name of the key's lock: the prefix that all its records share.
     group: Bytes,
     want: Want,
+    /// This update's own reply, held until the commit ends.
     share: CoalescedFate,
     coalesced: CoalescedUpdates,
     earlier: Earlier,
     /// The first and last timestamps of the current attempt.
     stamped: Option<(Timestamp, Timestamp)>,
+    /// New timestamps must be above this.
     floor: Hlc,
     attempt: u16,
     gathered: Option<Box<Gathering>>,
@@ -317,7 +322,7 @@ impl Updating {
             return self.answer(gathering.round.answered(), site);
         }
         self.coalesced.tell_too_early(site);
-        // The first round that found a record found it as the update was computed.
+        // If several rounds have read a record, the first one's state is taken: the update was computed on it.
         let found = gathering.records.iter().rev();
         let found: BTreeMap<_, _> = found.map(|(key, record)| (key, record)).collect();
         let written = writes.into_iter().map(|(sort, registers)| {
@@ -358,7 +363,7 @@ impl Updating {
                 }
                 Changed::Unchanged { record: None, .. } | Changed::Removed => {}
                 Changed::Refused(failure) => return self.fail(failure.cause, Certainty::Unknown, site),
-                // Updates are looked up by what they read, so only puts are passed.
+                // `Passed` concerns only puts with a request id, so an update never gets it.
                 Changed::Passed(_) | Changed::NotHere => return self.hand_over(site),
             }
         }

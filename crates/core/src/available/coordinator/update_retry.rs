@@ -11,6 +11,7 @@ use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::Gathered;
 
+/// What the earlier attempts of one update have read and written.
 #[derive(Debug, Default)]
 pub(crate) struct Earlier {
     /// The first and the last timestamp that each attempt stamped with. Nothing else is stamped by this node meanwhile.

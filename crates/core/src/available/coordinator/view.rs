@@ -1,4 +1,5 @@
-//! Quorum read of a Redis key: its head, and as many of its fields as the command needs.
+//! Quorum read of a Redis key: its *head* (the record with the empty sort key), and as many of its fields as the
+//! command needs.
 
 use std::sync::Arc;
 
@@ -24,6 +25,7 @@ pub(crate) struct View {
     meta: Meta,
     want: Want,
     gathering: Gathering,
+    /// The client has its answer; further replies serve only read repair.
     replied: bool,
 }
 

@@ -11,7 +11,7 @@ pub(crate) enum Shown<'a> {
     /// Nothing: no record, a tombstone, or one that has expired or was cleared.
     Nothing,
     Value(&'a Value),
-    /// The head of a hash.
+    /// The main record of a hash, whose fields are further records.
     HashHead,
 }
 
@@ -28,7 +28,8 @@ pub(crate) fn shown(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Shown<'_
     }
 }
 
-/// What a read of this record shows. `cleared_at`: everything of the partition up to it is gone.
+/// What a read of this record shows. `cleared_at`: the clock of the partition's last FLUSHDB, which hides everything up
+/// to it.
 #[must_use]
 pub(crate) fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answered: Answered) -> Found {
     let mut found = Found {

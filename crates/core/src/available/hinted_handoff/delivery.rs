@@ -1,4 +1,6 @@
-//! Hint delivery: hints are sent when their replica is back, resent until it and w replicas hold them, then deleted.
+//! Hint delivery: hints are sent when their replica is back, resent until it and w replicas hold them, then deleted. A
+//! *hint* is a record that this node keeps for a replica that could not take it. A *delivery* is one message of hints,
+//! and a *wave* is the deliveries sent together for one replica. A *run* is a full pass that an operator has asked for.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -1,4 +1,5 @@
-//! Hinted handoff: a fallback stores writes for replicas that could not take them, and delivers them later.
+//! Hinted handoff: a *fallback*, a node that is no replica of the key, stores writes (*hints*) for replicas that could
+//! not take them, and delivers them later.
 //! ```text
 //! write ──merge, durable──▶ stored ──replica is up: send──▶ durable there and at w replicas, unchanged ──▶ deleted
 //!                             ▲── no answer, too few replicas, or a newer write was merged ──┘
@@ -34,8 +35,8 @@ use crate::site::event::Event;
 const PROBE_RECORDS_MAX: usize = 64;
 /// Most records in any other delivery: the replica's thread merges so many in about a millisecond.
 const BATCH_RECORDS_MAX: usize = 250;
-/// A replica is sent several deliveries at once, which share its sync: at most this many, since each is of one
-/// partition.
+/// A replica is sent several deliveries at once, a *wave*, which share its sync: at most this many, since each is of
+/// one partition.
 const WAVE_BATCHES_MAX: usize = 16;
 /// No delivery is added to a wave that has this many records.
 const WAVE_RECORDS_MAX: usize = 1_000;
@@ -90,7 +91,8 @@ struct Hint {
     /// It was on the disk when this node started.
     is_old: bool,
     since: Wall,
-    /// Replicas that have said that they hold `record` durably, and under which epoch of its place.
+    /// Replicas that have said that they hold `record` durably, and under which epoch (version in the ring) of its
+    /// partition.
     confirmed: (Epoch, SmallVec<[NodeId; 3]>),
     /// Tries left in the current run; 0 if the hint was stored after the run began.
     tries_left: u8,
@@ -136,8 +138,10 @@ pub struct HintsFor {
 
 #[derive(Debug)]
 pub struct Hints {
+    /// The hints, by the replica that they are for.
     kept: BTreeMap<NodeId, BTreeMap<RecordKey, Hint>>,
-    /// The last dot that this node stamped as a fallback, by key; at most [`stamp::STAMPED_MAX`].
+    /// The last dot that this node issued for a put that it coordinated as a fallback, by key; at most
+    /// [`stamp::STAMPED_MAX`].
     stamped: BTreeMap<RecordKey, Dot>,
     bytes: usize,
     delivered: u64,

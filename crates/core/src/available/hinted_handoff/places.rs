@@ -48,14 +48,14 @@ impl Hints {
         }
     }
 
-    /// This node runs on an older disk. Its hints may long since have been delivered, deleted and collected by all
-    /// replicas, so it drops those of every place in which tombstone GC has collected anything.
+    /// This node's disk was restored from an older copy. Its hints may long since have been delivered, deleted and
+    /// collected by all replicas, so it drops those of every place in which tombstone GC has collected anything.
     pub(crate) fn drop_old(&mut self, is_collected: impl Fn(Place) -> bool, site: &mut Site) {
         self.drop_if(|place, hint| hint.is_old && is_collected(place), site);
     }
 
-    /// Drops hints of places that don't name this node, since tombstone GC would not ask for them. Either their bucket
-    /// was dropped, or this node delivered them, said so, and now runs on an older disk.
+    /// Drops hints of places in which the ring gives this node no role, since tombstone GC would not ask for them.
+    /// Either their bucket was dropped, or this node delivered them, said so, and now runs on an older disk.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
         let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
         let must_go = |place, hint: &Hint| {

@@ -1,5 +1,7 @@
 //! Writes coordinated by a fallback: a put that no replica can stamp is stamped on top of this node's hint for the key.
 //! The result is an ordinary hint: durable before it counts, visible to reads, and merged into the replica on delivery.
+//! A *fallback* is a node that takes writes for a replica that is down, and keeps them as hints. To *stamp* a write is
+//! to give it its dot or timestamp.
 
 use std::sync::Arc;
 
@@ -21,7 +23,7 @@ use crate::site::event::Event;
 /// When a client may retry a write refused at the hint limit: hints drain once a replica is back.
 const RETRY_AFTER_MS: u32 = 1_000;
 /// Most keys whose last dot is remembered, so that their next put continues from it. Beyond this all are forgotten, and
-/// later puts draw new key epochs, each of which adds an entry to its context.
+/// later puts begin new actors, each of which adds an entry to its key's context.
 pub(super) const STAMPED_MAX: usize = 16_384;
 
 impl Hints {

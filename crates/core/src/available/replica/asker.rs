@@ -13,7 +13,7 @@ pub(crate) struct Asker {
     pub op: OpId,
     /// Which of the operation's reads or writes.
     pub attempt: u16,
-    /// The partition's epoch when the request was planned.
+    /// The partition's epoch (its version in the ring) when the request was planned.
     pub epoch: Epoch,
 }
 

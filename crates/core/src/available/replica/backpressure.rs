@@ -1,6 +1,6 @@
 //! Backpressure at a replica whose disk is backlogged. Replicated writes are refused: the sender retries if it needs
-//! this replica, and anti-entropy brings the rest. Writes to be stamped here wait in order, because no other node has
-//! them yet.
+//! this replica, and anti-entropy brings the rest. Writes that this node coordinates and has yet to *stamp* (give a dot
+//! or timestamp) wait in order, because no other node has them yet.
 
 use crate::available::eligibility::is_fast_enough;
 use crate::available::replica::held::JobId;

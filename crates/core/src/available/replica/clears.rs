@@ -1,6 +1,6 @@
-//! Partition clears (FLUSHDB). A clear hides every record of its partition up to its clock, so it must be stamped above
-//! every acknowledged write, whatever clock stamped that. The first clear since the boot therefore scans the partition
-//! for its highest clock; from then on every write updates that.
+//! Partition clears (FLUSHDB). A clear, kept in the partition's own record (its *head*), hides every record up to its
+//! clock. That must be above every acknowledged write, whichever node's clock gave it its timestamp. The first clear
+//! since the boot therefore scans the partition for its highest clock; from then on every write updates that.
 //!
 //! ```text
 //! unknown ──asked for──▶ counting ──last page──▶ known ──a record is written──▶ known
@@ -32,6 +32,7 @@ struct Clear {
     commit: CommitId,
 }
 
+/// The search for the highest clock in one partition of one bucket, and its result.
 #[derive(Debug)]
 struct ClockScan {
     highest: Hlc,

@@ -1,4 +1,5 @@
-//! A replica's commits: asking the store for one, and answering the jobs that have waited for it.
+//! A replica's commits: asking the store for one, and answering the jobs that have waited for it. A *job* is one read
+//! or write at the local replica.
 
 use crate::available::replica::held::{CommitId, JobId};
 use crate::available::replica::service::{Awaited, Committer, LocalReplica, ReplicaJob};

@@ -1,5 +1,5 @@
-//! The local replica: reads return durable state, replicated writes are merged, and coordinated writes stamp new
-//! versions.
+//! The local replica: reads return durable state, replicated writes are merged, and writes that this node coordinates
+//! get their dots or timestamps.
 
 mod asker;
 mod backpressure;

@@ -1,5 +1,6 @@
 //! Replica reads, which return only durable state. A read that meets a commit in flight takes the state of that moment
-//! and answers once it is durable: whatever was shown must survive a crash.
+//! and answers once it is durable: whatever was shown must survive a crash. A *clear* (FLUSHDB) hides all records of a
+//! partition up to a clock reading. A *place* is one partition of one bucket.
 
 use std::sync::Arc;
 

@@ -1,5 +1,7 @@
 //! The replica's state machine: every read and write of this node's own records, for local operations and peers alike.
-//! It keeps two invariants: whatever it answers is durable, and a write works on the latest state, durable or not.
+//! It keeps two invariants: whatever it answers is durable, and a write works on the latest state, durable or not. A
+//! *job* is one such read or write. To *stamp* a write is to give it its dot or timestamp. A *place* is one partition
+//! of one bucket. A *clear* (FLUSHDB) hides all records of a partition up to a clock reading.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,10 +38,12 @@ use crate::site::{Site, is_of_a_write};
 /// What a store effect was for.
 #[derive(Debug)]
 pub(super) enum Awaited {
+    /// A record that a write needs.
     Load(RecordKey),
     ReadRecord(JobId, RecordKey),
     ReadPage(JobId),
     Commit(CommitId, Committer, Charge),
+    /// A page of the search for a place's highest clock, which a clear needs.
     ClockScan(Place),
 }
 

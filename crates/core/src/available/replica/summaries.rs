@@ -1,4 +1,5 @@
-//! A replica's summary of a range. Like any read, it is answered once all that it shows is durable.
+//! A replica's summary of a range: a digest of its records, perhaps with their keys or their count, by which a key scan
+//! finds that replicas agree. Like any read, it is answered once all that it shows is durable.
 
 use crate::available::replica::held::{CommitId, JobId};
 use crate::available::replica::reads::ReadJob;
@@ -12,7 +13,7 @@ use crate::model::storage::{Range, StoreOp};
 use crate::model::summary::{Detail, Summarize};
 use crate::site::Site;
 
-/// The request to the store. The job's answer must have the clears of the range already.
+/// The request to the store. The job's answer must have the clears (FLUSHDB) of the range already.
 pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detail: Detail, site: &Site) -> StoreOp {
     let (partitions, mut clears) = (site.routing.partitions(), Vec::new());
     for &(partition, _, at) in &job.answer.cleared {

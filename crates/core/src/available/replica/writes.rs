@@ -1,5 +1,6 @@
 //! Replica writes: load the records, change them, commit, and answer once the commit is durable (or applied, in
-//! buffered buckets).
+//! buffered buckets). To *stamp* a write is to give it its dot or timestamp. A *place* is one partition of one bucket.
+//! A record is *at hand* if the store can show it without waiting for the disk.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
-//! A batch: records of one place that go through the stages of tombstone GC together, as its primary replica keeps it.
+//! A batch: records of one *place* (one partition of one bucket) that go through the stages of tombstone GC together,
+//! as its primary replica keeps it. Dead records are *collected* (removed). Live ones are *folded*: their contexts drop
+//! the entries of actors that can write no more, since their node has begun another *actor epoch*. To *pin* a batch is
+//! a replica's promise to do that when told, under a number, the *generation*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,9 +56,13 @@ pub(super) enum Kind {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Stage {
+    /// The replicas are asked whether they hold exactly these records.
     Comparing,
+    /// The batch waits out the grace period.
     Aging,
+    /// The nodes that may keep hints are asked whether they have any.
     Clearing,
+    /// The replicas are asked to pin the records.
     Pinning,
 }
 
@@ -63,7 +70,7 @@ pub(super) enum Stage {
 pub(super) struct Batch {
     pub op: OpId,
     pub place: Place,
-    /// The place's epoch when the batch began. The batch is dropped if that changes.
+    /// The place's epoch (its version in the ring) when the batch began. The batch is dropped if that changes.
     pub epoch: Epoch,
     pub replicas: SmallVec<[NodeId; 3]>,
     /// The nodes that may keep hints for the records.
@@ -78,7 +85,9 @@ pub(super) struct Batch {
     pub stage: Stage,
     /// When it began to ask about hints; for aged records, when it last did.
     pub since: Time,
+    /// The nodes that have yet to answer the last question.
     pub waiting: SmallVec<[NodeId; 3]>,
+    /// The indexes of the records that some replica could not confirm.
     pub differing: BTreeSet<u16>,
     /// Some node answered that it can't take part, or that it has hints.
     pub is_refused: bool,

@@ -1,5 +1,7 @@
-//! A replica's check of a batch: does its disk hold exactly these records, and no field under a head among them? The
-//! batch is sorted, so one scan answers that. The scan skips from the end of each page to the next key of the batch.
+//! A replica's check of a batch of records that tombstone GC wants to remove: does its disk hold exactly these records,
+//! and no field under a head among them? The batch is sorted, so one scan answers that. The scan skips from the end of
+//! each page to the next key of the batch. A Redis key's *head* is its record with the empty sort key; the fields of a
+//! hash are further records under it. A *place* is one partition of one bucket.
 
 use std::sync::Arc;
 
@@ -22,9 +24,9 @@ pub(super) struct Question {
     pub asker: NodeId,
     pub op: OpId,
     pub place: Place,
-    /// Above 0: the records are to be pinned.
+    /// Above 0: the replica is to *pin* the records, which is to promise, under this number, to remove them when told.
     pub generation: u64,
-    /// The records must have been here for the whole wait.
+    /// The records must have been here for the whole grace period.
     pub is_aged: bool,
     pub entries: Vec<(RecordKey, u128)>,
 }

@@ -1,4 +1,6 @@
-//! Dead records, the candidates for tombstone GC: deleted, expired, or hidden by a clear of their key or partition.
+//! Dead records, the candidates for tombstone GC: deleted, expired, or hidden by a clear of their key or partition. A
+//! Redis key's *head* is its record with the empty sort key; the fields of a hash are further records under it. A
+//! *clear* hides everything up to a clock reading: DEL leaves one in the head, and FLUSHDB one for the partition.
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{LwwRecord, Payload, Record};

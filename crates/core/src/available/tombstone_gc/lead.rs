@@ -1,5 +1,6 @@
 //! The leader's side of tombstone GC, run by each partition's primary replica. It takes batches of records through the
-//! stages below, and has them collected or folded. Aged records have waited at the replicas, and begin at `clearing`.
+//! stages below, and has them collected (removed) or folded (their contexts shortened). To *pin* is to promise to do
+//! that when told. *Aged* records have waited out the grace period at the replicas, and begin at `clearing`.
 //!
 //! ```text
 //! found ─all replicas agree─▶ aging ─185 s─▶ clearing ─no hints─▶ pinning ─all have pinned─▶ collected, or folded
@@ -22,7 +23,7 @@ use crate::site::Site;
 const BATCHES_MAX: usize = 256;
 /// How long a batch waits before it asks again whether hints are outstanding, in milliseconds.
 const CLEAR_RETRY_MS: u64 = 10_000;
-/// How long a listed batch waits for nodes with hints, in milliseconds. Then it is dropped.
+/// How long a batch that is not aged waits for nodes with hints, in milliseconds. Then it is dropped.
 const CLEAR_MS_MAX: u64 = 30 * 60 * 1_000;
 /// How soon a batch looks again whether another of its place still pins, in milliseconds.
 const TURN_MS: u64 = 500;
@@ -43,7 +44,8 @@ pub enum Block {
 /// Requests to send.
 pub(super) type Questions = Vec<(NodeId, GcMessage)>;
 
-/// The last message of a place's last batch.
+/// The order to collect or fold the last batch of a place (one partition of one bucket), kept so that it can be
+/// repeated.
 #[derive(Debug)]
 struct Agreement {
     place: Place,
@@ -62,7 +64,8 @@ pub(super) struct Lead {
     /// The actor epochs that nodes last reported. Only saves requests; no decision rests on it.
     actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     blocks: BTreeMap<NodeId, (Block, Time)>,
-    /// Another walk would find more: a collectable batch was dropped, or a collected record was hiding others.
+    /// Another walk over this node's partitions would find more: a collectable batch was dropped, or a collected record
+    /// was hiding others.
     pub(super) has_left_some: bool,
     /// A walk after another grace period would find more.
     pub(super) has_left_young: bool,
@@ -357,8 +360,8 @@ impl Lead {
         self.tell(agreement, site, questions);
     }
 
-    /// A copy of a removed field may be in flight, and only its head hides it. So a head that waits in a list must
-    /// begin its wait again.
+    /// A copy of a removed field may be in flight, and only its head (the hash's main record) hides it. So a head that
+    /// waits in a batch must begin its wait again.
     fn leave_heads_of(&mut self, pinned: &Batch, site: &mut Site) {
         let fields = pinned.records.iter().filter(|record| record.key.is_field());
         let heads = BTreeSet::from_iter(fields.map(|record| record.key.group()));

@@ -1,4 +1,5 @@
-//! Tombstone GC's interface to the local replica and the hints.
+//! Tombstone GC's interface to the local replica and the hints. A *place* is one partition of one bucket. To *fold* a
+//! context is to drop the entries of actors that can write no more.
 
 use std::sync::Arc;
 

@@ -1,6 +1,8 @@
 //! Tombstone GC: a deleted or expired record is removed once every replica holds exactly that record and nothing older
-//! is outstanding anywhere. The same proof lets a live record drop the context entries of ended actor epochs (folding).
-//! Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`.
+//! is outstanding anywhere. The same proof lets a live record drop the context entries of actors that can write no more
+//! (*folding*). Nothing is removed for its age alone. See `docs/internals/tombstone-gc.md`. A *walk* goes over the
+//! *places* (one partition of one bucket each) whose primary replica this node is. A *run* is a series of walks that an
+//! operator has asked for.
 
 mod batch;
 mod check;
@@ -148,7 +150,8 @@ impl TombstoneGc {
         }
     }
 
-    /// An operator's run walks through everything, and again for what it had to leave. Other walks follow the deaths.
+    /// An operator's run walks through everything, and again for what it had to leave. Other walks scan only where
+    /// garbage is expected.
     fn begin_walk_if_due(&mut self, pace: &Pace, site: &mut Site) {
         let now = site.now.time;
         let is_idle = !self.walk.is_walking() && self.lead.is_idle() && self.removals.is_idle();
@@ -418,7 +421,8 @@ fn is_of_this_epoch(asker: NodeId, place: Place, site: &Site) -> bool {
     part.is_some_and(|part| asker == site.id || site.peers.ring_number_of(asker) >= part.epoch)
 }
 
-/// True if a planted bug lets a node collect what has expired by its own clock alone, or fold what it alone holds.
+/// True if a deliberate bug of the simulator lets a node collect what has expired by its own clock alone, or fold what
+/// it alone holds.
 fn decides_alone(kind: Kind) -> bool {
     match kind {
         Kind::Aged | Kind::Listed => active(Mutant::ExpiryDecidedLocally),

@@ -1,6 +1,7 @@
-//! Quarantine of a restored disk. It may hold records that were since deleted and collected everywhere, and merging
-//! them would resurrect them. So before it deals with any peer, the node learns the other replicas' GC generations, and
-//! removes its records of every place whose generation it had not reached.
+//! Quarantine of a restored (*regressed*) disk. It may hold records that were since deleted and collected everywhere,
+//! and merging them would resurrect them. So before it deals with any peer, the node learns the other replicas'
+//! *generations* (numbered rounds of tombstone GC), and removes its records of every *place* (one partition of one
+//! bucket) whose generation it had not reached.
 //!
 //! ```text
 //! regressed ──for every place, a complete replica reported its generation──▶ known ──cleanup is done──▶ settled

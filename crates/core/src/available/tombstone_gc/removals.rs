@@ -1,5 +1,5 @@
-//! Removal of the records that all replicas have agreed on. It goes a chunk at a time, since each record is read on the
-//! node's thread while clients wait.
+//! The last step of tombstone GC: removal of the dead records that all replicas have agreed on. It goes a chunk at a
+//! time, since each record is read on the node's thread while clients wait.
 
 use std::collections::VecDeque;
 
@@ -24,7 +24,7 @@ const AGAIN_MS: u64 = 5;
 #[derive(Debug)]
 struct Chunk {
     place: Place,
-    /// An agreement holds for one epoch only.
+    /// An agreement holds for one epoch (version of the partition in the ring) only.
     epoch: Epoch,
     entries: Vec<(RecordKey, u128)>,
 }

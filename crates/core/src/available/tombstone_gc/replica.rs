@@ -1,6 +1,7 @@
-//! The participant's side of tombstone GC: each replica confirms that it holds exactly the given records, pins them,
-//! and removes them once all replicas have pinned. Its GC generations are durable, so a node whose generation is below
-//! one under which another replica has collected must be running on an older disk.
+//! The participant's side of tombstone GC: each replica confirms that it holds exactly the given records, *pins* them
+//! (promises to remove them when told), and removes them once all replicas have pinned. The rounds in a *place* (one
+//! partition of one bucket) are numbered by *generations*, which are durable. So a node whose generation is below one
+//! under which another replica has collected must have had its disk restored from an older copy.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -29,7 +30,7 @@ const PIN_MS: u64 = 30_000;
 #[derive(Debug)]
 struct Pin {
     lead: NodeId,
-    /// The place's epoch: an agreement holds for one epoch only.
+    /// The place's epoch (its version in the ring): an agreement holds for one epoch only.
     epoch: Epoch,
     generation: u64,
     entries: Vec<(RecordKey, u128)>,

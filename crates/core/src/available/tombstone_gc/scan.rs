@@ -1,5 +1,8 @@
-//! The scan of one place at its primary replica: sorts the records of each page into those that can be collected now,
-//! those that must wait in a list, and those that a later scan will meet.
+//! Tombstone GC's scan of one *place* (one partition of one bucket) at its primary replica. It sorts the dead records
+//! of each page into those proven to have been here for the grace period (*aged*), those that must wait it out in
+//! memory (*listed*), and those that a later scan will meet (*young*). It also finds live records whose long contexts
+//! can be *folded*, which drops actors that write no more. A Redis key's *head* is its record with the empty sort key;
+//! the fields of a hash are further records under it.
 
 use std::sync::Arc;
 
@@ -55,6 +58,7 @@ pub(super) struct Scan {
     pub place: Place,
     /// What is left to read; `None` at the end.
     pub range: Option<Range>,
+    /// The parts of the place in which garbage is expected; the scan skips the others.
     covered: Covered,
     /// The head seen last: fields follow it.
     head: Option<(RecordKey, Arc<Record>)>,
@@ -190,6 +194,7 @@ impl Scan {
 struct Judge {
     proves_age: bool,
     age: Option<Age>,
+    /// The clock of the partition's last FLUSHDB.
     cleared: Hlc,
     wall: Wall,
 }

@@ -1,5 +1,5 @@
 //! The walk of tombstone GC: goes through the partitions whose primary replica this node is, and scans those in which
-//! it expects garbage. While the replicas of one place are asked, it reads in another.
+//! it expects garbage. While the replicas of one *place* (one partition of one bucket) are asked, it reads in another.
 
 use std::collections::VecDeque;
 
@@ -178,7 +178,8 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     away.is_none()
 }
 
-/// Returns the partitions of all buckets whose primary replica this node is, and has their deaths estimated.
+/// Returns the partitions of all buckets whose primary replica this node is, and has the garbage in them estimated from
+/// now on.
 pub(super) fn follow_led_places(site: &mut Site) -> VecDeque<Place> {
     let mut places = VecDeque::new();
     for bucket in site.catalog.iter().filter(|bucket| bucket.mode == Mode::Available) {

@@ -1,6 +1,8 @@
-//! This node's member of a bucket's Raft group: its Raft log, its snapshot transfers and, while it leads, its service.
-//! The leader also drives membership changes: it makes the partition's replicas the voters, and sends the log to the
-//! nodes that are to become replicas.
+//! This node's member of a bucket's Raft group: its Raft log, its snapshot transfers and, while it leads, its
+//! *service*, which runs the clients' jobs. The leader also drives membership changes: it makes the partition's
+//! replicas the voters, and sends the log to the nodes that are to become replicas. A *member id* is a node's identity
+//! in Raft, which it changes when its disk may have forgotten a vote. An *era* names one founding of the group: a new
+//! one begins when it is founded anew after losing its majority.
 
 use std::collections::BTreeMap;
 
@@ -99,8 +101,9 @@ impl GroupMember {
         self.leadership_transfer.observe(&self.raft_log, site.now.time);
     }
 
-    /// Delays the abdication of a leader that a move removes from the group, until the transactions with wide locks
-    /// have finished. It grants no further such locks, so the wait ends with their timeouts at the latest.
+    /// Delays the abdication of a leader that a move removes from the group, until the transactions with wide locks (on
+    /// a range of slots) have finished. It grants no further such locks, so the wait ends with their timeouts at the
+    /// latest.
     fn wait_for_wide_locks(&mut self, site: &mut Site) {
         let has_one = |service: &Service| service.has_wide_transaction(&self.raft_log);
         let waits = !self.raft_log.raft.may_stay() && self.service.as_ref().is_some_and(has_one);
@@ -209,8 +212,8 @@ impl GroupMember {
         }
     }
 
-    /// Does the periodic work, a few times a second: elections, the sweep, dropping dead calls, membership and
-    /// leadership transfer.
+    /// Does the periodic work, a few times a second: elections, the sweep of expired keys, dropping dead calls,
+    /// membership and leadership transfer.
     pub(crate) fn check(&mut self, site: &mut Site) {
         let now = site.now.time;
         if self.raft_log.raft.leader().is_none() && now >= self.election_fails_at {
@@ -378,7 +381,7 @@ impl GroupMember {
         }
     }
 
-    /// When the member next needs a turn.
+    /// When the member next has work to do.
     pub(crate) fn due(&self, settings: &Settings, now: Time) -> Time {
         let service = self.service.as_ref();
         let due = service

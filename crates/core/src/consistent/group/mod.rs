@@ -1,5 +1,8 @@
 //! One group of a consistent bucket at this node: its clients' calls, and the node's member of it if it has one. The
-//! ring decides whether the node becomes a member. It remains one until the leader dismisses it.
+//! ring decides whether the node becomes a member. It remains one until the leader dismisses it. A *call* asks a group
+//! to run a *job*, a batch of commands. A group is *founded* on its first call: the cluster group commits a
+//! *descriptor* that names its first voters and its *era*, which tells this founding from later ones. A *turn* is the
+//! node's work from one `Input::Tick` to the next.
 
 pub(super) mod index_entry;
 pub(super) mod member;
@@ -57,7 +60,7 @@ pub(crate) struct BucketGroup {
     /// A command to propose to the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
-    /// Jobs that the leader's sweep wants run, until the router takes them.
+    /// Jobs that the leader's background upkeep (the sweep) wants run, until the router takes them.
     pub jobs: Vec<Job>,
     /// The size of a majority and the number of replicas, as outcomes report them.
     majority: Answered,
@@ -73,6 +76,7 @@ pub(crate) struct BucketGroup {
     pub used_at: Time,
     /// The group was quiescent after the last event.
     pub was_quiescent: bool,
+    /// When the periodic check runs next.
     pub check_at: Time,
     /// When the group next needs a turn.
     pub due: Time,

@@ -1,6 +1,6 @@
 //! Replica removal: deletes this node's replica of a group, first the log and then the records. A marker stays on disk
-//! in place of the log's head until the last record is gone, so the removal resumes after a restart. It goes at the
-//! pace of transfers.
+//! in place of the log's *head* (its hard state) until the last record is gone, so the removal resumes after a restart.
+//! It goes at the pace of partition moves.
 
 use bytes::Bytes;
 use torc_txn::CopyProgress;
@@ -25,6 +25,7 @@ pub(crate) struct ReplicaRemoval {
     pub token: Option<Token>,
     /// The records from this key on are left; `None` once all are deleted.
     next: Option<Bytes>,
+    /// The pending request removes the marker, which is the last step.
     is_ending: bool,
     page_began_at: Time,
     /// The pace allows the next page from then on.

@@ -1,6 +1,7 @@
 //! The replica status poll, for leader discovery, bootstrap and rescue. From the statuses that a group's nodes report,
 //! decides who leads, who founds the group, and who founds it anew after a majority is lost. The cluster group commits
-//! each founding, so there is one at a time.
+//! each founding, so there is one at a time. Each begins a new *era* of the group. A *member id* is a node's identity
+//! in Raft.
 
 use std::collections::BTreeMap;
 

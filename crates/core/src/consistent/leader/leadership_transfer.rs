@@ -1,5 +1,6 @@
 //! Leadership transfer: decides when a leader hands its group over, and to whom. It does so when it is unfit or slow,
-//! or when its node leads more than its share of the groups (`multi_raft/balance.rs`).
+//! or when its node leads more than its share of the groups (`multi_raft/balance.rs`). A member is *fit* if its disk is
+//! fast and has space, it lacks no records, it reaches all live voters, and its node is not about to stop.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What only the leader of a group does: it queues jobs, runs them, proposes their writes, and hands its role over.
+//! What only the leader of a group does: it queues jobs (batches of commands), runs them, proposes their writes, and
+//! hands its role over.
 
 pub(super) mod disk_shortage;
 pub(super) mod leadership_transfer;

@@ -1,5 +1,5 @@
-//! The leader's write overlay: records that jobs have written and that the store does not show yet. Jobs read through
-//! it, so they see the latest state without waiting for entries to be applied.
+//! The leader's write overlay: records that jobs (batches of commands) have written and that the store does not show
+//! yet. Jobs read through it, so they see the latest state without waiting for entries to be applied.
 
 use std::collections::BTreeMap;
 

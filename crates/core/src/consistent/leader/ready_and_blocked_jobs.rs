@@ -1,8 +1,8 @@
 //! The leader's job queue: decides which job runs next, and parks blocking jobs (such as BLPOP) that wait for an
-//! element.
+//! element. A *call* asks a group to run a *job*, a batch of commands.
 //!
-//! A job that adds elements raises a signal. The jobs that wait for that signal run before any other, the longest wait
-//! first.
+//! A job that adds elements raises a *signal*, a name for what it has added to. The jobs that wait for that signal run
+//! before any other, the longest wait first.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -62,6 +62,7 @@ pub(crate) struct QueuedCall {
     pub from: NodeId,
     pub call: CallId,
     pub job: Job,
+    /// A blocking job waits for an element until then.
     pub wait_ends: Time,
     /// The caller has given up by then, so the job must not begin later.
     deadline: Time,
@@ -98,7 +99,9 @@ pub(crate) struct Queue {
     ready_bytes: usize,
     waiters: BTreeMap<Rank, Waiter>,
     waiting_bytes: usize,
+    /// The waiters under each signal that wakes them, in the order of waking.
     by_signal: BTreeSet<(Bytes, Rank)>,
+    /// The waiters by the time at which their wait ends.
     by_end: BTreeSet<(Time, Rank)>,
     /// Raised signals, each with the rank from which it has yet to wake waiters.
     signals: VecDeque<(Bytes, Rank)>,

@@ -1,10 +1,10 @@
-//! The leader's request path: runs calls on the state machine, proposes their writes and releases their answers. A
-//! service lives for one term.
+//! The leader's request path: runs *jobs* (batches of commands, each brought by a *call*) on the state machine,
+//! proposes their writes and releases their answers. A service lives for one term.
 //!
-//! Jobs run one at a time on the latest records, committed or not. The jobs of one turn form a *round*. Its writes
-//! become one entry, and its answers are sent when that is committed. A round without writes waits until all earlier
-//! entries are committed and a majority has acknowledged a new heartbeat ([`ReadIndex`]). Either way a majority
-//! followed this leader after the jobs had run.
+//! Jobs run one at a time on the latest records, committed or not. The jobs between two ticks of the node (a *turn*)
+//! form a *round*. Its writes become one entry, and its answers are sent when that is committed. A round without writes
+//! waits until all earlier entries are committed and a majority has acknowledged a new heartbeat ([`ReadIndex`]).
+//! Either way a majority followed this leader after the jobs had run.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -40,8 +40,8 @@ const LOOK_AHEAD: usize = 64;
 const LONG_JOB_MS: u64 = 100;
 /// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
 const LONG_LOG_GAP_MS: u64 = 10;
-/// Writers that outrun the expiry sweep owe it extra pieces of work. No further piece begins once they have held up the
-/// next job for this many milliseconds.
+/// When writers outrun the expiry sweep, it does extra pieces of work before their next job. No further piece begins
+/// once they have held up the next job for this many milliseconds.
 const OWED_MS_MAX: u64 = 20;
 
 /// The results of a batch of jobs, which are released together.
@@ -109,7 +109,9 @@ pub(crate) struct Service {
     pub database: Database,
     overlay: Overlay,
     running: Option<Running>,
+    /// How many more steps of the state machine this turn allows.
     steps_left: usize,
+    /// The sweep has done a piece of work since clients were last answered.
     has_swept: bool,
     /// See [`OWED_MS_MAX`].
     owed_until: Time,
@@ -117,9 +119,11 @@ pub(crate) struct Service {
     looked_ahead: u64,
     /// The arrival number of the last queued job whose first record was prefetched into the processor's cache.
     prefetched: u64,
+    /// The round to which jobs are being added.
     gathering: Round,
     /// Provisional answers, which leave without waiting for an entry or a heartbeat: their callers check them later.
     provisional: Round,
+    /// Closed rounds that wait for their entry or heartbeat, oldest first.
     rounds: VecDeque<Round>,
     /// The next entry is not proposed before then.
     next_entry_at: Time,

@@ -1,6 +1,6 @@
 //! Leader balancing: gives each group a preferred leader, so that all nodes lead about equally many. Every node derives
-//! the same assignment from the ring. Each split bucket is balanced by itself, since one may have all the load, and the
-//! whole buckets together.
+//! the same assignment from the ring. Each *split* bucket (one of several Raft groups) is balanced by itself, since one
+//! may have all the load, and the *whole* buckets (one group each) together.
 //!
 //! A node that leads more than its share transfers groups to their preferred leaders. Balancing never moves a group
 //! away from its preferred leader, so it converges whatever the nodes believe about one another.

@@ -1,6 +1,6 @@
-//! Drives this node's coordinator tasks, which work on split buckets from outside their groups: the transactions and
-//! feed requests of its clients, and its background tasks. It makes their calls, wakes them, and answers a client by
-//! its deadline.
+//! Drives this node's coordinator tasks, which work on split buckets (those of several Raft groups) from outside their
+//! groups: the transactions and change feed requests of its clients, and its background tasks. It makes their calls,
+//! wakes them, and answers a client by its deadline. A *call* asks a group to run a *job*, a batch of commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -28,15 +28,18 @@ use crate::site::local::Origin;
 
 /// A transaction that holds no more bytes than this is never refused for lack of memory.
 const SMALL_BYTES_MAX: u64 = 16 << 10;
+/// The error text for a job that certainly had no effect.
 const UNSERVED: &str = "nothing was applied: a group of the bucket has no leader, or its slots stayed locked. Try \
     again; `torc cluster status` names the groups that have stopped";
 
 /// Work that a node does for a group that it leads. No two equal tasks run at the same time.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum BackgroundTask {
+    /// Finishes or cleans up what a transaction has left in the group.
     Recovery(GroupId, RecoveryAction),
     /// Splits the first group, the parent, and fills the second, the child.
     Split(GroupId, GroupId),
+    /// Looks for the slot at which to split the group.
     Measure(GroupId),
 }
 
@@ -68,6 +71,7 @@ pub(crate) struct CoordinatorTasks {
     running: BTreeMap<u64, Running>,
     last_id: u64,
     schedule: BTreeSet<(Time, u64)>,
+    /// The task of each request that may wait, so that it can be abandoned.
     blocking: BTreeMap<RequestId, u64>,
     background: BTreeSet<BackgroundTask>,
     /// The memory that all running tasks hold together.

@@ -52,7 +52,7 @@ impl Index {
         self.calls = self.calls + new.calls - old.calls;
     }
 
-    /// The groups that need a turn now, in the order of their ids.
+    /// The groups that have work to do now, in the order of their ids.
     pub(crate) fn due_at(&self, now: Time) -> Vec<GroupId> {
         let due = self.schedule.iter().take_while(|(due, _)| *due <= now);
         let mut groups: Vec<GroupId> = due.map(|(_, group)| *group).collect();

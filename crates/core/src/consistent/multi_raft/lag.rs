@@ -1,5 +1,5 @@
-//! Lagging links: what a group has sent to that node, or awaits from it, is late but not lost. Sending it again would
-//! only lengthen the lag.
+//! Tells all Raft groups that the link to a node *lags*: its messages wait behind a large one. What a group has sent to
+//! that node, or awaits from it, is then late but not lost. Sending it again would only lengthen the lag.
 
 use crate::base::id::NodeId;
 use crate::consistent::group::BucketGroup;

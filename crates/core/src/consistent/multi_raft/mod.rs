@@ -1,5 +1,7 @@
 //! Multi-Raft: all groups of one node together. Hands each call, message, store reply and timer to its group, shares
-//! the memory budget among the groups, and does the work that spans several of them.
+//! the memory budget among the groups, and does the work that spans several of them. A *call* asks a group to run a
+//! *job*, a batch of commands. A *turn* is the node's work from one `Input::Tick` to the next. A group is *starved*
+//! while it waits for others to free memory.
 
 mod balance;
 mod coordinator_tasks;
@@ -206,7 +208,7 @@ impl Groups {
         self.settings.budget.job_limits(site.routing.ring().cluster())
     }
 
-    /// Era and term, if this node leads a group and serves it.
+    /// The era (which founding of the group it is) and the term, if this node leads a group and serves it.
     #[must_use]
     pub(crate) fn term_led_in(&self, id: GroupId) -> Option<(u64, u64)> {
         let member = self.groups.get(&id)?.member.as_ref()?;
@@ -318,9 +320,10 @@ impl Groups {
         });
     }
 
-    /// Gives members new ids, because this disk is an old one: a peer remembers boots up to number `seen` that the disk
-    /// does not know. A member id that was drawn after those boots has forgotten nothing and is kept. Otherwise a peer
-    /// with outdated knowledge could invalidate the member ids of a majority.
+    /// Gives members new Raft ids, because this disk was restored from an older copy and may have forgotten votes: a
+    /// peer remembers boots up to number `seen` that the disk does not know. A member id that was drawn after those
+    /// boots has forgotten nothing and is kept. Otherwise a peer with outdated knowledge could invalidate the member
+    /// ids of a majority.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {

@@ -1,5 +1,5 @@
-//! Lets the followers of quiescent groups answer stale reads. In place of their heartbeats, each node sends each peer
-//! one report of the groups in which it is still quiescent.
+//! Lets the followers of *quiescent* groups (idle ones, which have stopped their heartbeats) answer stale reads. In
+//! place of their heartbeats, each node sends each peer one report of the groups in which it is still quiescent.
 //!
 //! A leader reports a group only while a majority has reported it within [`ELECTION_TIMEOUT_MS`]. A leader that is
 //! awake steps down after as long without a majority, so the reads are no staler than in a group that is awake.

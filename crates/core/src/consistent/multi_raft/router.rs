@@ -1,4 +1,6 @@
-//! Takes the jobs of this node's clients, and routes them: to a bucket's group, or to a transaction over several.
+//! Takes the jobs of this node's clients, and routes them: to a bucket's group, or to a transaction over several. A
+//! *job* is a batch of commands. A *split* bucket has several Raft groups, and its *map* says which has which slots
+//! (classes of keys). A group *redirects* a job for slots that it does not have.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -24,7 +26,7 @@ use crate::site::local::Origin;
 /// A redirected request is routed again after this many milliseconds if the redirect told nothing new: this node's map
 /// does not show yet where the slots have gone.
 const RETRY_MS: u64 = 5;
-/// The timeout of a job that a group's sweep has asked for.
+/// The timeout of a job that a group's background upkeep (the sweep) has asked for.
 const SWEEP_JOB_MS: u64 = 3_000;
 
 /// The maps of split buckets, and the requests that wait to be routed again.

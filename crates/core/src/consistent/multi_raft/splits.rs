@@ -1,5 +1,8 @@
 //! The periodic work of the leaders in a split bucket: they recover unfinished transactions, carry out the splits that
-//! the cluster group has ordered, and propose to split groups that have grown too large.
+//! the cluster group has ordered, and propose to split groups that have grown too large. A *split* bucket has several
+//! Raft groups, which share out its slots (classes of keys). In a split, a *parent* group gives its upper slots to a
+//! new *child*. To *measure* a group is to look for the slot at which to split it. A *rescue* founds a group anew after
+//! it has lost its majority, and may lose its last decisions.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +31,8 @@ const EARLY_SHARE: u64 = 16;
 const MEASURE_MS: u64 = 2_000;
 /// In a bucket with a size limit, a group that can't be split is measured again after this many milliseconds.
 const REMEASURE_MS: u64 = 3_600_000;
-/// A split that a rescue has lost is ordered this often until the cluster has it, in milliseconds.
+/// A split that the cluster group has forgotten in a rescue is proposed this often until it is known again, in
+/// milliseconds.
 const REORDER_MS: u64 = 2_000;
 
 #[derive(Debug)]

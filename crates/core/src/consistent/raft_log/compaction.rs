@@ -1,5 +1,6 @@
 //! Log compaction and backpressure: keeps a Raft log within its share of the node's memory budget. The log accepts
-//! entries no faster than the disk stores them, and drops those that are stored.
+//! entries no faster than the disk stores them, and drops those that are stored. An entry is *stored* once it is
+//! applied to the store's records, and *unloaded* if only its metadata is still in memory.
 
 use crate::base::limits::GROUP_LOG_DISK_PARTS;
 use crate::base::mutants::{Mutant, active};

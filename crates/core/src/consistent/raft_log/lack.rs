@@ -1,5 +1,5 @@
 //! Tracks the range of records that a member lacks, until a snapshot transfer has replaced them. The range is part of
-//! the log's head, so it survives a restart.
+//! the log's *head* (its hard state on disk), so it survives a restart.
 
 use bytes::Bytes;
 
@@ -85,6 +85,7 @@ impl RaftLog {
         self.write(Awaited::Nothing, &[], site);
     }
 
+    /// Tells Raft whether this member lacks records.
     pub(super) fn tell_lack(&mut self, site: &mut Site) {
         let start = self.lack.is_some().then(|| self.head.start.clone());
         self.act(site, |raft, _, out| match start {

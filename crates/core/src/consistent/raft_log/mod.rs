@@ -34,6 +34,7 @@ use crate::site::Site;
 
 pub(crate) use time_notes::QUIESCENT_NOTE_TIME_MS;
 
+/// The format version of [`StoredHead`].
 const VERSION: u8 = 2;
 /// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
 /// write is stored once.
@@ -70,11 +71,13 @@ enum Awaited {
 #[derive(Debug)]
 pub(crate) struct RaftLog {
     pub group: GroupId,
-    /// The era of the group's founding under which the log is kept; 0 before the group is founded.
+    /// Which founding of the group the log belongs to (it is founded anew after losing its majority); 0 before the
+    /// group is founded.
     pub era: u64,
-    /// The first boot of this node that may have used the member id.
+    /// The first boot of this node that may have used the member id, its identity in Raft.
     pub member_since_boot: u64,
     pub raft: Raft,
+    /// The records that this member still needs from a snapshot transfer.
     pub lack: Option<Lack>,
     /// No entry is applied while a page of a snapshot transfer is in flight.
     pub is_paused: bool,
@@ -98,6 +101,7 @@ pub(crate) struct RaftLog {
     pub news: Vec<Effect>,
     /// The head that was last sent to the disk. The records reflect no entry after `head.committed`.
     head: Head,
+    /// The last entry that was sent to the disk.
     last: u64,
     /// The store was asked to apply all entries up to here.
     applied: u64,
@@ -256,7 +260,7 @@ impl RaftLog {
         self.head.committed
     }
 
-    /// The group's time. At a follower it is never ahead of the leader's.
+    /// The group's time, by which its keys expire. At a follower it is never ahead of the leader's.
     pub(crate) fn time_ms(&self, now: Time) -> u64 {
         self.clock.time_ms(now)
     }

@@ -1,5 +1,5 @@
-//! Keeps the time of an idle group on its members' disks. So a leader change, or a restart of all members, delays
-//! expiries by about [`NOTE_TIME_MS`] at most.
+//! Keeps the time of an idle group (the clock by which its keys expire) on its members' disks. So a leader change, or a
+//! restart of all members, delays expiries by about [`NOTE_TIME_MS`] at most.
 
 use bytes::Bytes;
 
@@ -11,8 +11,8 @@ use crate::site::Site;
 /// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
 /// that has missed it can't be elected with an older time.
 const NOTE_TIME_MS: u64 = 10_000;
-/// The interval of those entries in a quiescent group, in milliseconds. In between, each member saves the time by
-/// itself, and the group resumes if a member goes away.
+/// The interval of those entries in a quiescent group (one that has stopped its heartbeats), in milliseconds. In
+/// between, each member saves the time by itself, and the group resumes if a member goes away.
 pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
 
 impl RaftLog {

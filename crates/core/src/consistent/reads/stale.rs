@@ -1,5 +1,5 @@
-//! Stale reads: a follower runs read-only jobs on its own records, with bounded staleness and without contacting the
-//! leader.
+//! Stale reads: a follower runs read-only jobs (batches of commands) on its own records, with bounded staleness and
+//! without contacting the leader.
 //!
 //! No entry is applied while a job runs, so it sees the bucket as of one committed entry. A key stays visible until its
 //! deletion is logged, whatever its ttl. The follower must lack no records, and must have applied a commit index that a
@@ -47,10 +47,11 @@ pub(crate) struct StaleReader {
     /// A commit index of the leader that the records have yet to reach, and what `serves_until` becomes once they have.
     goal: Option<(u64, Time)>,
     stalls: Stalls,
-    /// The state machine, with the last entry that was stored when it was opened. It caches the root record, so it is
-    /// reopened after any further entry.
+    /// The state machine, with the last entry that was stored when it was opened. It caches the bucket's root record
+    /// (its bookkeeping), so it is reopened after any further entry.
     database: Option<(u64, Database)>,
     running: Option<Running>,
+    /// How many more steps of the state machine may run in this *turn*, which lasts until the node's next tick.
     steps_left: usize,
 }
 

@@ -51,6 +51,7 @@ enum State {
     },
     /// The member reads its own records in the page's range, to send their [`digests`].
     Reading(Token),
+    /// The page is requested, and counts as lost at `until`. `own` has the records whose digests were sent.
     Asked {
         source: NodeId,
         nonce: u64,

@@ -1,7 +1,7 @@
 //! Admission of bulk requests: the writes of imports, restores and loads. While no node has clients they begin at once.
-//! Beside clients they go at the lowest budget of the nodes' controllers, and only a few at a time, since a client's
-//! request queues behind them at every thread, link and disk that it passes. Their senders keep each request small, and
-//! many under way.
+//! Beside clients they go at the lowest rate that any node allows its background work, and only a few at a time, since
+//! a client's request queues behind them at every thread, link and disk that it passes. Their senders keep each request
+//! small, and many under way.
 //!
 //! ```text
 //! request ──▶ waiting ──no clients; in pace and window; below the floor with no queue; or overdue──▶ running
@@ -26,7 +26,8 @@ use crate::site::local::{Origin, RunsAt};
 
 /// The least rate while requests don't queue, in bytes a second, also where round trips are too long for the window.
 const FLOOR: u64 = 2 << 20;
-/// Beside clients, a request begins only while those that run cost less than this: a millisecond or two of each node.
+/// The *window*: beside clients, a request begins only while those that run cost less than this: a millisecond or two
+/// of each node.
 const WINDOW_BYTES: u64 = 32 << 10;
 /// A request has met a queue if it takes so many times as long as usual. It may wait for two syncs without one.
 const QUEUED_FACTOR: u64 = 3;

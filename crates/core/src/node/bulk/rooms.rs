@@ -1,6 +1,7 @@
 //! Finds how much capacity the cluster's clients leave for bulk requests. Bulk requests also load other nodes, such as
 //! a group's leader, whose clients the coordinator never sees. And a replica can't tell them from clients' requests. So
-//! the coordinator polls its peers, and slows down for the busiest.
+//! the coordinator polls its peers, and slows down for the busiest. A node's *room* is its answer: whether it has
+//! clients, and the rate that it allows background work.
 
 use std::collections::BTreeMap;
 

@@ -10,7 +10,7 @@ use crate::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
 /// A page has queued if it took this much longer than twice the quickest page from its source, in microseconds.
 const QUEUED_US: u64 = 20_000;
-/// The threshold without clients, where a queue only matters once pages may time out.
+/// Replaces `QUEUED_US` while there are no clients, where a queue only matters once pages may time out.
 const QUEUED_US_UNFELT: u64 = 1_000_000;
 /// After a page that has not queued, the rate grows by itself divided by this.
 const GROWTH_PARTS: u64 = 32;

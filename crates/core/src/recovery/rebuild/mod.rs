@@ -1,6 +1,6 @@
 //! Rebuilds: streaming a partition from other replicas, after data loss or for a move. Each request carries
 //! fingerprints of the records that the node already has, so only what it lacks is sent, and a repeated or restarted
-//! rebuild is cheap.
+//! rebuild is cheap. A *place* is one partition of one bucket.
 //!
 //! ```text
 //! read a local page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas read──▶ pulled
@@ -190,7 +190,8 @@ impl Rebuild {
             self.ceiling = Pacer::default();
             self.pulling.values_mut().for_each(|pulling| pulling.ceiling_us = 0);
         }
-        // An old disk would remove the incoming records along with its obsolete ones.
+        // A node that is still cleaning up a restored disk would remove the incoming records along with its obsolete
+        // ones.
         if !site.is_unsettled && !site.out_of_service {
             self.ask_pages(merging, site);
         }
@@ -454,8 +455,8 @@ impl Rebuild {
     }
 }
 
-/// A move's target inherits the replicas' GC promises for the partition. A replica that has lost data must find out
-/// what it lost.
+/// The target of a move adopts its source's tombstone GC generation, or peers would take its disk for a restored one. A
+/// replica that has lost data does not: it must still find out what was collected meanwhile.
 fn take_over((partition, bucket): Place, given: Generation, site: &mut Site) {
     let own = site.generation(partition, bucket);
     let is_target =

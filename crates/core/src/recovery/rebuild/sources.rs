@@ -1,4 +1,5 @@
-//! Rebuild sources: which replicas of a place a node must read, and how far it has read each.
+//! Rebuild sources: which replicas of a *place* (one partition of one bucket) a node must read to fill its own, and how
+//! far it has read each.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -20,7 +21,7 @@ pub enum Aim {
     CatchUp,
     /// A replica may have lost something. Any n − w + 1 complete copies hold every acknowledged write.
     Restore,
-    /// A target reads any one complete copy, so that little is left to catch up with.
+    /// The target of a move reads any one complete copy, so that little is left to catch up with.
     FirstCopy,
 }
 

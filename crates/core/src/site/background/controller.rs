@@ -1,7 +1,7 @@
 //! The feedback controller: finds how much background work a node's clients can bear. It measures for how long a
-//! request would have waited unduly, for the node's thread or for a sync. The budget grows while that is rare, and is
-//! cut when it is not. It knows no cost of any work, so it adapts to records of any size, and to neighbours that take
-//! the processors or the disk.
+//! request would have waited unduly, for the node's thread or for a sync. The *budget*, the bytes a second that such
+//! work may read and write, grows while that is rare, and is cut when it is not. It knows no cost of any work, so it
+//! adapts to records of any size, and to neighbours that take the processors or the disk.
 
 use crate::base::id::Token;
 use crate::base::mutants::{Mutant, active};
@@ -46,6 +46,7 @@ pub struct Delays {
 /// Measures the duration of syncs, one at a time.
 #[derive(Debug, Default)]
 struct Syncs {
+    /// The store request that is being timed, and when it was made.
     timed: Option<(Token, Time)>,
     /// The number and total duration of the measured syncs that have ended in this period.
     count: u64,
@@ -79,8 +80,8 @@ impl Syncs {
 #[derive(Debug)]
 pub struct Controller {
     budget: u64,
-    /// Up to here the budget doubles: half of what it was before the last series of congested periods. So one long
-    /// stall, which the work may not have caused, costs no more than a short one.
+    /// After congestion the budget doubles in each calm period until it is back at this, half of what it was before. So
+    /// one long stall, which the work may not have caused, costs no more than a short one.
     recovers_to: u64,
     was_congested: bool,
     period_began_at: Option<Time>,

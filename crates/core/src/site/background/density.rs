@@ -1,5 +1,5 @@
-//! Estimates of how many records a place holds, from the pages that were read of its bucket. Keys are hashed, so any
-//! range of hashes is a fair sample.
+//! Estimates of how many records a *place* (one partition of one bucket) holds, from the pages that were read of its
+//! bucket. Keys are hashed, so any range of hashes is a fair sample.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,10 @@ use crate::base::id::BucketId;
 use crate::cluster::ring::Partitions;
 use crate::model::key::RecordKey;
 
+/// The number of possible key hashes.
 const HASHES: f64 = u64::MAX as f64;
 
+/// The sample of one bucket: the records found, and how many places (or what fraction of one) were read for them.
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
     records: u64,

@@ -1,5 +1,6 @@
-//! Pacing of work that has several pages in flight. A page's cost is known only when it arrives. If it were charged
-//! then, all pages would begin together after one long pause, and clients would wait behind the burst.
+//! Pacing of background work that has several pages of records in flight. A page's cost, the pause that it earns, is
+//! known only when it arrives. If it were charged then, all pages would begin together after one long pause, and
+//! clients would wait behind the burst.
 
 use crate::base::time::Time;
 

@@ -46,6 +46,7 @@ pub(crate) struct Trend {
     samples: VecDeque<Sample>,
     /// When this span began, and the lowest backlog in it.
     span: Option<Sample>,
+    /// The lowest backlog in the span before.
     low_before: Option<u64>,
     /// The backlog when it last failed to grow.
     level: Option<Sample>,

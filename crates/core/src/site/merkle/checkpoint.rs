@@ -1,5 +1,6 @@
 //! Merkle tree checkpoints, written at a clean stop so that the next boot need not scan all records. A checkpoint is
-//! valid only with the clean marker; a boot without it rebuilds the trees. Numbers are little-endian.
+//! valid only with the marker that says that the stop was clean; a boot without it rebuilds the trees. Numbers are
+//! little-endian.
 //! ```text
 //! | version u8 | trees, each: partition u16, placement u32, leaves u16, each: number u16, XOR u128 | CRC32C u32 |
 //! ```

@@ -1,5 +1,6 @@
 //! Merkle trees that still hold the hashes of dropped buckets. Cleanup takes those out as it removes the records, so
-//! the drop of a small bucket does not cost a scan of the large ones that share its trees.
+//! the drop of a small bucket does not cost a scan of the large ones that share its trees. A *group* is the set of
+//! buckets that share trees.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! A Merkle tree over one partition. Each of its 4,096 leaves is the XOR of the record hashes in one slice of placement
 //! hashes; blocks and root are XORs too, so a write costs three XORs and a lookup none. A record's hash covers its key,
 //! so no two leaves are equal. A slice is contiguous on disk, so listing a leaf is one short scan per bucket; the price
-//! is that a key's sort keys share a leaf.
+//! is that all records of one partition key share a leaf.
 //!
 //! ```text
 //! root ── 64 blocks ── 64 leaves each        leaf = fraction of the hash within its partition × 4,096

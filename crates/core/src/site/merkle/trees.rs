@@ -1,6 +1,6 @@
-//! This node's Merkle trees, updated by each durable commit. A tree is rebuilt ("counted") from the store after a boot,
-//! a repair or a discarded file. The scan runs page by page beside writes and is exact: a record written while its page
-//! is read counts in the state it has when the page arrives.
+//! This node's Merkle trees, one per partition and *group* (buckets of one placement and storage class). Durable
+//! commits update them. After a boot, a repair or a discarded file a tree is rebuilt ("counted") by a scan beside the
+//! writes. That is exact: a record written while its page is read counts as it is when the page arrives.
 //!
 //! ```text
 //! uncounted ──scan, page by page──▶ counted ──commit durable: leaf ^= h(old) ^ h(new)──▶ counted
@@ -76,6 +76,7 @@ struct Count {
 pub struct Trees {
     counted: BTreeMap<TreeId, Tree>,
     uncounted: BTreeSet<TreeId>,
+    /// Single leaves of counted trees that must be counted again.
     stale: BTreeSet<(TreeId, u16)>,
     /// Uncounted trees as they were before the drop of a bucket. One is back when that bucket's cleanup ends, unless
     /// its scan ends first.
@@ -83,7 +84,9 @@ pub struct Trees {
     /// The records of the tree of each group that was counted last.
     records_per_tree: BTreeMap<TreeSet, usize>,
     groups: BTreeMap<BucketId, TreeSet>,
+    /// What each commit in flight will change once it is durable.
     pending: BTreeMap<CommitId, SmallVec<[Delta; 1]>>,
+    /// The one count that is under way.
     count: Option<Count>,
     partitions: Partitions,
 }

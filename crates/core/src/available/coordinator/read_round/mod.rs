@@ -42,6 +42,7 @@ pub(crate) enum RoundState {
     Failed(Cause),
 }
 
+/// The records that a strict read must bring to enough replicas before it answers, so that no later read misses them.
 #[derive(Debug)]
 struct WriteBack {
     /// How many answers the write-back rests on.
@@ -65,8 +66,9 @@ pub(crate) struct ReadRound {
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
     sources: Sources,
-    /// Fallbacks may be asked, and were not yet.
+    /// Fallbacks (nodes that keep hints for replicas that are down) may be asked, and were not yet.
     may_ask_fallbacks: bool,
+    /// Replicas that have refused because their ring differs from this node's.
     other_ring: OtherRing,
     long_answers: LongAnswers,
     /// The read fails if a replica has more to send. Its client then asks for less.
