@@ -18,9 +18,9 @@ use crate::base::id::{NodeId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::consistent::pubsub_and_group_messages::send_about_group;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
-use crate::consistent::sending::send_about_group;
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
@@ -51,6 +51,7 @@ enum State {
     },
     /// The member reads its own records in the page's range, to send their [`digests`].
     Reading(Token),
+    /// The page is requested, and counts as lost at `until`. `own` has the records whose digests were sent.
     Asked {
         source: NodeId,
         nonce: u64,
