@@ -1,5 +1,8 @@
 //! Coverage of the runs about split buckets: which of the situations that endanger a transaction or a split a run has
-//! met. Clean seeds say nothing about a situation that none of them meets.
+//! met. Seeds that pass say nothing about a situation that none of them meets.
+//!
+//! In a *split*, a parent Raft group hands some of its hash slots to a new child group. A *rescue* re-founds a group
+//! that has lost its majority from a survivor's log. A *watch* reads the *feed*, a bucket's recent changes.
 
 use std::cmp::Ordering::{Equal, Less};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +17,7 @@ use torc_txn::groups::GROUP_LANGUAGE;
 
 use crate::setup::kinds::RunKind;
 
-/// The first byte of a request to lock, and below it that of a request to prepare, as one group sends them to another.
+/// The first byte of a request that one group sends to another: this one to lock, the next to prepare a transaction.
 const LOCK: u8 = 0;
 const PREPARE: u8 = 7;
 
@@ -23,7 +26,8 @@ const PREPARE: u8 = 7;
 pub enum Situation {
     /// A fault strikes the leader of a group that is at this stage.
     Leader(Harm, LeaderStage),
-    /// A request arrives after its call has ended, when its sender has already used the call's lane for another.
+    /// A request arrives after its call has ended, when its sender has already begun a later call in the same lane (a
+    /// sequence of calls, one at a time).
     Late(LateRequest),
     /// This happens while a split is under way.
     SplitMeets(SplitEvent),
@@ -39,7 +43,7 @@ pub enum Situation {
     WatchExpires,
     /// A run with a rescue is judged, and its survivors lacked this much.
     RescueLoses(RescueLoss),
-    /// A rescue needs the copy that a parent has kept.
+    /// A rescue needs the records that a parent has retained of its child's slots.
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
     RescueForgetsGroup,
@@ -76,9 +80,11 @@ pub enum Harm {
 /// What a group is in the middle of.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum LeaderStage {
+    /// The group holds locks for a transaction that is not prepared yet.
     Locked,
     Prepared,
-    /// The group is a transaction's primary participant and has decided it, while some group is still prepared.
+    /// The group is the one that decides a transaction's outcome (its primary participant) and has done so, while some
+    /// group is still prepared.
     Decided,
     /// The primary participant still has its decision, and no group is prepared any more.
     Applied,
@@ -112,7 +118,7 @@ pub enum SplitEvent {
     Watch,
     Flush,
     StaleRead,
-    /// A tracker is told of keys.
+    /// The client that follows changes for CLIENT TRACKING is told of keys.
     Tracking,
     DroppedTable,
     LostDisk,
@@ -212,7 +218,7 @@ pub(crate) struct Coverage {
     pub met: BTreeSet<Situation>,
     /// A watch has a read under way.
     pub is_watching: bool,
-    /// The last expiry that was committed at each key of the moving lease, in its group's time.
+    /// The last expiry that was committed at each key of the lease that `RENAME` moves, in its group's time.
     pub lease_ends_ms: [Option<u64>; 2],
     /// Since when each prepared transaction with a lease has been seen, in microseconds.
     pub prepared_leases: BTreeMap<Bytes, u64>,

@@ -1,5 +1,5 @@
 //! A fault-free cluster, with no network delay and disks that answer at once and keep everything. It serves to measure
-//! the core, and to test what clients can do to it without any help from faults.
+//! the core (a node's state machine), and to test what clients can do to it without any help from faults.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -134,13 +134,14 @@ impl FaultFreeCluster {
         }
     }
 
-    /// Queues a client's request, which the node gets in the next turn.
+    /// Queues a client's request, which the node gets in the next [`Self::turn`].
     pub(crate) fn ask(&mut self, node: usize, id: RequestId, command: Command) {
         self.inputs
             .push_back((node, Input::Request(Box::new(Request { id, command }))));
     }
 
-    /// Handles the queued inputs and the due ticks. As in a turn of the server, they share one reading of the clock.
+    /// Handles the queued inputs and the due ticks. As in one pass of the server's loop, they share one reading of the
+    /// clock.
     pub fn turn(&mut self) {
         for _ in 0..self.inputs.len() {
             let Some((node, input)) = self.inputs.pop_front() else {

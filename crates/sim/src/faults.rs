@@ -1,10 +1,11 @@
-//! Fault injection: each kind of fault that the setup allows strikes random hosts at random times. The history works
-//! out what a fault destroys, so none has to be avoided for a checker's sake, with four exceptions.
+//! Fault injection: each kind of fault that the setup allows strikes random hosts at random times. The history of the
+//! run works out what a fault destroys, so none has to be avoided for a checker's sake, with four exceptions:
 //!
-//! At most a minority of clocks is off at once, since a node can trust only their median. At most one replica of a
-//! record is damaged at once. Only one host's disk is ever replaced by an older copy, since a node learns that an actor
-//! epoch has ended from peers that remember it, and two old disks could vouch for one another. The last disk that knows
-//! the newest ring is not wiped.
+//! - At most a minority of clocks is off at once, since a node can trust only their median.
+//! - At most one replica of a record is damaged at once.
+//! - Only one host's disk is ever replaced by an older copy, since a node learns of that from peers that remember its
+//!   later boots, and two old disks could vouch for one another.
+//! - The last disk that knows the newest ring is not wiped.
 
 use torc_core::model::storage::{DiskSpace, StoreError};
 
@@ -216,7 +217,7 @@ impl Faults {
     fn restore(&mut self, down_us: u64, world: &mut World) {
         let host = world.setup.restored;
         match world.hosts[host].copy {
-            // A copy that was made after a clean stop has the marker in it.
+            // Mostly the copy is made by a clean stop, so that it has the clean-shutdown marker in it.
             None if self.rng.percent(70) => world.stop(host),
             None => world.hosts[host].copy = Some(world.hosts[host].disk.copy()),
             Some(_) => world.restore(host, down_us),
@@ -353,6 +354,7 @@ impl Faults {
         }
     }
 
+    /// Damages one replica of a random key, if it has other replicas and none of them is damaged.
     fn flip(&mut self, history: &History, world: &mut World) {
         let key = &history.keys[self.rng.index(history.keys.len())];
         let host = key.replicas[self.rng.index(key.replicas.len())];

@@ -1,5 +1,8 @@
-//! The boot state: what a starting node reads from the disk, once, before its first operation. One durable commit
-//! counts this boot and removes the clean-shutdown marker, so an actor epoch never continues after a crash.
+//! The boot state: what a starting node reads from the disk, once, before its first operation. These are its *facts*
+//! (see [`metadata`]) and its Raft logs.
+//!
+//! One durable commit counts this boot and removes the clean-shutdown marker. Only with that marker does a node keep
+//! its *actor epoch*, the identity under which it numbers its writes. So no number is used again after a crash.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,7 @@
-//! The node's metadata: small durable "facts", stored like records under names that no record has.
+//! The node's metadata: small durable *facts*, stored like records under storage keys (*names*) that no record has.
+//!
+//! Many facts are about *boots*, the starts of a node. Each boot has a rising number (its incarnation) and a random
+//! nonce. Nodes remember their own boots and their peers', and so notice a disk that was replaced by an older copy.
 
 use std::sync::Arc;
 
@@ -20,7 +23,8 @@ use crate::wal::format::Batch;
 const VERSION: u8 = 1;
 /// The prefix of all facts' names. It is a bucket id that no bucket has.
 const FACTS: [u8; 4] = [0xff; 4];
-/// The clock's mark is stored in the form of a peer's boots, under this node id that no cluster has. That lets a node
+/// The clock's mark is the high-water mark of the node's hybrid logical clock, which keeps timestamps from going back
+/// after a crash. It is stored as if it were the boots of a peer with this id, which no cluster has. That lets a node
 /// be downgraded: release 0.3.0 takes a fact of an unknown kind for damage, but ignores an unknown peer.
 const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
 /// A replica's states, stored as 1, 2 and so on.
@@ -35,16 +39,22 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// kind                      of what, numbers BE         words                            rest
 /// i  this node's boots                                  their number
 /// n  one of the last boots  a slot u32                  its number, its nonce
-/// m  a clean stop                                       actor epoch, key epoch, clock,   the Merkle trees
-///                                                       boot
-/// p  a peer's boots         node u32                    incarnation, nonce, before, heard
+/// m  a clean stop                                       the fields of `CleanMarker`      the Merkle trees
+/// p  a peer's boots         node u32                    the fields of `PeerMemory`
 /// p  the clock's mark       ff ff ff ff                 the mark, six zeros
 /// c  a replica              partition u16, bucket u32   its state
-/// h  a partition's head     its name                    cleared at
-/// g  a GC generation        partition u16, bucket u32   pinned, collected, epoch
-/// s  the scrub                                          begun, ended or all ones         0, or 1 and its position
-/// k  a hint                 node u32, a name            since                            the encoded record
+/// h  a partition's head     its name                    when it was cleared
+/// g  a GC generation        partition u16, bucket u32   the fields of `Generation`
+/// s  the scrub                                          when a pass began, and ended     0, or 1 and its position
+/// k  a hint                 node u32, a name            when it was last changed         the encoded record
 /// ```
+///
+/// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
+/// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
+/// - A partition's head is the record that says when `FLUSHDB` last cleared the partition.
+/// - [`Generation`] says how far tombstone GC has come in the partition.
+/// - The scrub's end is `u64::MAX` until a pass has been completed.
+/// - A hint is a write that this node keeps for the named node, which could not take it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct StoredFact {
     name: Vec<u8>,
@@ -139,10 +149,12 @@ pub(crate) fn stored_head(head: &Write) -> StoredFact {
     }
 }
 
+/// Encodes the part of a fact's name that says which partition of which bucket it is about.
 fn of_place(partition: PartitionId, bucket: BucketId) -> Vec<u8> {
     [&partition.0.to_be_bytes()[..], &bucket.0.to_be_bytes()].concat()
 }
 
+/// The inverse of [`of_place`].
 fn place(of_what: &[u8]) -> Option<id::Place> {
     let (partition, bucket) = of_what.split_first_chunk()?;
     let bucket = BucketId(u32::from_be_bytes(bucket.try_into().ok()?));

@@ -1,5 +1,6 @@
-//! The store's API, as the node's thread sees it. An operation is answered at once if nothing blocks, and through
-//! [`Completions`] if a commit must become durable first.
+//! The store's API, as the node's thread sees it: the one thread that runs the *core*, Torc's state machine. An
+//! operation is answered at once if nothing blocks. Otherwise, as when a commit must become durable first, the answer
+//! comes through [`Completions`], under the token that the caller gave the operation.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -52,7 +53,7 @@ const LOADERS: usize = 4;
 /// An open store, and what it has read at startup.
 pub struct Opened {
     pub store: Store,
-    /// The boot state for the core. The incarnation has already been incremented, and the clean-shutdown marker
+    /// What the core needs to start. The count of boots has already been incremented, and the clean-shutdown marker
     /// deleted, both durably.
     pub boot: BootState,
 }
@@ -70,7 +71,7 @@ pub struct Store {
     inline: InlineLoads,
     memory: MemoryRecords,
     budget: Budget,
-    /// Discards under way. When one ends, the cache is emptied.
+    /// The operations under way that discard a damaged file. When one ends, the cache is emptied.
     discards: Vec<Token>,
     writer: Option<JoinHandle<Writer>>,
     threads: Vec<JoinHandle<()>>,
@@ -232,6 +233,8 @@ impl Store {
             } => self.commit(token, &writes, durability, is_cold),
             StoreOp::PutMeta(meta) => {
                 let fact = metadata::stored(&meta);
+                // The clock's high-water mark needs no sync of its own: it becomes durable with the next commit that
+                // does.
                 let must_sync = !matches!(meta, Meta::ClockMark(_));
                 self.shared.queue.push(token, must_sync, |batch| fact.write(batch));
                 None
@@ -263,8 +266,8 @@ impl Store {
     /// does not notice a stop while it only drops records.
     ///
     /// # Errors
-    /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot takes a new actor
-    /// epoch.
+    /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot is like one after a
+    /// crash.
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
         let mut writer = self.close().ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
@@ -305,7 +308,7 @@ impl Store {
         }
     }
 
-    /// While the node has clients, flushes and merges that are in no hurry take rests.
+    /// Says whether the node has clients. While it has, flushes and merges that are in no hurry pause now and then.
     pub fn set_has_clients(&self, has_clients: bool) {
         let is_space_short = self.shared.is_space_short.load(Relaxed);
         self.shared.tables.allow_rests(has_clients && !is_space_short);
@@ -318,7 +321,8 @@ impl Store {
 
     /// Applies the writes to `memory` buckets at once, and queues the others for the log. The cache is updated before
     /// the commit is durable. That is safe because the core reads no record while a commit of it is in flight, and none
-    /// at all after a commit has failed.
+    /// at all after a commit has failed. With `is_cold`, nobody is expected to read the records, so they are not
+    /// cached.
     fn commit(&mut self, token: Token, writes: &[Write], durability: Durability, is_cold: bool) -> Option<StoreReply> {
         let are_in = |class| writes.iter().filter(move |write| write.class == class);
         if are_in(StorageClass::Memory).next().is_some() {
@@ -393,7 +397,7 @@ impl Store {
         is_background: bool,
     ) -> Option<StoreReply> {
         let end = range.end.as_deref().unwrap_or_default();
-        // The first 12 bytes of a name are its bucket and its key's hash, so this range lies within one key.
+        // The first 12 bytes of a storage key are its bucket and its key's hash, so this range lies within one key.
         if !is_background && range.start.get(..12) == end.get(..12) {
             let few = records_max.min(INLINE_SCAN_RECORDS);
             let page = Scan::new(range.clone(), direction, few as usize, &self.shared)
@@ -497,7 +501,7 @@ impl AtHand for Store {
 }
 
 impl Drop for Store {
-    /// Without [`Store::stop`] nothing acknowledged is lost, but the next boot takes a new actor epoch.
+    /// Without [`Store::stop`] nothing acknowledged is lost, but the next boot is like one after a crash.
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {

@@ -1,5 +1,5 @@
-//! Clients send batches through the real HTTP frontend. They use any key that was ever drawn, and mix operations that
-//! its grants allow with others.
+//! The clients of runs about access control. They send batches through the real HTTP frontend, authenticate with any
+//! key that the run has ever made, and mix operations that its user's grants (rights) allow with others.
 
 use torc_core::access::{KeyHash, Keyring, Rights};
 use torc_core::base::time::Wall;

@@ -1,5 +1,6 @@
-//! What the operator does to machines: it restarts them with other settings, removes them, wipes them and starts them
-//! again. The cluster group keeps its majority, since a rescue may undo any decision.
+//! What the operator does to machines in runs about access control: it restarts them with other TLS settings, removes
+//! them, wipes them and starts them again. The cluster group (the Raft group that decides on members and users) always
+//! keeps its majority, since re-founding it after a loss may undo any decision.
 
 use torc_core::base::id::{CLUSTER_GROUP, NodeId};
 use torc_core::cluster::Command;
@@ -12,6 +13,7 @@ use crate::world::handshakes::Transport;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 93;
 const VOTERS_MIN: usize = 3;
 
@@ -46,6 +48,7 @@ impl Machines {
         }
     }
 
+    /// Restarts a host with settings that take plain links again, or with its own if those are laxer.
     pub(super) fn go_back(&mut self, host: usize, world: &mut World) {
         let transport = self
             .rng
@@ -110,8 +113,8 @@ impl Machines {
     }
 }
 
-/// True if a voter's disk still has the log of this member id. A wiped node takes a new member id, and another one when
-/// the first peer shows that it has forgotten something.
+/// True if a voter's disk still has the log of this member id, its identity in the Raft group. A wiped node takes a new
+/// member id, and another one when the first peer shows that it has forgotten something.
 fn has_its_log(voter: MemberId, world: &World) -> bool {
     let disk = &world.hosts[world.index_of(voter.node)].disk;
     let head = disk

@@ -1,6 +1,6 @@
-//! Simulation of access control. While faults strike, an operator takes a plain cluster to TLS node by node, secures
-//! it, changes its users, and removes and wipes nodes. Then the faults stop, and the cluster must end up secured, with
-//! the same users everywhere.
+//! Simulation of access control. While faults strike (the *hostile* phase), an operator takes an unencrypted cluster to
+//! TLS node by node, *secures* it (gives it a certificate authority, so that it may have users), changes its users, and
+//! removes and wipes nodes. Then the faults stop, and the cluster must end up secured, with the same users everywhere.
 
 mod checkers;
 mod clients;
@@ -28,6 +28,7 @@ use crate::world::World;
 use crate::world::events::{Alarm, Event};
 use crate::world::observations::Observation;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 91;
 /// How often hosts dial and repeat their proposals, in microseconds.
 const TEND_US: u64 = 250_000;
@@ -157,6 +158,7 @@ impl AccessRun {
         Ok(())
     }
 
+    /// The periodic work: hosts dial missing peers and repeat their proposals, and a client sends a batch.
     fn tend(&mut self) -> Result<(), Violation> {
         self.wake(Alarm::Tend, (TEND_US, TEND_US));
         for host in 0..self.world.hosts.len() {

@@ -1,5 +1,5 @@
-//! An operator's requests to secure the cluster and to change users. A host repeats their commands as a server does,
-//! and copies of them come again much later.
+//! An operator's requests to secure the cluster and to change users. Each is a command that a host proposes to the
+//! cluster's Raft group. The host repeats it as a server does, and copies of it come again much later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use crate::checkers::Violation;
 use crate::rng::Rng;
 use crate::world::World;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 92;
 /// How long a host repeats a command, in microseconds.
 const DECISION_US_MAX: u64 = 10_000_000;

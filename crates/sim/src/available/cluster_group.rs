@@ -1,6 +1,7 @@
-//! The workload and the checks of the cluster group. With every fault a change is proposed; most get lost, or come too
-//! late. Once faults have stopped, a last change must reach every node, and all must know the same cluster. No node may
-//! forget a decision that it has exposed, since it may have acted on it.
+//! The workload and the checks of the *cluster group*, the Raft group that decides on members, buckets and the ring.
+//! With every fault a change is proposed; most get lost, or come too late. Once faults have stopped, a last change must
+//! reach every node, and all must know the same cluster. No node may forget a decision that it has exposed, since it
+//! may have acted on it.
 
 use torc_core::base::features::UPKEEP;
 use torc_core::cluster::{Cluster, Command, Member};
@@ -15,7 +16,7 @@ use crate::world::membership::Standing;
 const KNOWN_US_MAX: u64 = 60_000_000;
 /// An upgrade begins within so many seconds: by then the first dead records have waited for tombstone GC.
 const UPGRADE_START_S_MAX: u64 = 241;
-/// An address that nobody has asked for before.
+/// The address that the last change gives a member. No earlier change uses it.
 const LAST: &str = "last";
 
 impl AvailableRun {
@@ -31,7 +32,8 @@ impl AvailableRun {
         self.remember()
     }
 
-    /// In [`RunKind::Upgrading`]: proposes the feature `UPKEEP` for the next member that lacks it.
+    /// In [`RunKind::Upgrading`]: proposes that the next member which lacks the feature flag `UPKEEP` gets it, as after
+    /// its upgrade.
     pub(super) fn upgrade_a_member(&mut self) {
         let seed = self.world.setup.seed;
         if self.world.setup.kind != RunKind::Upgrading || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
@@ -47,8 +49,8 @@ impl AvailableRun {
     /// Checks that a run about an upgrade has had one, or it would prove nothing. Runs with the hot-key workload have
     /// neither tombstone GC nor an upgrade.
     ///
-    /// It asks the nodes and not the world's ring. That keeps the highest epoch ever seen, and a lone node whose old
-    /// disk is restored decides anew below it.
+    /// It asks the nodes, and not the world's copy of the ring. That copy keeps the highest version ever seen, but a
+    /// lone node whose old disk is restored goes on from a lower one.
     pub(super) fn check_upgraded(&self) -> Result<(), Violation> {
         let is_upgrading = self.world.setup.kind == RunKind::Upgrading && self.world.setup.tombstone_gc.is_some();
         let is_upgraded = |host| {
@@ -62,6 +64,7 @@ impl AvailableRun {
         Ok(())
     }
 
+    /// Notes which decision each running node has reached, and checks that none has gone back, unless a disk was lost.
     fn remember(&mut self) -> Result<(), Violation> {
         for host in 0..self.world.hosts.len() {
             let Some(epoch) = self.world.cluster_at(host).map(Cluster::epoch) else {
@@ -97,8 +100,8 @@ impl AvailableRun {
     }
 
     /// Proposes a last change until all nodes have it and know the same cluster. If the majority was lost, the operator
-    /// has rescued the group by now. Nodes of release 0.3.0 are excused if one had an old disk: it may have committed a
-    /// second entry at one index, which that release can't mend.
+    /// has re-founded the group by now. Nodes of release 0.3.0 are excused if one had its disk replaced by an older
+    /// copy: it may have committed a second entry at one index, which that release can't repair.
     pub(super) fn agree(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
         let hosts = self.world.hosts.len();

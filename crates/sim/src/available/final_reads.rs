@@ -1,5 +1,6 @@
-//! Final reads of a cluster at rest: every key at one replica, which repairs the others, then at all replicas, then
-//! listings. They are sent as clients send them, and retried if they fail: at rest, they must be answered in the end.
+//! The final reads, once faults have stopped and the cluster is *at rest*: every key at one replica, which repairs the
+//! others, then at all replicas, then listings. They are sent as clients send them, and retried if they fail: at rest,
+//! they must be answered in the end.
 
 use std::collections::BTreeSet;
 

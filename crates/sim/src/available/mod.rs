@@ -1,5 +1,6 @@
-//! Simulation of available buckets. Clients work while faults strike. Then the faults stop, the cluster comes to rest,
-//! every key is read at all replicas, and the checkers give their verdict.
+//! Simulation of available (Dynamo-style) buckets. In the *hostile* phase clients work while faults strike. Then the
+//! faults stop, and the cluster comes to *rest*: all nodes are ready, and no partition moves. Every key is read at all
+//! replicas, and the checkers give their verdict.
 
 mod cluster_group;
 mod final_reads;
@@ -35,7 +36,7 @@ use crate::world::events::{Alarm, Event};
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 
-/// A separate random stream, so that it shifts no other draws.
+/// The random stream for proposals to the cluster's Raft group. It is separate, so that it shifts no other draws.
 const DECISIONS_STREAM: u64 = 33;
 /// A node trusts its clock again this long after its peers' clocks have come right, in microseconds.
 const CLOCKS_SETTLE_US: u64 = 45_000_000;
@@ -273,6 +274,7 @@ impl AvailableRun {
         words
     }
 
+    /// Runs the final checkers. `shown` is what the last read of each key has returned.
     fn judge(&mut self, shown: &[Shown]) -> Result<(), Violation> {
         bounds::check_rest(&self.world)?;
         liveness::check_rest(&self.world)?;

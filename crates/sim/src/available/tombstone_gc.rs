@@ -1,5 +1,5 @@
-//! The part of a run that is about tombstone GC: operators trigger it, hosts stay away for longer than it takes, and
-//! an old disk returns after it.
+//! The part of a run that is about tombstone GC, which *collects* (removes) deleted and expired records: operators
+//! trigger it, hosts stay away for longer than it takes, and an older copy of a disk is restored after it.
 
 use torc_core::protocol::work::Work;
 
@@ -22,6 +22,7 @@ impl AvailableRun {
             return;
         };
         self.upgrade_a_member();
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         let is_hostile = self.world.now_us < self.hostile_us + plan.faulty_us;
         if is_hostile && self.world.now_us >= self.hostile_us / 2 {
             self.begin_absences(&plan);
@@ -67,8 +68,8 @@ impl AvailableRun {
         self.heal_unread()
     }
 
-    /// Moves partitions once more, to replicas and fallbacks that have promised nothing to tombstone GC. Then all nodes
-    /// reconnect, and so compare their promises.
+    /// Moves partitions once more, to replicas and fallbacks that took no part in the earlier rounds of tombstone GC.
+    /// Then all nodes reconnect, and so compare which rounds they have agreed to.
     fn move_after_tombstone_gc(&mut self) -> Result<(), Violation> {
         self.operator.move_again(&mut self.world);
         self.run_for(ROUND_US)?;

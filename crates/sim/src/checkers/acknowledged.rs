@@ -1,7 +1,8 @@
 //! Write quorum checker: when a put is acknowledged, w replicas have confirmed that they hold it durably (in buffered
-//! and memory buckets: that they applied it), and that is true as far as their disks can be believed. Unless the put
-//! was strict, a fallback with a durable hint counts for its replica. Where a quorum counts by data centre, so does
-//! this check.
+//! and memory buckets: that they applied it), and that is true as far as their disks can be believed.
+//!
+//! A *fallback* is a node that takes a write for an unreachable replica, and keeps it as a *hint*. A durable hint
+//! counts for its replica, unless the put was *strict*. Where a quorum counts by data centre, so does this check.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +30,8 @@ pub(crate) fn check(
         let disk = &world.hosts[replica].disk;
         disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
     };
-    // A put that was replaced and pruned before its client got the answer can't be found in any context.
+    // A put that was replaced, and whose dot was pruned from the record's causal context before its client got the
+    // answer, can't be found any more.
     if history.was_pruned(id) {
         return Ok(());
     }

@@ -4,7 +4,7 @@ use crate::checkers::Violation;
 use crate::world::World;
 use crate::world::membership::Standing;
 
-/// How late an answer may be, in microseconds: a deadline's slot, and a clock that drifts.
+/// How late an answer may be, in microseconds: timers are coarse, and clocks drift.
 const SLACK_US: u64 = 200_000;
 
 /// Judges how long a request took that was sent to a host at `sent_us`.
@@ -20,7 +20,7 @@ pub(crate) fn check_time(host: usize, sent_us: u64, timeout_ms: u64, world: &Wor
     )
 }
 
-/// Judges a cluster that has come to rest.
+/// Judges a cluster after faults and clients have stopped.
 pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
     for index in world.standing(Standing::Wanted) {
         let Some(node) = &world.hosts[index].node else {

@@ -1,5 +1,6 @@
-//! FLUSHDB checker. Where quorums overlap, a clear of the whole bucket hides what was acknowledged before it began,
-//! whatever clock stamped that, and hides nothing that begins after it was acknowledged.
+//! FLUSHDB checker. Where quorums overlap, a *clear* (one FLUSHDB) hides what was acknowledged before it began,
+//! whichever clock gave that its timestamp, and hides nothing that begins after it was acknowledged. This is promised
+//! only among *strict* requests, for whose quorums only the key's own replicas count.
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;

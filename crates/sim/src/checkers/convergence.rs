@@ -1,5 +1,5 @@
-//! Convergence checker: at rest each record is on exactly its replicas, as the same bytes. After every key was read at
-//! all replicas, nothing is damaged.
+//! Convergence checker: once faults and clients have stopped, each record is on exactly its replicas, as the same
+//! bytes. After every key was read at all replicas, nothing is damaged.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Corruption checker: only what is proven to be damaged is treated so. A read that failed for another reason may
-//! succeed the next time, so its record is neither given up nor rewritten.
+//! Corruption checker: a node reports damage, or a disk that has gone back in time, only if a fault has caused that. A
+//! read that failed for another reason may succeed the next time, so its record is neither given up nor rewritten.
 
 use torc_core::protocol::effect::Notice;
 

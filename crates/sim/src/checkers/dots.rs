@@ -1,4 +1,5 @@
-//! Dot uniqueness checker: a dot names one write, and is never stamped twice, whatever was lost or restored.
+//! Dot uniqueness checker. A *dot* is the id of a write: its author and a counter. No dot is ever given to two
+//! different writes of a key, whatever was lost or restored.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +48,7 @@ impl Dots {
     }
 }
 
+/// The all-zero dot, which names no write.
 const NOBODY: Dot = Dot {
     actor: ActorId {
         node: NodeId(0),

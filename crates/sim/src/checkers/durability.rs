@@ -1,5 +1,6 @@
-//! Durability checker: an acknowledged write is there at the end, unless a put that may have been applied had seen it
-//! (siblings), a greater timestamp won (lww), it has expired, or every copy was destroyed.
+//! Durability checker: an acknowledged write is there at the end, unless it was replaced, it has expired, or every copy
+//! was destroyed. In a bucket with siblings, it is replaced by a put that had seen it and may have been applied. In a
+//! last-write-wins bucket (a *register*), it is replaced by one with a greater timestamp.
 
 use crate::checkers::{Violation, clearing};
 use crate::history::History;

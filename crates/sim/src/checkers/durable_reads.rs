@@ -1,5 +1,5 @@
-//! Durable read checker: what a read of a synced bucket returns is on the disk of some replica or fallback, as far as
-//! disks can be believed.
+//! Durable read checker: what a read of a synced bucket returns is on the disk of some replica, or of a fallback that
+//! keeps it for a replica, as far as disks can be believed.
 
 use torc_core::model::causality::Record;
 
@@ -49,8 +49,8 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// As `History::holds`, but a put that was never answered is known by its value alone: which dot it has is learned when
-/// a replica applies it, and a fallback may keep it durably before its slow replica does.
+/// As `History::holds`, but a put that was never answered is known by its value alone. Its dot (version id) is learned
+/// only when a replica applies it, and a fallback may keep it durably before its slow replica does.
 fn holds(history: &History, id: usize, record: Option<&Record>) -> bool {
     match record {
         Some(Record::Lww(lww)) if history.puts[id].clock().is_none() => {

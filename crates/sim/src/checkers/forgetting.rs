@@ -1,6 +1,9 @@
-//! Context monotonicity checker: a record's context never shrinks, with two exceptions. A client's put may prune it,
-//! never of an actor with a sibling, and must report that. And a record that all replicas hold may lose the entries of
-//! finished actor epochs, when nothing that they replaced is left anywhere.
+//! Context monotonicity checker. A record's causal *context* says which writes it has seen, with an entry for each
+//! *actor* (author). A node becomes a new actor, with a new *actor epoch*, after each crash.
+//!
+//! A context never shrinks, with two exceptions. A client's put may *prune* it, never of an actor with a sibling, and
+//! must report that. And a record that all replicas hold may be *folded*: it loses the entries of finished actor
+//! epochs, when nothing that they replaced is left anywhere.
 
 use std::collections::BTreeSet;
 

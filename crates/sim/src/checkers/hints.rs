@@ -1,5 +1,5 @@
-//! Hinted handoff checker: a hint is dropped only when its replica holds the record, and w replicas do. When all nodes
-//! are back, no hint is left.
+//! Hinted handoff checker. A *hint* is a write that a node keeps for a replica that could not take it. It is dropped
+//! only when that replica holds the record, and w replicas do. When all nodes are back, no hint is left.
 
 use std::sync::Arc;
 
@@ -22,9 +22,9 @@ pub(crate) fn check_delivered(
         return Ok(());
     };
     let key = &history.keys[key];
-    // A replica can't show what it has lost since it confirmed it, or what was pruned from its context. And a host on
-    // an older disk rightly drops the hints that it finds there: they may long have been delivered, deleted and
-    // collected.
+    // A replica can't show what it has lost since it confirmed it, or what was pruned from its causal context. And a
+    // host whose disk was replaced by an older copy rightly drops the hints that it finds there: they may long have
+    // been delivered, deleted and collected.
     if key.lost_at_us.is_some() || key.is_pruned() || world.hosts[host].has_old_disk || world.is_removed(host) {
         return Ok(());
     }

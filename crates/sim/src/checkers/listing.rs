@@ -1,5 +1,5 @@
-//! Listing checker: a listing of a cluster at rest returns every live key exactly once, in order, however small its
-//! pages are.
+//! Listing checker: once faults and clients have stopped, a listing returns every live key exactly once, in order,
+//! however small its pages are.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ pub(crate) fn check_keys(history: &History, shown: &[Shown], listed: &[Listed]) 
     compare("a walk over the keys", &expected(history, shown, None), listed)
 }
 
-/// Judges a count of that bucket's keys, by a walk that has passed.
+/// Judges a count of that bucket's keys against a listing that [`check_keys`] has accepted.
 pub(crate) fn check_count(listed: &[Listed], counted: u64) -> Result<(), Violation> {
     let keys = BTreeSet::from_iter(listed.iter().map(|(key, _)| key)).len();
     if counted == keys as u64 {

@@ -1,5 +1,5 @@
-//! Failure detector checker: at rest every node takes every other for alive and reachable, whatever was cut, paused,
-//! killed or wiped.
+//! Failure detector checker: once faults have stopped, every node takes every other for alive and reachable, whatever
+//! was cut, paused, killed or wiped.
 
 use torc_core::gossip::liveness::Liveness;
 

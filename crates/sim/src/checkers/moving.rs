@@ -1,5 +1,5 @@
-//! Move checker: acknowledged writes survive changes of replicas. As soon as reads ask other replicas, w of these hold
-//! each such write. In the end every change is over.
+//! Move checker: acknowledged writes survive a *move*, which hands a partition's replica to another node. As soon as
+//! reads ask the new replicas, w of these hold each such write. In the end every move is over.
 
 use crate::checkers::Violation;
 use crate::history::History;
@@ -40,7 +40,7 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
     Ok(())
 }
 
-/// What keeps the ring from being at rest, as text.
+/// Describes a move or a change of members that is not over; `None` if there is none.
 #[must_use]
 pub(crate) fn unrest(world: &World) -> Option<String> {
     let cluster = world.ring.cluster();

@@ -1,4 +1,5 @@
-//! Outcome checker: of the three outcomes, "not applied" is definite. A write that was answered so is never seen.
+//! Outcome checker. A write ends as acknowledged, unknown or "not applied". The last is definite: a write that was
+//! answered so is never seen.
 
 use crate::checkers::Violation;
 use crate::history::History;

@@ -1,8 +1,9 @@
-//! Checker of puts that read first (SET and DEL of Redis in a bucket with siblings). A strict one replaces every strict
-//! write that was acknowledged before it was sent, where its r and that write's w overlap.
+//! Checker of puts that *read first*: they bring no causal context, and replace what a quorum read finds (SET and DEL
+//! of Redis in a bucket with siblings). A *strict* one, whose quorum counts only the key's replicas, replaces every
+//! strict write that was acknowledged before it was sent, where its r and that write's w overlap.
 //!
-//! `causality` checks the converse: such a put replaces nothing that no read could have found when it was stamped,
-//! since the history counts only that as seen.
+//! `causality` checks the converse: such a put replaces nothing that no read could have found when it was *stamped*
+//! (given its dot, the id of its version), since the history counts only that as seen.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

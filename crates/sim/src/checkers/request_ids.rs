@@ -1,5 +1,5 @@
-//! Idempotency checker: a request is applied once. A put is not found under two dots at the end, and a repeat of an
-//! acknowledged request gets the same answer as the first.
+//! Idempotency checker: a put that is retried under one request id is applied once. It is not found under two *dots*
+//! (ids of versions) at the end, and a repeat of an acknowledged request gets the same answer as the first.
 
 use torc_core::model::causality::ClientContext;
 
@@ -36,7 +36,7 @@ pub(crate) fn check_once(history: &History, id: PutId) -> Result<(), Violation> 
     )
 }
 
-/// Judges the answers of one request. A later one may name the put under more dots, if several replicas had stamped it.
+/// Judges the answers of one request. A later one may name the put under more dots, if several replicas gave it one.
 pub(crate) fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];

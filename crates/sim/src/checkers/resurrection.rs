@@ -1,5 +1,5 @@
-//! Resurrection checker: what an acknowledged put or delete had seen does not come back, unless a replica has reported
-//! that it pruned it.
+//! Resurrection checker: a value that an acknowledged put or delete had seen, and so replaced, does not come back. The
+//! exception is a value whose author a replica has reported as *pruned*: dropped from the key's causal context.
 
 use crate::checkers::Violation;
 use crate::history::History;
@@ -18,7 +18,7 @@ pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), 
             continue;
         }
         for old in put.saw.iter().filter(|old| shown.puts.contains(old)) {
-            // Whether what had replaced it survived a loss can't be told of what was pruned.
+            // After a loss, a pruned context can't show whether the replacing put has survived.
             let is_unknown = info.lost_at_us.is_some() && history.was_pruned(id);
             let is_another_name = history.puts[*old].has_lost_name && history.puts[*old].dots.len() > 1;
             if history.was_pruned(*old) || is_unknown || put.is_cover_void || is_another_name {

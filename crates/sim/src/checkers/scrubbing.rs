@@ -1,5 +1,5 @@
-//! Scrub checker: after every node has scrubbed while all were up, no disk has a damaged record or file. Faults damage
-//! only records that have replicas elsewhere.
+//! Scrub checker: after every node has *scrubbed* (verified its whole disk) while all were up, no disk has a damaged
+//! record or file. Faults damage only records that have replicas elsewhere.
 
 use crate::checkers::Violation;
 use crate::world::World;

@@ -1,5 +1,5 @@
-//! Tombstone GC checker: only dead records are collected, and nothing is left anywhere that could resurrect what they
-//! replaced.
+//! Tombstone GC checker: only *dead* records (deleted, expired or hidden by FLUSHDB) are *collected* (removed from the
+//! store), and nothing is left anywhere that could resurrect what they replaced.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Simulation of a consistent bucket. Clients call it at all nodes while faults are injected and the ring changes. Then
-//! the faults stop, the group must converge and serve again, and the history is checked.
+//! Simulation of a consistent (Raft-replicated) bucket. Clients call it at all nodes while faults are injected and the
+//! ring changes. Then the faults stop, its Raft groups must converge and serve again, and the history is checked.
 
 mod checkers;
 mod history;

@@ -1,4 +1,4 @@
-//! The Raft groups of the called bucket, as one host sees them.
+//! The Raft groups of the bucket that the run's clients call, as one host sees them.
 
 use torc_core::base::id::GroupId;
 use torc_core::cluster::group_view::GroupView;

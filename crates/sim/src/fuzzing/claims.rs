@@ -29,6 +29,7 @@ use crate::rng::Rng;
 const PARTITIONS: u32 = 16;
 /// The node whose messages are altered, if there is one.
 const BROKEN: usize = 2;
+/// The step in which time passes, in milliseconds.
 const TURN_MS: u64 = 20;
 /// The time that the nodes are given to greet one another, in milliseconds.
 const START_MS: u64 = 2_500;
@@ -44,7 +45,8 @@ const FRESH: &str = "fresh";
 #[derive(Debug)]
 struct Play<'a> {
     cluster: FaultFreeCluster,
-    /// The seals have no secret, so that clients can forge all that they are given.
+    /// A seal is the keyed checksum on a context or a cursor. These have no secret key, so that clients can forge all
+    /// that they are given.
     seals: Seals,
     connections: Vec<Connection>,
     script: Script<'a>,
@@ -186,7 +188,7 @@ impl<'a> Play<'a> {
         }
     }
 
-    /// The seal of contexts of a key.
+    /// The seal with which the causal contexts of a key are signed.
     fn seal(&self, bucket: &str, key: &str) -> Seal {
         self.seals.of_key(bucket, key.as_bytes()).over(b"")
     }

@@ -1,5 +1,6 @@
-//! Mutation of client tokens for fuzzing. A script of arbitrary bytes supplies the choices: bytes are changed here and
-//! there, numbers set to their extremes, and the checksum fixed up where a client can make one.
+//! Mutation, for fuzzing, of the *tokens* that nodes give to clients (causal contexts, cursors, records) and of nodes'
+//! messages. A script of arbitrary bytes supplies the choices: bytes are changed here and there, numbers set to their
+//! extremes, and the checksum fixed up where a client can make one.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -20,7 +21,7 @@ pub(crate) struct Script<'a> {
 /// The check value at the end of a token, which must fit its bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Ending<'a> {
-    /// A seal, which clients of a cluster without a secret can make.
+    /// A seal: a checksum keyed with the cluster's secret. Clients of a cluster without a secret can make one.
     Seal(&'a Seal),
     /// A CRC32C.
     Checksum,

@@ -1,5 +1,5 @@
-//! Properties of gossip under faults of a few nodes, each shown by a small scenario. They also catch the planted bugs
-//! in gossip.
+//! Properties of gossip under faults of a few nodes, each shown by a small scenario. They also catch the bugs that are
+//! planted in gossip to test the checkers.
 
 use torc_core::gossip::liveness::Liveness;
 

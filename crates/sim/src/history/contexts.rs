@@ -1,4 +1,5 @@
-//! Dots and causal contexts, read by their definitions and without the core's own functions.
+//! Dots and causal contexts, read by their definitions and without the core's own functions. A *dot* identifies a write
+//! by its *actor* (author) and a counter. A *context* is a set of dots: a version vector, plus single dots.
 
 use torc_core::base::time::Hlc;
 use torc_core::model::causality::{ClientContext, Context, Dot};
@@ -29,7 +30,7 @@ pub(crate) fn own_dots(sent: Option<&ClientContext>, answer: &ClientContext) -> 
     all.filter(|&dot| !covers(sent, dot)).collect()
 }
 
-/// The clock of an lww token.
+/// The timestamp in a context of a last-write-wins bucket; `None` for one with dots.
 #[must_use]
 pub(crate) fn clock_of(context: &ClientContext) -> Option<Hlc> {
     match context {

@@ -24,7 +24,8 @@ pub(crate) struct KeyHistory {
     pub target: Target,
     /// Hosts of its replicas.
     pub replicas: Vec<usize>,
-    /// Hosts of its fallbacks. Where the ring changes, any host may still keep a hint.
+    /// Hosts of its fallbacks, which keep writes as hints for unreachable replicas. Where the ring changes, any host
+    /// may still keep a hint.
     pub fallbacks: Vec<usize>,
     /// Each time that it got more replicas.
     pub grown: Vec<Growth>,
@@ -40,8 +41,8 @@ pub(crate) struct KeyHistory {
     pub handed_over: Vec<HandedOver>,
     /// How many of its puts had a request id.
     pub request_ids: usize,
-    /// The actors that a host has reported as pruned from the key's context, each with that host. Old versions by these
-    /// actors may come back.
+    /// The actors (authors of writes) that a host has reported as pruned from the key's causal context, each with that
+    /// host. Old versions by these actors may come back.
     pub pruned: BTreeSet<(usize, ActorId)>,
 }
 

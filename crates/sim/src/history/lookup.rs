@@ -13,7 +13,7 @@ use crate::history::puts::{PutId, WriteFate};
 pub(crate) struct Lookup {
     /// The puts of values that no acknowledged put had seen.
     pub standing: BTreeSet<PutId>,
-    /// In an lww bucket: the acknowledged puts, by the clock in their answers.
+    /// In a last-write-wins bucket: the acknowledged puts, by the timestamp in their answers.
     pub by_clock: BTreeSet<(Option<Hlc>, PutId)>,
     /// Puts that have a dot in common with another.
     pub sharing: BTreeSet<PutId>,
@@ -21,7 +21,7 @@ pub(crate) struct Lookup {
 }
 
 impl History {
-    /// Notes that a put was stamped with this dot.
+    /// Notes that a put was given this dot, the id of a version.
     pub(crate) fn name(&mut self, id: PutId, dot: Dot) {
         let Some(put) = self.puts.get_mut(id) else { return };
         if !put.dots.insert(dot) {

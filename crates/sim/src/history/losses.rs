@@ -1,4 +1,6 @@
-//! What a lost copy excuses. Faults destroy records and hints, and the history works out which promises end with them.
+//! What a lost copy excuses. Faults destroy records and hints (writes kept for another replica), and the history works
+//! out which promises end with them. A put is *void* once every copy of it is gone, and *quorum-void* once a read
+//! quorum may miss it.
 
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
@@ -37,6 +39,8 @@ impl History {
         }
     }
 
+    /// Notes that a host has lost its record `before` of a key. With `is_silent` the host does not know that, and so
+    /// does not refill it from the other replicas.
     fn on_lost_record(&mut self, key_id: KeyId, host: usize, before: &Record, is_silent: bool, world: &World) {
         self.keys[key_id].lost_at_us = Some(world.now_us);
         self.update_lost_covers(key_id, world);
@@ -53,9 +57,10 @@ impl History {
                 .into_iter()
                 .filter(|&replica| replica != host)
                 .count();
-            // A rebuild reads n−w+1 complete replicas, or all others. If w replicas had the put, those that have lost
-            // it are rebuilding, and fewer than n−w+1 of the others never had it. A put with a smaller w of its own may
-            // have missed more replicas, so the rebuild is sure to find it only if w−1 still hold it.
+            // A rebuild, which refills a node, reads n−w+1 complete replicas, or all others. If w replicas had the put,
+            // those that have lost it are rebuilding, and fewer than n−w+1 of the others never had it. A put with a
+            // smaller w of its own may have missed more replicas, so the rebuild is sure to find it only if w−1 still
+            // hold it.
             let had_w = self.puts[id].w >= key.w;
             let is_bridged = !is_silent && holders > 0 && (had_w || holders + 1 >= usize::from(key.w));
             self.puts[id].is_quorum_void |= !is_bridged;
@@ -64,8 +69,8 @@ impl History {
         }
     }
 
-    /// A replica has lost the record that marks a partition as cleared. That counts as a loss for every key of the
-    /// partition, since what the clear hid may show again.
+    /// A replica has lost the record that says when FLUSHDB cleared a partition. That counts as a loss for every key of
+    /// the partition, since what the clear hid may show again.
     fn on_clear_lost(&mut self, head: &RecordKey, world: &World) {
         self.flushes.iter_mut().for_each(|flush| flush.is_void = true);
         let place_of = |name: &RecordKey| world.ring.partitions().place_of(name);
@@ -109,8 +114,8 @@ impl History {
         self.void_what_is_gone(key, world);
     }
 
-    /// A host has dropped a hint. If the replicas have lost the record meanwhile, that was its last copy: a host on an
-    /// older disk delivers none of the hints that it finds there.
+    /// A host has dropped a hint. If the replicas have lost the record meanwhile, that was its last copy: a host whose
+    /// disk was replaced by an older copy delivers none of the hints that it finds there.
     pub(crate) fn on_hint_gone(&mut self, name: &RecordKey, world: &World) {
         let Some(key) = self.key_of(name) else { return };
         if self.keys[key].lost_at_us.is_some() {

@@ -1,5 +1,9 @@
-//! The history of a run, as its clients know it: every put with what its client had seen, how it ended, and what is
-//! promised of it. It is built from commands and outcomes, and uses none of the core's own reasoning.
+//! The history of a run with available buckets, as its clients know it: every put with what its client had seen, how it
+//! ended, and what is promised of it. It is built from commands and outcomes, and uses none of the core's own
+//! reasoning.
+//!
+//! A *dot* is the id of one version of a key, and names its *actor* (author). A *context* is the set of dots that a
+//! record or a client has seen. A *fallback* keeps writes as *hints* for a replica that can't be reached.
 
 pub(crate) mod contexts;
 pub(crate) mod keys;
@@ -36,7 +40,7 @@ pub(crate) struct History {
     pub keys: Vec<KeyHistory>,
     /// All puts and deletes.
     pub puts: Vec<PutHistory>,
-    /// All clears of the lww bucket.
+    /// All clears (FLUSHDB) of the last-write-wins bucket.
     pub flushes: Vec<Flush>,
     /// What each tombstone replaced, for those tombstones whose delete is not known yet.
     pub unclaimed: BTreeMap<(KeyId, Dot), Stamp>,
@@ -50,7 +54,7 @@ impl History {
         let mut history = Self::default();
         for bucket in world.catalog.iter() {
             for number in 0..world.setup.load.keys {
-                // Every third record is a sort key under the partition key of the one before.
+                // Every third record has a sort key, and shares the partition key of the one before.
                 let (key, sort) = match number % 3 {
                     2 => (format!("k{}", number - 1), format!("s{number}")),
                     _ => (format!("k{number}"), String::new()),
@@ -155,8 +159,8 @@ impl History {
         }
     }
 
-    /// Notes that a replica has collected a dead record. The only promise left of its puts is that they do not come
-    /// back.
+    /// Notes that tombstone GC has removed a dead record from a replica. The only promise left of its puts is that they
+    /// do not come back.
     pub(crate) fn on_collected(&mut self, name: &RecordKey, record: &Record) {
         let Some(key) = self.key_of(name) else { return };
         for id in self.keys[key].puts.clone() {
@@ -183,7 +187,7 @@ impl History {
         }
     }
 
-    /// Notes a host's notice that it has pruned these actors from a context.
+    /// Notes a host's notice that it has pruned (dropped) these actors from a context that had grown too long.
     pub(crate) fn on_pruned(&mut self, host: usize, name: &RecordKey, dropped: &[ActorId]) {
         let Some(key) = self.key_of(name) else { return };
         self.keys[key].pruned.extend(dropped.iter().map(|actor| (host, *actor)));

@@ -1,4 +1,5 @@
-//! The history of one write: a put, a delete, or a flush of the bucket.
+//! The history of one write: a put, a delete, or a flush of the bucket. A *dot* is the id that a replica gives a
+//! version, and a *context* says which versions a client has seen. In an *lww* bucket the last write wins.
 
 use std::collections::BTreeSet;
 
@@ -32,14 +33,15 @@ pub(crate) enum WriteFate {
 pub(crate) struct PutHistory {
     pub key: KeyId,
     pub is_delete: bool,
-    /// It replaces what a quorum read at its replica finds.
+    /// It brings no context, and replaces what a quorum read at its replica finds.
     pub reads_first: bool,
-    /// Of a put that reads first: every record that had seen what it replaced has been destroyed.
+    /// For a put that reads first: every record that knew what it had replaced has been destroyed, so that may return.
     pub is_cover_void: bool,
-    /// It was stamped under a dot that nobody remembers any more: the record that did was destroyed. A repeat that was
-    /// stamped under another dot can't be known to be the same write.
+    /// No surviving record remembers that one of its dots belongs to its request id. So a retry that got another dot
+    /// can't be recognized as the same write.
     pub has_lost_name: bool,
-    /// What its client had been shown; of a put that reads first, what it replaced that its read could find.
+    /// The puts that its client had been shown. For a put that reads first, those that it replaced and that its read
+    /// could find.
     pub saw: Vec<PutId>,
     /// The context that was sent with it.
     pub sent: Option<ClientContext>,
@@ -70,7 +72,7 @@ pub(crate) struct PutHistory {
     pub timestamps: BTreeSet<LwwRank>,
     /// Faults have destroyed every copy of it, so nothing is promised of it any more.
     pub is_void: bool,
-    /// It was dead, and a replica has collected it.
+    /// It was deleted, replaced or expired, and tombstone GC has removed the trace of it from a replica.
     pub is_collected: bool,
     /// So many replicas have lost it that a read quorum may miss it.
     pub is_quorum_void: bool,

@@ -1,4 +1,4 @@
-//! Replica sets over time: the history follows the world's ring.
+//! Which hosts are a key's replicas over time: the history follows the newest ring that any node has applied.
 
 use torc_core::model::quorum::QuorumSize;
 

@@ -1,5 +1,9 @@
-//! Infers what a put that reads first has seen, which its client does not know. When its version is stamped, the record
-//! shows what it replaced. Of that, it counts as having seen what a read of some replica could find at that moment.
+//! Infers what a put that *reads first* has seen. Such a put replaces whatever a quorum read finds, so its client does
+//! not know. When it is *stamped* (given its dot, the id of its version), the record shows what it replaced. Of that,
+//! it counts as having seen what a read of some replica could find at that moment.
+//!
+//! A record's *marks* say which request ids its dots belong to. A tombstone is *unclaimed* until an answer shows which
+//! delete has written it.
 
 use std::collections::BTreeSet;
 
@@ -87,6 +91,7 @@ impl History {
         key.replicas.iter().any(at_replica) || key.fallbacks.iter().any(kept)
     }
 
+    /// True if some replica or hint still has a record that shows all that this put saw as replaced.
     fn is_cover_held(&self, id: PutId, world: &World) -> bool {
         let (put, key) = (&self.puts[id], &self.keys[self.puts[id].key]);
         let covers_all = |record: &Record| {

@@ -1,6 +1,6 @@
-//! DynamoDB's language with a journal around it. A job that may write adds its call's number and reply, and every job
-//! answers with the journal's length. So a checker knows the order and outcome of requests whose answers were lost.
-//!
+//! A wrapper around the code that runs DynamoDB's requests in a bucket (its *language*), which keeps a *journal*. A job
+//! (one request) that may write adds its call's number and reply, and every job answers with the journal's length. So a
+//! checker knows the order and outcome of requests whose answers were lost.
 //! ```text
 //! job:    number of the call | DynamoDB's job
 //! reply:  DynamoDB's reply | the journal's length, or `TAKEN_BACK`
@@ -16,6 +16,7 @@ use torc_txn::codec::put_number;
 use torc_txn::names::lasting;
 use torc_txn::{Error, Job, JobWriter, Language, LanguageId, Name, Replies, Result, Tx};
 
+/// Stands for the journal's length in the reply of a job that failed, and whose writes were undone.
 const TAKEN_BACK: u64 = u64::MAX;
 
 pub(crate) struct Journaling;

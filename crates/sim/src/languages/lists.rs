@@ -1,10 +1,10 @@
-//! The job language of runs about split buckets. A transaction is a few steps on lists and leases. Any other job is
-//! Redis's.
+//! The *language* (the code that runs clients' jobs in a bucket) of runs about split buckets. A transaction is a few
+//! steps on lists and leases. Any other job is Redis's.
 //!
-//! A list has the number and the revision of each call that has appended to it, so whoever reads it sees its whole
-//! history. Lists with even numbers lie in their heads, and the others in records under an id that changes now and
-//! then. Each append also replaces the list's *token*, a key in its slot that is named after its length. A flush
-//! deletes all that, and its job writes the lists again.
+//! A list has the number and the *revision* (the bucket's write counter) of each call that has appended to it, so
+//! whoever reads it sees its whole history. Lists with even numbers lie in their *heads*, a key's main record, and the
+//! others in further records under an id that changes now and then. Each append also replaces the list's *token*, a key
+//! in its hash slot that is named after its length. A flush deletes all that, and its job writes the lists again.
 
 use std::rc::Rc;
 

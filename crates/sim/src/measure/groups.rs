@@ -1,4 +1,4 @@
-//! How the work for a split bucket is shared out among the nodes.
+//! Measures how the work for a split bucket, which has many Raft groups, is shared out among the nodes.
 
 use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
@@ -74,6 +74,7 @@ pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64)
     }
 }
 
+/// The node that the node `asked` names to clients for a hash slot.
 fn owner(cluster: &FaultFreeCluster, asked: usize, slot: u16) -> usize {
     let mut owners = cluster.topologies[asked].owners.iter();
     let (_, owner) = owners

@@ -11,10 +11,12 @@ use crate::scenarios::fixture::{A, B, Fixture};
 use crate::world::bandwidth::Bandwidth;
 use crate::world::disk::SyncMode;
 
-/// A node that is no replica.
+/// A host that is no replica of the bucket's partition.
 const OUTSIDER: usize = 0;
 const VALUE_BYTES: usize = 4_000;
+/// The records in one request of the import.
 const RECORDS: usize = 5;
+/// The requests that the import keeps in flight.
 const UNDER_WAY: usize = 16;
 /// The requests a second that the floor of 2 MiB a second comes to.
 const FLOOR_REQUESTS: usize = 100;

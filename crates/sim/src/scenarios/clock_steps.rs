@@ -42,7 +42,7 @@ pub(crate) fn all_clocks_step(seed: u64) {
     }
 }
 
-/// The restarted node must follow the clocks of the majority, and not the high-water mark on its own disk.
+/// The restarted node must follow the clocks of the majority, and not the highest timestamp that its own disk has kept.
 pub(crate) fn a_node_crashes_after_a_step_back(seed: u64) {
     let mut writes = Writes::begin(seed, 3);
     writes.step(-HOUR_MS, 0);
@@ -84,7 +84,7 @@ pub(crate) fn all_nodes_crash_and_start_with_earlier_clocks(seed: u64) {
     for nodes in [3, 1, 2, 5] {
         for by_ms in [-HOUR_MS, -30_000, -68_000] {
             let mut writes = Writes::begin(seed, nodes);
-            // The pause is too short for a node to renew its mark without a commit.
+            // The pause is too short for a node to store its clock's high-water mark again without a commit.
             writes.fixture.pass_ms(8_000);
             writes.write(0, QuorumSize::Quorum);
             writes.crash_and_step(Death::Machine, by_ms);

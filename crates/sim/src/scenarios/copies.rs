@@ -1,4 +1,6 @@
-//! Scenarios about what sources, targets and fallbacks hold.
+//! Scenarios about which nodes hold a key while its partition moves. A *move* copies a replica from a *source* node to
+//! a *target*, towards a *goal*: the replicas that the partition is to have. A *fallback* keeps writes as *hints* for a
+//! replica that is down. To *stamp* a write is to give it its *dot*, an id that must never be used twice.
 
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Stage};
@@ -10,6 +12,8 @@ use torc_core::protocol::work::Work;
 use crate::scenarios::fixture::{A, B, Fixture, SOURCE, TARGET, goal, id};
 use crate::world::lifecycle::Death;
 
+/// A move is called off while its target is down with a copy of the value. The key's tombstone must stay until the
+/// target has cleaned up.
 pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, SOURCE]);
     let gc = |fixture: &mut Fixture| {
@@ -126,6 +130,7 @@ pub(crate) fn the_source_alone_has_a_write_and_is_away(seed: u64) {
     assert_eq!(fixture.get(A, All, &[]), ["v"]);
 }
 
+/// A target that is short of space copies nothing, and the move ends once it has room.
 pub(crate) fn the_disk_of_the_target_fills(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.put(SOURCE, "v", All, &[]);

@@ -1,4 +1,6 @@
-//! Fencing scenarios: a node acts on a ring that has changed.
+//! Fencing scenarios: a node acts on an outdated *ring*, the assignment of partitions to nodes. In a move, a *target*
+//! node copies a partition (stage `Joining`), the *switch* makes it a replica in place of the *source*, and the source
+//! then cleans up (stage `Leaving`).
 
 use torc_core::cluster::{Command, Stage, Step};
 use torc_core::model::outcome::Outcome;
@@ -70,7 +72,7 @@ pub(crate) fn a_strict_read_comes_just_before_the_switch(seed: u64) {
     }
 }
 
-/// The repeated step arrives in the next move, whose target has not caught up yet.
+/// The command for the switch is repeated, and arrives in the next move, whose target has not caught up yet.
 pub(crate) fn the_leader_dies_and_a_step_comes_again(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, TARGET]);
     fixture.decide(goal(&[A, B, SOURCE], &[]));

@@ -1,6 +1,6 @@
-//! The fixture of a scenario: a world with one partition and one key, and no faults but those that the scenario
-//! injects. Anti-entropy is paused, so it hides no bug of a move. The voters hold no data, so a scenario can keep the
-//! cluster group's decisions from any replica.
+//! The fixture of a scenario: a simulated world with one partition and one key, and no faults but those that the
+//! scenario injects. Anti-entropy is paused, so it hides no bug of a move. The *voters* of the cluster group, the Raft
+//! group that decides where replicas go, hold no data. So a scenario can keep its decisions from any replica.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,6 +28,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::observations::Observation;
 
+/// So many events at one instant mean that a node spins.
 const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
 
 pub(crate) const VOTERS: Range<usize> = 0..5;
@@ -36,6 +37,7 @@ pub(crate) const A: usize = 5;
 pub(crate) const B: usize = 6;
 pub(crate) const SOURCE: usize = 7;
 pub(crate) const TARGET: usize = 8;
+/// The one partition.
 pub(crate) const PLACE: PartId = PartId {
     placement: PlacementId(1),
     partition: PartitionId(0),
@@ -74,7 +76,7 @@ impl Fixture {
         fixture
     }
 
-    /// As [`Self::new`], with members that have the feature `UPKEEP`.
+    /// As [`Self::new`], with members that have the feature flag `UPKEEP` for the newer messages of background work.
     pub(crate) fn upgraded(seed: u64, replicas: &[usize]) -> Self {
         let bucket = Bucket {
             n: replicas.len() as u8,
@@ -207,6 +209,7 @@ impl Fixture {
         assert!(self.propose(command), "the group refuses it at {:?}", self.part());
     }
 
+    /// Makes these hosts the partition's replicas, and waits until all moves are over.
     #[track_caller]
     pub(crate) fn move_to(&mut self, replicas: &[usize]) {
         // A primary replica that has not heard of the goal would be passed over.

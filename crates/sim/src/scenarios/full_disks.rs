@@ -1,4 +1,4 @@
-//! Full disks, and the change feed of a consistent bucket.
+//! Full disks, and the change feed of a consistent bucket: the recent writes that it keeps for watchers and backups.
 
 use torc_core::base::id::BucketId;
 use torc_core::gossip::member::Usage;

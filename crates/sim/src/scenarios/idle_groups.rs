@@ -1,4 +1,5 @@
-//! A quiescent group keeps its time and answers stale reads as one that is awake does.
+//! Scenarios about a *quiescent* Raft group, which is idle and has stopped its heartbeats. It keeps its clock for ttls,
+//! and its followers answer stale reads, as if it were awake.
 
 use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::raft::ELECTION_TIMEOUT_MS;
@@ -82,7 +83,8 @@ pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
     );
 }
 
-/// The leader's reports wait in the follower's socket, and the news of a later write does not reach it.
+/// The leader's periodic reports that it still leads wait in the follower's socket, and the news of a later write does
+/// not reach the follower.
 pub(crate) fn a_follower_of_an_idle_group_is_paused(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 3);
     fixture.world.pause(followers[0], 7_000_000);

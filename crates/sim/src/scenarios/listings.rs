@@ -1,4 +1,5 @@
-//! Scenarios about counts and listings that rest on digests.
+//! Scenarios about counts and listings of keys in which some replicas send only a digest of their records. The *lister*
+//! is the node that the client asks.
 
 use torc_core::model::command::{Command, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::outcome::Outcome;

@@ -1,4 +1,5 @@
-//! What a transaction's locks do to other clients. Of two groups, the first has `b` and `c`, the second `a` and `d`.
+//! What a transaction's locks do to other clients of a split bucket. Of its two Raft groups, the first has the keys `b`
+//! and `c`, the second `a` and `d`. The *coordinator* is the node that runs the transaction.
 
 use torc_core::base::id::GroupId;
 use torc_core::cluster;
@@ -42,7 +43,8 @@ fn lock_b_and_d(fixture: &mut Fixture, coordinator: usize) {
     assert_eq!(locks, [1, 1], "it has both locks");
 }
 
-/// The first waiter needs a slot that is locked, in another group or in its element's. The later ones don't.
+/// Three clients block on the list `a`, and must get its elements in their order. The first of them also names a key
+/// that is locked, in the other group or in that of `a`. The later ones don't.
 pub(crate) fn a_lock_holds_up_the_first_waiter(seed: u64) {
     let (mut fixture, coordinator, hosts) = two_groups(seed);
     let element_in = |reply| match reply {

@@ -1,4 +1,6 @@
-//! Scenarios in which members come and go.
+//! Scenarios in which members come and go. A *move* copies a partition's replica from a *source* node to a *target*,
+//! towards a *goal*: the replicas that the partition is to have. The *voters* form the Raft group that decides on
+//! moves.
 
 use torc_core::base::time::Time;
 use torc_core::cluster::scaling::{Action, Limits, Scaler, ScalingMode, Times};

@@ -1,5 +1,6 @@
 //! Scenarios: orders of events that random runs seldom or never make, staged step by step in the simulated world. The
-//! seed draws only the delays. Each scenario asserts what was promised, and fails with its planted bug.
+//! seed draws only the delays. Each scenario asserts what was promised, and must fail once its *mutant*, a deliberately
+//! planted bug, is turned on.
 
 mod bulk;
 mod clock_steps;

@@ -1,5 +1,5 @@
-//! A snapshot of a running node's disk is restored, and no peer that runs can tell. The node and a voter that was away
-//! then commit other entries than those that the third voter has.
+//! Scenarios in which a Raft group diverges. A snapshot of a running node's disk is restored, and no peer that runs can
+//! tell. The node and a voter that was away then commit other entries than those that the third voter has.
 
 use torc_core::base::id::BucketId;
 use torc_core::cluster::{Command, Member};
@@ -23,7 +23,8 @@ fn node(fixture: &Fixture, host: usize) -> &Node {
     fixture.world.hosts[host].node.as_ref().expect("it runs")
 }
 
-/// The leader makes a first change, which only the returned host keeps. It then makes a second one without that host.
+/// The leader makes a first change, loses it with its disk, and makes a second one with the voter that was away.
+/// Returns the third host, which alone has kept the first change.
 fn diverge(fixture: &mut Fixture, leader: usize, change: impl Fn(&mut Fixture, &'static str)) -> usize {
     let (keeper, away) = ((leader + 1) % 3, (leader + 2) % 3);
     fixture.kill(away);

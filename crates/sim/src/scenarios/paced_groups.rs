@@ -1,5 +1,5 @@
-//! Pacing scenarios of Raft groups: a snapshot transfer, a split and the removal of a replica slow down while clients
-//! wait, and still end.
+//! Pacing scenarios of Raft groups: a snapshot transfer, the split of a group into two and the removal of a replica
+//! slow down to their minimum rate (the *floor*) while clients wait, and still end.
 
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster;
@@ -42,7 +42,7 @@ pub(crate) fn a_snapshot_comes_from_busy_members(seed: u64) {
     fixture.until(|fixture| view(fixture, behind).copy.is_some_and(|copy| copy.is_caught_up));
 }
 
-/// Clients wait at all nodes. The parent's leader is not the one that balancing prefers.
+/// Clients wait at all nodes. The leader of the group that splits is not the one that leader balancing prefers.
 pub(crate) fn a_split_meets_busy_threads(seed: u64) {
     let mut fixture = founded(seed);
     let first = leader(&fixture, 0);

@@ -15,6 +15,7 @@ use torc_core::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 use crate::scenarios::fixture::{BUCKET, Fixture, PLACE, id};
 use crate::world::bandwidth::Bandwidth;
 
+/// The source of the move, and in the next constant its target.
 const GIVES: usize = 0;
 const TAKES: usize = 1;
 /// The client's key. Its partition is at the target all along.
@@ -86,7 +87,8 @@ pub(crate) fn a_move_meets_busy_threads(seed: u64) {
     assert!(bytes > TRANSFERS_FLOOR, "{bytes} bytes were copied in 250 calm ms");
 }
 
-/// The source names no rate, and so gets the floor while it has clients.
+/// The source is of release 0.3.0, and does not say what rate it can bear. So the move keeps to the floor while the
+/// source has clients.
 pub(crate) fn a_move_comes_from_the_previous_release(seed: u64) {
     let mut fixture = ready_to_move(seed);
     fixture.world.hosts[GIVES].names_no_rates = true;

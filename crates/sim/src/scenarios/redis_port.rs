@@ -1,5 +1,6 @@
-//! Scenarios of what the Redis port needs from the core besides commands: the databases' own buckets, the registry of
-//! subscriptions, and the primary.
+//! Scenarios of what the Redis port needs from the core besides commands: the bucket that each numbered database gets
+//! on first use, the registry of each node's subscriptions (its *presence*), and the *primary*, the node to which
+//! clients are directed.
 
 use bytes::Bytes;
 use torc_core::base::features;

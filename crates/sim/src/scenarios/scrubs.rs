@@ -1,5 +1,5 @@
-//! Scenarios about the scrub's period, which is shortened to a minute. A pass must end within it, whatever the disk
-//! holds and under any load.
+//! Scenarios about the scrub, the background pass that verifies a node's disk. Its period is shortened to a minute
+//! here. A pass must end within it, whatever the disk holds and under any load.
 
 use std::collections::BTreeMap;
 

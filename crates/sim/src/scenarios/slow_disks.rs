@@ -25,7 +25,7 @@ const VALUE_BYTES_MAX: usize = 10_000;
 /// The size of the largest record in these scenarios.
 const RECORD_BYTES_MAX: usize = 64 << 10;
 /// The disk may hold a backlog of other replicas' writes, half as much of the node's own, and one record more of each.
-/// The core counts those twice, beside what is being loaded or forwarded, and beside its hints.
+/// The node's own count has those twice, beside what is being loaded or forwarded, and beside its hints.
 const BOUNDS: Bounds = Bounds {
     of_disk: BACKLOG_BYTES * 3 / 2 + 2 * RECORD_BYTES_MAX,
     of_core: 5 * BACKLOG_BYTES + 6 * RECORD_BYTES_MAX,
@@ -112,7 +112,7 @@ pub(crate) fn the_fallback_is_slow(seed: u64) {
     assert!(fixture.world.hosts[fallback].disk.hints() > 0);
 }
 
-/// All nodes stamp at once, and each of them is full for a moment. Every write needs them all.
+/// All nodes coordinate writes at once, and the backlog of each is full for a moment. Every write needs them all.
 pub(crate) fn a_burst_meets_healthy_disks(seed: u64) {
     let mut fixture = small_set(seed, 5, 5, Conflict::Lww);
     fixture.world.hosts[0].disk.mode = SyncMode::Slow(10_000);

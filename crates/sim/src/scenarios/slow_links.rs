@@ -1,4 +1,4 @@
-//! Links on which one message takes longer than any timeout.
+//! Scenarios of consistent buckets on links so slow that one message takes longer than any timeout.
 
 use bytes::Bytes;
 use torc_core::base::features;

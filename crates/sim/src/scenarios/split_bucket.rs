@@ -1,4 +1,5 @@
-//! The fixture of scenarios with a split bucket: five nodes that have all features, and Redis commands as lines.
+//! The fixture of scenarios with a split bucket, whose keys several Raft groups may share out by hash slot: five nodes
+//! that have all features, and Redis commands as lines.
 
 use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};

@@ -1,4 +1,5 @@
-//! The moment of a split in which only its child serves some slots, and the cluster's map has yet to say so.
+//! A scenario about a *split*, in which a Raft group hands half of its hash slots to a new *child* group. It stages the
+//! moment at which only the child serves those slots, and the cluster's state has yet to say so.
 
 use torc_core::base::id::{BucketId, GroupId};
 use torc_core::cluster;
@@ -13,7 +14,8 @@ const STRONG: BucketId = BucketId(1);
 /// A key whose slot is in the upper half, which a split gives to the child.
 const KEY: &[u8] = b"foo";
 
-/// The planner gave up on a replica of the child, but its command arrives only once the child has taken over.
+/// The leader of the cluster gives up waiting for a replica of the child, and chooses other nodes for it. But that
+/// command arrives only once the child has taken over, and must then do nothing.
 pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
     let bucket = Bucket {
         groups: 1,

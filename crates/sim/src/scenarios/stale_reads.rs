@@ -1,4 +1,5 @@
-//! When a follower answers stale reads: for how long once it hears no leader, and how soon under a new one.
+//! Scenarios about *stale* reads, which a Raft follower may answer: for how long it does so once it hears no leader,
+//! and how soon under a new one.
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::STALE_MS_MAX;

@@ -1,5 +1,8 @@
-//! Tombstone GC among nodes that prove a record's age. An older copy may be in flight for 185 s after the last replica
-//! has replaced it, so a tombstone must stay for that long. Soon afterwards it must go.
+//! Scenarios of tombstone GC among nodes that prove a record's age. An older copy may be in flight for 185 s after the
+//! last replica has replaced it, so a tombstone must stay for that long (the *wait*). Soon afterwards it must go.
+//!
+//! The partition's first replica, the *primary*, finds dead records in a *walk* over it, and removes them once all
+//! replicas agree. A hash has a record for each field, and a *head* record that holds its expiry or deletion.
 
 use bytes::Bytes;
 use torc_core::base::features;
@@ -185,8 +188,9 @@ pub(crate) fn the_replicas_differ_at_the_first_try(seed: u64) {
     assert_eq!([A, B].map(|host| fixture.holds(host)), [false; 2], "not collected");
 }
 
-/// The second replica pins the tombstone, and is cut off before it is told to remove it. Anti-entropy must not bring it
-/// back at once, as if that replica were only late. But it must in the end, or the two could never agree again.
+/// The second replica agrees to collect the tombstone, and is cut off before it is told to remove it. Anti-entropy must
+/// not bring it back at once, as if that replica were only late. But it must in the end, or the two could never agree
+/// again.
 pub(crate) fn a_replica_misses_the_agreement(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     for host in [A, B] {

@@ -1,4 +1,5 @@
-//! The sweep of a large trim, while the key's group splits and loses its leader.
+//! A scenario about a large *trim* of a sorted set, which is answered at once and leaves the deletion of the members to
+//! a background *sweep*. Meanwhile the key's Raft group splits and loses its leader.
 
 use torc_core::base::id::GroupId;
 use torc_core::cluster;
@@ -12,8 +13,8 @@ use crate::rng::Rng;
 use crate::scenarios::fixture::Fixture;
 use crate::scenarios::split_bucket::STRONG;
 
-/// The key's slot is in the upper half. Members 0 and 3,000 are trimmed and added again, so that each of the sweep's
-/// two ways meets one.
+/// The key's hash slot is in the upper half, which the split moves. Members 0 and 3,000 are trimmed and added again, so
+/// that each of the sweep's two ways of deleting meets a member that it must spare.
 pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
     let mut fixture = Fixture::with_split_bucket(seed, 3);
     for start in (0..4_000).step_by(500) {

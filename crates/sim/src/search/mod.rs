@@ -1,4 +1,4 @@
-//! Searches over many seeds: for a broken property, and for a seed that catches each planted bug.
+//! Searches over many seeds: for a broken property, and for a seed that catches each deliberately planted bug.
 
 #[cfg(feature = "mutants")]
 pub mod mutants;

@@ -1,4 +1,4 @@
-//! The setup of a run about access.
+//! The setup of a run about access control: TLS between nodes, users and their grants.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
@@ -7,6 +7,7 @@ use crate::rng::Rng;
 use crate::setup::kinds::RunKind;
 use crate::setup::{FaultKind, Setup};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 90;
 /// Names that are prefixes of one another, so that a grant which matches too much shows.
 pub(crate) const BUCKETS: [&str; 4] = ["carts", "carts-old", "shop", "shop-eu"];
@@ -37,6 +38,7 @@ impl Setup {
         self.fault_gap_us = rng.pick(&[(200_000, 2_000_000), (1_000_000, 6_000_000)]);
         self.network.tail_us_max = self.network.tail_us_max.min(15_000_000);
         (self.victim, self.tombstone_gc) = (None, None);
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         self.hostile_us = rng.between(30, 60) * 1_000_000;
     }
 }

@@ -1,4 +1,5 @@
-//! The setup of a run with a consistent bucket.
+//! The setup of a run with a consistent bucket. Such a bucket is one Raft group, or is *split*: several groups share
+//! out its keys, and divide as they grow. A *rescue* founds a group again that has lost its majority.
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::GROUP_BYTES_MAX;
@@ -15,6 +16,7 @@ pub(crate) const BUCKET: BucketId = BucketId(1);
 /// A clock may run this much too fast, in parts per million. A ttl may end so much earlier, and no more.
 pub(crate) const DRIFT_PPM_MAX: u64 = 500;
 
+/// The numbers of the seed's random streams. Each choice has its own, so that it shifts no other draws.
 const STREAM: u64 = 40;
 const BACKLOG_STREAM: u64 = 4_040;
 const STALE_STREAM: u64 = 4_041;
@@ -30,7 +32,7 @@ pub struct GroupPlan {
     pub budget: Budget,
     /// A disk ends a page after this many records, so that a snapshot transfer takes many pages.
     pub page_records_max: u32,
-    /// A node's turn ends up to this many microseconds late. Work is batched meanwhile.
+    /// A node's timers fire up to this many microseconds late. Work is batched meanwhile.
     pub turn_us_max: u64,
     /// Disks are lost or damaged. The group keeps three voters or more.
     pub has_losses: bool,
@@ -48,7 +50,7 @@ pub struct GroupPlan {
     pub split_strikes: u64,
     /// The bucket is founded so many microseconds before clients and faults begin.
     pub idle_us: u64,
-    /// The calls about loose keys that are flushes, in percent. `consistent::split::flushes` says what loose keys are.
+    /// Of the calls that write, read or flush single-use keys, the share that are flushes (FLUSHDB), in percent.
     pub flushes: u64,
     /// One host after another is away for long.
     pub has_absences: bool,

@@ -43,6 +43,7 @@ impl Setup {
         self.leave_out_faults(4, 2, QuorumSize::All);
         self.disk.queue_us_max = 200_000;
         self.pauses_anti_entropy = true;
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         self.hostile_us = 40_000_000;
         self.load.think_us_max = 20_000;
         self.tombstone_gc = None;

@@ -24,7 +24,8 @@ use crate::setup::ring_changes::RingPlan;
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
 
-/// The random stream for clears. This number was chosen because it leaves the runs of the regression seeds unchanged.
+/// The numbers of the seed's random streams, one for each choice. This one is for clears (FLUSHDB), and was chosen
+/// because it leaves the runs of the regression seeds unchanged.
 const CLEARS_STREAM: u64 = 272;
 
 const FAILING_READS_STREAM: u64 = 15;
@@ -117,7 +118,7 @@ pub struct LoadPlan {
     pub tick_us: u64,
     /// Puts with a request id, in percent.
     pub request_ids: u64,
-    /// Operations that ask for `strict`, in percent.
+    /// Operations that are `strict`, so that only the key's own replicas count for their quorums, in percent.
     pub strict: u64,
     /// Operations that name their own r or w, in percent.
     pub own_quorums: u64,
@@ -140,7 +141,8 @@ pub struct GcPlan {
     pub away: Option<usize>,
     /// Operators pause hinted handoff.
     pub hints_are_paused: bool,
-    /// Every second key is not deleted at the end, so that tombstone GC has live records whose contexts it can fold.
+    /// Every second key is not deleted at the end, so that tombstone GC has live records whose causal contexts it can
+    /// shorten.
     pub keys_live_on: bool,
 }
 
@@ -156,7 +158,8 @@ pub struct Setup {
     pub dcs: usize,
     /// How many consecutive hosts share a machine; mostly 1.
     pub nodes_per_machine: usize,
-    /// The members have the feature `UPKEEP`, whatever else the run is about.
+    /// The members have the feature flag `UPKEEP`, which turns on newer messages of background work, whatever else the
+    /// run is about.
     pub has_upkeep: bool,
     /// The number of the ring's partitions.
     pub partitions: u32,
@@ -202,7 +205,7 @@ pub struct Setup {
     pub access: Option<AccessPlan>,
     /// Anti-entropy is paused while clients work.
     pub pauses_anti_entropy: bool,
-    /// The limits of causal contexts. In some runs they are so low that contexts are pruned and folded.
+    /// The limits of causal contexts. In some runs they are so low that nodes have to drop entries.
     pub contexts: ContextLimits,
 }
 
@@ -370,8 +373,8 @@ fn draw_data_centres(seed: u64, nodes: usize) -> usize {
     }
 }
 
-/// Nodes that crash leave a context entry for each actor epoch; in these runs the limits are so low that a few entries
-/// reach them.
+/// Draws the limits of causal contexts. Each crash of a node may leave another entry in a context; in some runs the
+/// limits are so low that a few entries reach them.
 fn draw_contexts(rng: &mut Rng, folds: bool) -> ContextLimits {
     let usual = ContextLimits::default();
     let is_pruned = rng.percent(30);

@@ -1,4 +1,5 @@
-//! The ring changes of a run: the part of the setup that [`crate::workloads::operator`] carries out.
+//! The ring changes of a run: the part of the setup that [`crate::workloads::operator`] carries out. The *ring* says
+//! which nodes are members, and which of them hold each partition's n replicas.
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::RUNNING_MAX_DEFAULT;
@@ -10,10 +11,11 @@ use crate::rng::Rng;
 use crate::setup::kinds::RunKind;
 use crate::setup::{FaultKind, Setup, draw_network};
 
-/// A separate random stream, so that it shifts no other draws.
+/// The numbers of two separate random streams, so that these choices shift no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
-/// The n by which checkers reckon where n changes. Named quorums that overlap at this n overlap at every other.
+/// The n that checkers assume in runs in which n changes. Quorums given by name (`one`, `quorum`, `all`) that overlap
+/// at this n overlap at every other.
 const ANY_COPIES: u8 = 5;
 
 /// What an operator may do.
@@ -33,7 +35,8 @@ pub enum Action {
     Join,
     /// A node hands over all that it has, and is removed.
     Leave,
-    /// A node is lost with its disk, and is removed. If the voters' majority goes with it, the group is rescued.
+    /// A node is lost with its disk, and is removed. If the cluster's Raft group loses its majority with it, the
+    /// operator founds that group again.
     Lose,
     /// A node that is cut off is removed, and comes back.
     GiveUp,
@@ -114,6 +117,7 @@ impl Setup {
         self.restored = rng.index(hosts);
         self.victim = self.victim.map(|_| rng.index(hosts));
         self.partitions = self.partitions.min(4);
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         self.hostile_us = self.hostile_us.min(30_000_000);
         self.rest_us = 1_000_000;
         if let Some(plan) = &mut self.tombstone_gc {
@@ -180,8 +184,8 @@ impl Setup {
         }
     }
 
-    /// Makes one replica a read quorum, so that no other replica hides a fence that fails. Slow syncs lengthen the time
-    /// in which a fence matters.
+    /// Makes one replica a read quorum, so that no other replica hides one that wrongly serves on an outdated ring.
+    /// Slow syncs lengthen the time in which that matters.
     fn rely_on_single_replicas(&mut self, rng: &mut Rng) {
         for bucket in &mut self.buckets {
             (bucket.n, bucket.r, bucket.w) = (rng.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
@@ -199,7 +203,8 @@ impl Setup {
         self.ring.as_ref().is_some_and(|plan| plan.is_only_disturbance)
     }
 
-    /// True if the members or the replication factor change. Then the leader's planner makes plans.
+    /// True if the members or the replication factor change. Then the planner on the cluster's leader decides which
+    /// replicas move.
     #[must_use]
     pub(crate) fn has_planner(&self) -> bool {
         let has_absences = self.group.as_ref().is_some_and(|plan| plan.has_absences);

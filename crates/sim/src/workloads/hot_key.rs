@@ -1,7 +1,7 @@
-//! Hot-key workload: many Redis clients update one key at the same moment. However their updates are queued or
-//! coalesced, the replies must be those of one server that ran them one after another, and what was acknowledged must
-//! be there afterwards. The model of `redis.rs` replays one client in its own order; here the order is unknown, so the
-//! checks infer it from the replies.
+//! Hot-key workload: in a *burst*, many Redis clients update one key at the same moment. However their updates are
+//! queued or coalesced, the replies must be those of one server that ran them one after another, and what was
+//! acknowledged must be there afterwards. The model of `redis.rs` replays one client in its own order; here the order
+//! is unknown, so the checks infer it from the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +66,7 @@ pub(crate) struct HotKeyWorkload {
     bucket: BucketId,
     rng: Rng,
     until_us: u64,
+    /// The number of the latest timer. Alarms of earlier ones are ignored.
     last_wait: u64,
     key: u64,
     tokens: u64,
@@ -73,7 +74,7 @@ pub(crate) struct HotKeyWorkload {
     updates: Vec<SentUpdate>,
     pending: BTreeMap<RequestId, usize>,
     read_request: Option<RequestId>,
-    /// The actors that have stamped writes to the key since the burst began.
+    /// The actors (a node's identities as a writer) that have made writes to the key since the burst began.
     stampers: BTreeSet<ActorId>,
     /// The key's string before the burst, or in `fields` the fields of its hash.
     text: String,

@@ -1,5 +1,6 @@
-//! The key-value workload. Each client sends one request at a time to a node of its choice, keeps the contexts that it
-//! was given (and sometimes another client's), retries by request id elsewhere, and gives up on nodes that stay silent.
+//! The key-value workload. Each client sends one request at a time to a node of its choice, keeps the causal contexts
+//! that it was given (and sometimes another client's), retries by request id elsewhere, and gives up on nodes that stay
+//! silent. Some puts *read first*: they bring no context, and replace what a quorum read finds.
 
 use std::collections::BTreeMap;
 

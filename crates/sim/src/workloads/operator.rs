@@ -1,6 +1,9 @@
-//! The operator changes the ring while clients work and faults strike. It also does what a cluster can't do alone: it
-//! removes lost nodes, and rescues a group without a majority. Its commands go through the real cluster group, and many
-//! get lost.
+//! The simulated operator changes the ring (members, buckets, and the places of replicas) while clients work and faults
+//! strike. It also does what a cluster can't do alone: it removes lost nodes, and *rescues* (founds again) the
+//! cluster's Raft group if that has lost its majority. Its commands go through that group, and many get lost.
+//!
+//! The *calm* is the time after the faults have stopped. A *planner* runs on the leader, and decides which replicas
+//! move.
 
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
@@ -27,7 +30,7 @@ const TEND_US: u64 = 250_000;
 /// without a change.
 const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
 
-/// How long a host is away that was caught in a move, in microseconds: longer than tombstone GC takes.
+/// How long the host is away that [`Operator::catch`] stops, in microseconds: longer than tombstone GC takes.
 const CAUGHT_US: u64 = 230_000_000;
 
 /// How long a removed node may go on running in the calm, in microseconds.
@@ -40,7 +43,7 @@ pub(crate) struct Operator {
     rng: Rng,
     /// By host.
     planners: Vec<Planner>,
-    /// A host was caught in the middle of a move.
+    /// [`Self::catch`] has struck, which it does once in a run.
     has_caught: bool,
     /// No action is done before then.
     idle_until_us: u64,
@@ -78,6 +81,7 @@ impl Operator {
         {
             self.propose(command, world);
         }
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         let (low, high) = if world.now_us < world.setup.hostile_us {
             plan.gap_us
         } else {
@@ -120,8 +124,8 @@ impl Operator {
                 return Some(change_request(vec![(world.hosts[host].id, 0)], world));
             }
             Action::Lose | Action::GiveUp if !self.may_lose => {}
-            // The next rescue could have a lower number than one that nobody else knows, and the checkers follow the
-            // highest.
+            // The ring after the next rescue could have a lower version than one that only this host knows, and the
+            // checkers follow the highest.
             Action::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
             Action::Lose if self.may_go(host, world) => world.destroy(host),
             Action::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
@@ -130,7 +134,8 @@ impl Operator {
         None
     }
 
-    /// Another running member stays. Small clusters seldom lose a node, or most runs would end with one.
+    /// True if a host may leave or be lost: another running member must stay. Small clusters seldom lose a node, or
+    /// most runs would end with a single one.
     fn may_go(&mut self, host: usize, world: &World) -> bool {
         let holds = |host: &usize| {
             world
@@ -146,7 +151,7 @@ impl Operator {
         holders.contains(&host) && others.count() > 0 && !is_spared && world.standing(Standing::GivenUp).count() == 0
     }
 
-    /// One peer may still reach it, and hears late of its removal.
+    /// Cuts a host off, to be removed while it still runs. One peer may still reach it, and hears late of its removal.
     fn cut_off(&mut self, host: usize, world: &mut World) {
         world
             .trace
@@ -213,7 +218,8 @@ impl Operator {
         }
     }
 
-    /// Looks after the cluster.
+    /// The periodic work: uses the scratch bucket, sometimes rescues the cluster, runs the planners and removes lost
+    /// nodes.
     pub(crate) fn tend(&mut self, world: &mut World) {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
         if world.now_us < world.setup.hostile_us {
@@ -233,8 +239,8 @@ impl Operator {
         }
     }
 
-    /// Shortly before clients delete their keys, a host that is no replica of what it holds goes away for minutes. Or
-    /// its disk is copied, and restored once the keys are collected.
+    /// Sets a trap for tombstone GC. Shortly before clients delete their keys, a host that is no replica of what it
+    /// holds goes away for minutes. Or its disk is copied, and restored once the tombstones are collected.
     fn catch(&mut self, world: &mut World) {
         if self.has_caught || world.setup.tombstone_gc.is_none() || world.now_us < world.setup.hostile_us / 2 {
             return;
@@ -308,7 +314,8 @@ fn change_request(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
     }
 }
 
-/// Nobody can repair the only copy of a record: where records are damaged, others stay.
+/// The fewest replicas that a bucket may be given. Nobody can repair the only copy of a record, so runs that damage
+/// records keep at least two.
 fn copies_min(world: &World) -> u64 {
     if world.setup.keeps_three_voters() {
         return 3;

@@ -56,8 +56,10 @@ struct InFlight {
 
 #[derive(Debug, Default)]
 struct Client {
+    /// The number of its current key.
     key: u64,
     model: RedisKey,
+    /// Its commands on that key with their replies, for the report of a violation.
     told: Vec<String>,
     /// The client had a command in flight while another cleared the bucket.
     overlaps: bool,
@@ -263,7 +265,7 @@ impl RedisClients {
                 }
             }
             WriteFate::NotApplied => {}
-            // The clear may be applied at any later time, and hide whatever a slower clock has stamped.
+            // The clear may be applied at any later time, and hide whatever got its timestamp from a slower clock.
             WriteFate::Unknown | WriteFate::Pending => self.is_exact = false,
         }
         if !(0..CLIENTS).any(|client| self.is_flushing(client)) {

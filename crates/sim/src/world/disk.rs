@@ -82,7 +82,7 @@ pub(crate) struct Disk {
     applied: Records,
     /// Records of memory buckets.
     memory: Records,
-    /// Hints, as they were applied.
+    /// Hints (writes kept for another replica), as they were applied.
     hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
     /// The hints that the disk has reported durable.
     believed_hints: Hints,
@@ -92,7 +92,8 @@ pub(crate) struct Disk {
     syncing: usize,
     /// The commits that wait for the writer.
     asked: VecDeque<Asked>,
-    /// Marks of the clock that are not durable, each with the number of entries before it in `log` and `asked`.
+    /// High-water marks of the node's hybrid clock that are not durable yet, each with the number of entries before it
+    /// in `log` and `asked`.
     clock_marks: VecDeque<(usize, Hlc)>,
     /// The commits that wait for the sync in flight.
     waiting: Vec<Token>,

@@ -70,7 +70,7 @@ pub(crate) enum Alarm {
     Gc,
     /// The operator takes its next action.
     Ring,
-    /// The operator and the planners look at the cluster.
+    /// The periodic work of the operator, such as removing lost nodes and planning moves.
     Tend,
     /// The next fault begins.
     Fault,

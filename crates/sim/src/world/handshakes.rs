@@ -1,6 +1,6 @@
-//! Links that begin with the real handshake. The core's join gate decides; this file does what the server does around
-//! it: it picks TLS or plain text, dials, and closes links that must not stay. A handshake takes no time. Every frame
-//! that leaves a node is kept for the checkers.
+//! Links that begin with the real handshake, for runs about access control. The core's [`JoinGate`] decides whom a node
+//! admits; this file does what the server does around it: it picks TLS or plain text, dials, and closes links that must
+//! not stay. A handshake takes no time. Every frame that leaves a node is kept for the checkers.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +24,9 @@ use crate::world::sending::Parcel;
 /// A node's settings for its links, in the order in which an operator goes through them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Transport {
-    /// No token.
+    /// The node lacks the token, the secret by which nodes trust one another, and has only plain links.
     Plain,
-    /// A token, and `plain_peers`.
+    /// It has the token, but the setting `plain_peers` still allows plain links.
     PlainPeers,
     TlsOnly,
 }

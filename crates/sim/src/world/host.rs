@@ -37,9 +37,9 @@ pub(crate) struct Host {
     pub is_paused: bool,
     /// The host refuses clients, because it is being stopped or waits for `ring_awaited`.
     pub is_closed: bool,
-    /// A node of another cluster gets the writes that are sent to it.
+    /// A node of another cluster answers at its address, and acknowledges the writes that are sent to it.
     pub has_foreign_node: bool,
-    /// Its pulls and their replies name no transfer rate, like those of release 0.3.0.
+    /// When it copies a partition or serves such a copy, it names no transfer rate, like a node of release 0.3.0.
     pub names_no_rates: bool,
     /// The cluster group's messages reach it so much later, in microseconds.
     pub hears_late_us: u64,
@@ -49,7 +49,7 @@ pub(crate) struct Host {
     pub has_old_disk: bool,
     /// An old copy of its disk, which a fault may restore.
     pub copy: Option<Image>,
-    /// Its disk was replaced when the ring had this number. No client is let in before it knows that ring.
+    /// The version that the ring had when its disk was replaced. No client is let in before its node knows that ring.
     pub(super) ring_awaited: u64,
     pub(super) inbox: VecDeque<Input>,
     /// When the node's next tick is queued; `u64::MAX` if none is.

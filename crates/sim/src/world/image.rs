@@ -25,9 +25,9 @@ pub(crate) struct Image {
     pub records: Records,
     /// The last boot number.
     pub incarnation: u64,
-    /// Nonces of its boots, oldest first.
+    /// The random ids of its boots, oldest first.
     pub lineage: Vec<u64>,
-    /// Left by a clean stop.
+    /// The marker that a clean stop leaves, so that the next boot knows that nothing was lost.
     pub marker: Option<CleanMarker>,
     /// The high-water mark of the hybrid clock.
     pub clock_mark: Hlc,
@@ -40,7 +40,7 @@ pub(crate) struct Image {
     /// Merkle trees, as the last clean stop kept them.
     pub trees: Vec<u8>,
     pub hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
-    /// GC generations.
+    /// How far tombstone GC has come in each partition.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
     /// Logs of groups.
     pub logs: BTreeMap<GroupId, GroupLog>,

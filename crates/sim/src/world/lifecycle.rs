@@ -81,6 +81,8 @@ impl World {
             running_max: self.setup.running_max,
             ..AdmissionLimits::default()
         });
+        // Half of the boots do not wait for updates before a primary changes, which tests the fencing. Most runs do not
+        // batch the steps of moves, so that more of them fit in.
         if nonce & 2 != 0 {
             node.skip_handovers();
         }
@@ -110,6 +112,7 @@ impl World {
         let at = now_us + self.setup.disk.interval_us;
         self.queue.push_sync(at, host, boot);
         self.tell_health(host);
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if self.setup.pauses_anti_entropy && now_us < self.setup.hostile_us {
             self.pause_work(host, Work::AntiEntropy, true);
         }

@@ -1,5 +1,6 @@
 //! Membership in the simulated world, with what the server does for it outside the core: it founds and joins, dials
-//! members, and exits when its node is removed. The world's ring is the newest one that any node has applied.
+//! members, and exits when its node is removed. A *ring* is one version of the cluster's members and replicas. The
+//! world's ring is the newest one that any node has applied.
 
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ pub(crate) enum Standing {
     Gone,
 }
 
-/// The first snapshot of a setup's cluster.
+/// The first state of a setup's cluster, as its Raft group begins with it.
 pub(super) fn founding(setup: &Setup) -> Snapshot {
     let founder = |host| match setup.access {
         Some(_) => handshakes::member(host),

@@ -1,5 +1,8 @@
 //! The simulated world: hosts with a node, a disk and clocks each, and a network between them, driven by one queue of
 //! events in virtual time. Everything that happens follows from the seed.
+//!
+//! A *step* is one input to a node's state machine, and a *boot* is one start of its process. The *driver* is the code
+//! that runs clients, faults and checkers on the world.
 
 pub(crate) mod bandwidth;
 pub(crate) mod clock;
@@ -55,7 +58,7 @@ pub(crate) struct World {
     pub handshakes: Option<Handshakes>,
     pub trace: Trace,
     pub coverage: Coverage,
-    /// A leader has dropped records of a feed for lack of space, and a checker has agreed.
+    /// A leader has dropped records of a bucket's change feed for lack of space, and a checker has agreed.
     pub has_dropped_changes: bool,
     /// What the driver has to check. It takes these after each event.
     pub observations: Vec<Observation>,
@@ -73,13 +76,14 @@ pub(crate) struct World {
     /// Decides which reads fail. A separate stream, so that it shifts no other draws.
     read_rng: Rng,
     next_request: u64,
+    /// The number of the last connection that was opened.
     generation: u32,
     last_boot_us: Vec<u64>,
     /// A bit for each host that has taken a step since [`Self::take_stepped`] last returned it.
     stepped: u64,
     /// A disk was lost, replaced by an older copy, or had lied when the power failed.
     pub has_lost_disk: bool,
-    /// The operator has rescued the cluster group.
+    /// The operator has founded the cluster's Raft group again, after it lost its majority.
     pub is_rescued: bool,
 }
 
@@ -171,7 +175,7 @@ impl World {
         Some(None)
     }
 
-    /// Notes an event for the coverage, if a split is under way.
+    /// Notes an event for the coverage, if a Raft group is being split.
     pub(crate) fn split_meets(&mut self, event: SplitEvent) {
         if self.ring.cluster().splits().next().is_some() {
             self.coverage.met.insert(Situation::SplitMeets(event));
@@ -240,7 +244,7 @@ impl World {
         }
     }
 
-    /// A host's hints of a record that are believed to be durable.
+    /// A host's hints of a record (copies kept for other replicas) that are believed to be durable.
     pub(crate) fn kept<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = &'a Record> {
         self.kept_for(host, key).map(|(_, record)| record)
     }

@@ -19,8 +19,8 @@ pub(crate) enum Observation {
     Replied(RequestId, Outcome),
     /// The node that had a client's request is gone.
     HungUp(RequestId),
-    /// A host asks its store to write a record with siblings, as its own or as a hint. This is reported only in runs in
-    /// which puts read first.
+    /// A host asks its store to write a record with siblings, as its own or as a hint for another replica. This is
+    /// reported only in runs with puts that replace what a quorum read finds.
     Asked(RecordKey, Arc<Record>),
     /// A record changed in a store.
     Applied(usize, Changed),

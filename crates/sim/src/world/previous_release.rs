@@ -12,6 +12,7 @@ use torc_core::protocol::tombstone_gc::GcMessage;
 use crate::world::World;
 
 impl World {
+    /// Panics if a message needs a feature that the cluster lacks, and removes what an older sender would not say.
     pub(super) fn fit_previous_release(&self, from: usize, message: &mut Message) {
         if let Some(feature) = needed_feature(message) {
             let has_it = |cluster: &Cluster| cluster.has_feature(feature);

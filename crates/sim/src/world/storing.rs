@@ -1,4 +1,5 @@
-//! Store effects in the simulated world: when they complete, what checkers learn of them, and which reads fail.
+//! The operations that nodes ask of their simulated stores: when they complete, what checkers learn of them, and which
+//! reads fail.
 
 use std::sync::Arc;
 

@@ -110,6 +110,7 @@ fn shorten(words: &str) -> String {
     words.chars().take(CHARS_MAX).collect()
 }
 
+/// A number for the trace's hash. The constants here and below are arbitrary, and only tell the cases apart.
 fn digest_of_input(input: &Input) -> u64 {
     match input {
         Input::Request(request) => 1 ^ (request.id.0 << 8),

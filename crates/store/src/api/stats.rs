@@ -38,7 +38,7 @@ pub struct StoreStats {
     pub cache_misses: u64,
     /// Weight of the records of `memory` buckets, in bytes.
     pub memory_bytes: u64,
-    /// The memory of all memtables, in bytes.
+    /// The memory of all memtables, which index the storage keys (names) in the log, in bytes.
     pub names_bytes: u64,
     /// Commits that succeeded, of records or of metadata.
     pub commits: u64,

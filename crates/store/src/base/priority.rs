@@ -1,7 +1,8 @@
 //! The priority of background threads. A low priority limits a thread's share of the processors, but Linux still lets
 //! it run until the next tick, up to 4 ms, while a thread that serves a client waits. A request passes half a dozen
-//! threads, so long work also yields by itself. While the node has clients, a flush or merge that is not urgent *rests*
-//! (sleeps) instead: at full speed it would take a processor and the disk for seconds, only to be idle afterwards.
+//! threads, so long work also yields by itself, after each short *turn* of work. While the node has clients, a flush or
+//! merge that is not urgent *rests* (sleeps) instead: at full speed it would take a processor and the disk for seconds,
+//! only to be idle afterwards.
 //!
 //! The class `SCHED_IDLE` would need no yields. But a busy node would starve such a thread, perhaps while it holds a
 //! lock, and then nothing would be flushed or moved.

@@ -1,4 +1,4 @@
-//! The order of storage keys, and ranges of them.
+//! The order of storage keys (*names*), and ranges of them. A name begins with the id of its bucket.
 
 use bytes::Bytes;
 use torc_core::model::key::after_prefix;

@@ -1,6 +1,9 @@
-//! Raft logs: the logs that this node keeps as a member of groups. They are stored only in the write-ahead log, never
-//! in tables, since most entries are dropped before their segment is full. Items that live longer are rewritten to the
-//! newest segment, so an idle group pins no old one. Used only by the node's thread.
+//! The logs that this node keeps as a member of Raft groups. Each consists of *items*: a head with the hard state, a
+//! snapshot, and entries. Used only by the node's thread.
+//!
+//! Items are stored only in the write-ahead log, never in tables, since most entries are dropped before their segment
+//! (a file of that log) is full. Items that live longer are rewritten to the newest segment, so an idle group keeps no
+//! old one from being deleted.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -85,7 +88,8 @@ impl RaftLogs {
         }
     }
 
-    /// Commits a change.
+    /// Commits a change of one group's log: removes the entries that are compacted away or cut off, and stores the
+    /// head, the new snapshot if there is one, and the new entries.
     pub(crate) fn change(&mut self, token: Token, change: &LogChange, shared: &Shared) {
         let LogChange { group, start, .. } = *change;
         let last = change.after + change.entries.len() as u64;

@@ -1,7 +1,7 @@
-//! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits and one call to
-//! answer them. A write that lacks disk space or a file descriptor is retried until it succeeds. After other errors it
-//! is retried for three seconds. If it still fails, or if a sync of commits fails, the store goes out of service,
-//! because what the disk holds is unknown.
+//! The WAL writer: a thread that does group commit, with one write and one sync for all waiting commits (a *batch*) and
+//! one call to answer them. A write that lacks disk space or a file descriptor is retried until it succeeds. After
+//! other errors it is retried for three seconds. If it still fails, or if a sync of commits fails, the store goes out
+//! of service, because what the disk holds is unknown.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -43,7 +43,7 @@ static ZEROS: [u8; ZEROS_BYTES as usize] = [0; ZEROS_BYTES as usize];
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     sync_interval: Duration,
-    /// A segment ends when its memtable takes this much memory.
+    /// A segment (one file of the log) ends when its memtable takes this much memory.
     memtable_bytes_max: usize,
     segment: Arc<Segment>,
     /// The length of the segment's file, including preallocated zeros.
@@ -198,8 +198,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Adds the batch's names to the memtable, so that reads see them. Raft items are left out: they have their own
-    /// index.
+    /// Adds the batch's storage keys to the memtable, so that reads see them. Raft items are left out: they have their
+    /// own index.
     fn note_names(&self, batch: &Batch) {
         let mut unflushed = lock(&self.shared.unflushed);
         let memtable = unflushed.newest();

@@ -1,5 +1,5 @@
-//! Salvage: the last resort for damaged tables of which no other node has a replica. An operator must ask for it, since
-//! it loses records.
+//! Salvage: the last resort for damaged tables whose records no other node has. It copies what can still be read into
+//! new tables. An operator must ask for it, since it loses the other records.
 
 use std::fs::File;
 use std::io;
@@ -19,8 +19,8 @@ use crate::tables::verify::FileVerifier;
 const CACHE_BYTES: u64 = 8 << 20;
 
 /// Replaces damaged tables with a copy of their readable records. The store must have been opened, giving `boot`, and
-/// then dropped, so that the next start takes a new actor epoch. Returns where the old tables were moved and how many
-/// entries had no readable name; `None` if nothing is damaged.
+/// then dropped without a clean stop, so that the next start numbers its writes under a new identity (actor epoch).
+/// Returns where the old tables were moved and how many entries had no readable key; `None` if nothing is damaged.
 ///
 /// # Errors
 /// If the file system fails. The store then has all old tables, or all new ones.
@@ -35,7 +35,8 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     let new = Tables::open(&aside, CACHE_BYTES)?;
     let replace = || -> io::Result<usize> {
         let unread = old.copy_readable(&new)?;
-        // A node that joins later learns of a FLUSHDB from the partitions' head records, so they are all written again.
+        // A partition's head record holds the time of its last FLUSHDB, and a node that joins later learns of the flush
+        // from it. So all heads are written again, from their copies in the metadata.
         let head = |at| Some(codec::encode(&Record::partition_head(at)).into());
         let heads = boot.cleared.iter().map(|(key, at)| Ok((key.to_bytes(), head(*at))));
         new.flush(heads)?;

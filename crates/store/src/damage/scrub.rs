@@ -1,6 +1,6 @@
-//! The scrub, in parts that each resume at a position. It first verifies the checksums of the WAL and of every table
-//! file on the disk, bypassing all caches (a bad Bloom filter would hide records), then those of all records and facts.
-//!
+//! The scrub, a background pass that looks for damage, in parts that each resume at a position. It verifies the WAL and
+//! every table file on the disk, bypassing all caches (a bad Bloom filter would hide records), and then the checksums
+//! of all records and *facts* (the node's metadata). A *name* is a storage key.
 //! ```text
 //! position: | 0x03 | last segment u32 BE | segment u32 BE | offset u32 BE |   the batch to begin with
 //!           | 0x01 | number u64 BE |   the file to begin with: those with lower numbers are done
@@ -24,6 +24,7 @@ use crate::tables::verify::{FileVerifier, corrupt};
 use crate::wal::format::Position;
 use crate::wal::log::Log;
 
+/// The first byte of a position, here and in the next two constants: it says which phase the pass is in.
 const FILES: u8 = 1;
 const RECORDS: u8 = 2;
 const LOG: u8 = 3;

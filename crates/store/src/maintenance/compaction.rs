@@ -1,5 +1,5 @@
-//! The merger: the thread that compacts tables. Failed merges are retried. While disk space is short, it also runs
-//! merges that are not due yet, to reclaim space.
+//! The merger: the thread that *merges* (compacts) tables. Failed merges are retried. While disk space is short, it
+//! also runs merges that are not due yet, to reclaim space.
 
 use std::io::{self, ErrorKind};
 use std::sync::atomic::Ordering::Relaxed;
@@ -89,8 +89,8 @@ fn reclaim(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Looks for the file that stops merges, so that the next scrub reports it. True if it finds one. Files with I/O errors
-/// are left to the prober.
+/// Looks for the damaged file that stops merges, so that the next scrub reports it. True if it finds one. Files with
+/// I/O errors are left to the thread in `damage::prober`.
 fn find_damage(shared: &Shared) -> bool {
     let must_stop = || {
         std::thread::sleep(SEARCH_PAUSE);

@@ -1,5 +1,7 @@
-//! The flusher: the thread that writes each full WAL segment to tables, and then releases the segment. A failed flush
-//! is retried, and until it succeeds the WAL keeps everything.
+//! The flusher: the thread that writes each full WAL segment (a file of the log) to tables, and then releases the
+//! segment for reuse or deletion. A failed flush is retried, and until it succeeds the WAL keeps everything.
+//!
+//! A *name* is a storage key, and *facts* are the node's metadata, which have their own tables.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -99,8 +101,8 @@ fn write_tables(shared: &Shared, indexed: &IndexedSegment) -> bool {
     true
 }
 
-/// Whether the flush may rest: only if no other flush waits, and the next memtable is less than half as large as this
-/// one.
+/// Whether the flush may pause in favour of clients: only if no other flush waits, and the next memtable is less than
+/// half as large as this one.
 fn may_rest(shared: &Shared, indexed: &IndexedSegment) -> bool {
     if !shared.tables.are_rests_allowed() || shared.queue.is_closed() {
         return false;

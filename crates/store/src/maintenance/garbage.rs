@@ -1,6 +1,6 @@
-//! Garbage-triggered compaction: decides when tombstones and overwritten records are compacted away. Ordinary flushes
-//! and merges are triggered by the volume written. A delete writes next to nothing, so without this its space would not
-//! come back, and scans would skip over it for ever.
+//! Garbage-triggered compaction: decides when *garbage* (tombstones and overwritten records) is merged away. Ordinary
+//! flushes and merges are triggered by the volume written. A delete writes next to nothing, so without this its space
+//! would not come back, and scans would skip over it for ever. Records and the node's metadata each have a tree.
 //!
 //! ```text
 //! check ──garbage is worth a merge, and has stopped growing──▶ flush the log ──▶ merge ranges ──▶ merge all ──▶ pause
@@ -31,21 +31,21 @@ const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// Replaces `PAUSE_FACTOR` after a compaction that failed, found no space, or was cancelled for waiting commits.
 const FAILED_PAUSE_FACTOR: u32 = 100;
-/// Once a delete of this many names has ended, the WAL is flushed, however large the tables are. The flush drops the
-/// tombstones of names that no table holds.
+/// Once a delete of this many storage keys has ended, the WAL is flushed, however large the tables are. The flush drops
+/// the tombstones of keys that no table holds.
 const REMOVALS_MIN: usize = 20_000;
 /// The longest wait for a forced flush. Merges that are due can't run meanwhile.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(10);
 const FLUSH_WAIT_STEP: Duration = Duration::from_millis(10);
 
-/// What the segment that is being written adds to the garbage.
+/// What the WAL segment that is being written adds to the garbage.
 #[derive(Clone, Copy, Default)]
 struct WalGarbage {
     segment_number: u32,
     /// While this and the segment's number stay the same, `replaced` is not estimated again.
     memtable_bytes: usize,
     removals: usize,
-    /// The bytes in tables that the segment's names replace, for each [`TreeKind`].
+    /// The bytes in tables that the segment's writes replace, for each [`TreeKind`].
     replaced: [u64; 2],
 }
 
@@ -118,6 +118,7 @@ impl GarbageCollector {
         done.map(drop)
     }
 
+    /// True if garbage is worth a merge and has settled or been waited for long enough, or if a large delete has ended.
     fn is_due(&mut self, shared: &Shared) -> bool {
         let is_overdue = self.calm_at.elapsed() > UNSETTLED_MAX;
         let Some(in_log) = self.check_log(shared) else {

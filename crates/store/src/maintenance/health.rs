@@ -1,5 +1,6 @@
-//! The health watchdog: a thread that watches free disk space and the age of the current batch, and reports changes in
-//! the store's health. It is a separate thread because a writer that hangs in a sync can't report anything.
+//! The health watchdog: a thread that watches free disk space and how long the WAL writer has been busy with its
+//! current batch of commits, and reports changes in the store's health. It is a separate thread because a writer that
+//! hangs in a sync can't report anything.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};

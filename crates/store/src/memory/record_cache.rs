@@ -41,8 +41,8 @@ impl Weighter<RecordKey, Entry> for ByBytes {
     }
 }
 
-/// Hashes a name, or passes on a hash that was computed before. Its seed is random, so a client can't know which names
-/// collide.
+/// Hashes a storage key, or passes on a hash that was computed before. Its seed is random, so a client can't know which
+/// keys collide.
 #[derive(Clone, Copy)]
 struct NameHasher(u64);
 
@@ -68,8 +68,8 @@ impl Hasher for NameHasher {
     }
 }
 
-/// A key for prefetching: it matches the first entry that may have this hash. It only touches the entry's name, which
-/// the real look-up will compare.
+/// A key for prefetching: it matches the first entry that may have this hash. It only touches the entry's storage key,
+/// which the real look-up will compare.
 #[derive(Hash)]
 struct Hashed(u64);
 

@@ -1,5 +1,8 @@
-//! Cache misses: how records are loaded, and which operations wait for each load. A load that a write overtakes still
-//! answers those who asked before the write, but must not enter the cache.
+//! Cache misses: how records are *loaded* from the log or the tables, and which operations wait for each load. A load
+//! runs *inline*, on the node's thread, if it need not wait for the disk, and otherwise on a loader thread.
+//!
+//! A load is *overtaken* if its record is written meanwhile. It still answers those who asked before the write, but
+//! must not enter the cache.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -18,7 +21,7 @@ use crate::shared::state::Shared;
 
 /// The outcome of an inline load influences read-ahead during this many further loads.
 const RECENT_LOADS: u32 = 256;
-/// For fewer keys, waking the helper costs more than it saves.
+/// For fewer keys, waking the read-ahead thread (the helper) costs more than it saves.
 const READ_AHEAD_KEYS_MIN: usize = 4;
 /// More keys would fill the disk's queue, and then the node's thread would wait.
 const READ_AHEAD_KEYS_MAX: usize = 64;

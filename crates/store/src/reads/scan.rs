@@ -1,4 +1,5 @@
-//! Range scans: a page of records in either direction, from the tables overlaid with what is still only in the WAL.
+//! Range scans: a page of records in either direction, from the tables overlaid with what is still only in the WAL. A
+//! *name* is a storage key.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -288,7 +289,7 @@ mod tests {
         assert_eq!((read, shown), (Ok(()), vec![Bytes::from("old"); 2]));
     }
 
-    /// The record 3 has a clock that reading repairs, and the record 4 is damaged.
+    /// Record 3 has a timestamp that decoding corrects, and record 4 is damaged.
     #[test]
     fn hashes_are_those_of_the_records_as_read_and_only_the_records_that_another_node_lacks_come_along() {
         let (_dir, shared, mut writer) = new_log();

@@ -12,7 +12,7 @@ use crate::shared::state::Shared;
 /// This many reads may wait per awake thread before another is woken, since a wake-up costs more than a read from the
 /// page cache.
 const WAITING_EACH: usize = 2;
-/// With this many reads waiting, hints are dropped.
+/// With this many reads waiting, hints (work that only speeds up later reads) are dropped.
 const WAITING_HINTS_MAX: usize = 4;
 
 /// A queued read. It returns the answer, unless it is a hint for which nobody waits.

@@ -1,5 +1,6 @@
-//! Blob links: which value files each table points to. `lsm-tree` reads that from a table when it drops it, which an
-//! I/O error prevents. So the links are read while the table is readable, and kept in memory.
+//! Blob links: which value files each table points to. Long values are *separated*: they lie in such files, outside the
+//! tables. `lsm-tree` reads the links from a table when it drops it, which an I/O error prevents. So they are read
+//! while the table is readable, and kept in memory.
 
 use std::collections::BTreeMap;
 use std::fs::File;

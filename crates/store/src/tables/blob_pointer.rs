@@ -1,4 +1,5 @@
-//! Blob pointers: decodes where a separated value is, since `lsm-tree` keeps its pointers' fields private.
+//! Blob pointers: a long value is *separated*, which means that it lies in a value file and its table only points to
+//! it. This decodes such a pointer, since `lsm-tree` keeps the fields private.
 //!
 //! ```text
 //! pointer: | offset | number of the file | bytes on the disk | bytes |     each LEB128

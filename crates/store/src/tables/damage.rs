@@ -1,5 +1,6 @@
-//! Two ways to get rid of a damaged table: discarding its range, and copying all tables for a salvage. Both keep what
-//! can be read, and never let an older version resurface in place of a lost one.
+//! Two ways to get rid of a damaged table. A *discard* drops the table's range of *names* (storage keys), which other
+//! replicas then refill. A *salvage* copies all tables, for a node that has no other replicas. Both keep what can be
+//! read, and never let an older version resurface in place of a lost one.
 
 use std::io;
 use std::path::PathBuf;
@@ -27,8 +28,8 @@ use crate::tables::writes::{Item, flush, merge};
 /// A discard rewrites readable records in flushes of this size. Each flush must yield one table, and `lsm-tree` would
 /// begin another at 64 MiB.
 const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
-/// The most that one discard rewrites. It needs space on the disk and runs in the manifest, and other flushes wait
-/// meanwhile.
+/// The most that one discard rewrites. Rewriting takes disk space and adds sorted runs, of which the manifest can list
+/// only so many, and other flushes wait meanwhile.
 const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
@@ -70,6 +71,8 @@ impl Tables {
         discarded.map_err(|_| StoreError::Unreadable)
     }
 
+    /// Writes the readable records from `first` to `last` again, up to `space` bytes of them, and drops the tables that
+    /// lie within that range. Once the space is used up, the names that wider tables still hold get tombstones.
     pub(super) fn drop_damaged_range(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
         let records = &self.records;
         // A running merge would delay the discard, and could move records that must be dropped into a table that stays.

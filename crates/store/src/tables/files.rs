@@ -1,4 +1,5 @@
-//! Table files: their list, and their size on disk.
+//! The files of the tables: their list, and their size on disk. The node's metadata (*facts*) has tables of its own,
+//! and long values are *separated* from their tables into value files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -26,7 +27,7 @@ pub(crate) struct TableFile {
     /// XXH3-128 of the whole file, as the manifest has it.
     pub sum: u128,
     pub bytes: u64,
-    /// The ranges of the tables that depend on this file.
+    /// The ranges of storage keys of the tables that depend on this file.
     pub names: Vec<NameRange>,
 }
 
@@ -47,8 +48,8 @@ impl Tables {
         self.records.read().tree.disk_space() + self.facts.read().tree.disk_space()
     }
 
-    /// The size of the files that belong to no table: what running flushes and merges have written so far, and what
-    /// waits in the trash.
+    /// The size of the files that belong to no table: what running flushes and merges have written so far, and the
+    /// replaced files that wait for deletion in the trash.
     pub(crate) fn unfinished_bytes(&self) -> u64 {
         [&self.records, &self.facts].map(unfinished_bytes).iter().sum()
     }

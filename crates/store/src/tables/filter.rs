@@ -1,6 +1,6 @@
 //! The Bloom filter of a merged table, kept in memory ("resident"). Every write of a new key queries one filter of each
 //! level. So filters are worth more than any cached record, and are queried too often for a search through the block
-//! cache.
+//! cache. A filter is divided into blocks, each for a range of *names* (storage keys).
 
 use std::sync::OnceLock;
 

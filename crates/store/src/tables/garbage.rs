@@ -1,6 +1,8 @@
-//! The garbage estimate, and the full compaction that removes all garbage. The estimate comes from the tables
-//! themselves, so it survives a restart: their tombstones are counted, and a sample of each table's names is looked up
-//! in the older ones.
+//! The estimate of *garbage* (tombstones and overwritten records), and the merge of all tables that removes it. The
+//! estimate comes from the tables themselves, so it survives a restart: their tombstones are counted, and a sample of
+//! each table's *names* (storage keys) is looked up in the older ones.
+//!
+//! Long values are *separated* from the tables into value files, whose garbage `lsm-tree` counts itself.
 
 use std::io;
 use std::sync::Arc;

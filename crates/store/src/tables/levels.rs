@@ -1,5 +1,5 @@
-//! Levels: which tables a merge takes. `lsm-tree` accepts no custom strategy, so this module steers its leveled
-//! strategy through the size that each level is allowed.
+//! Levels: which tables a *merge* (a compaction) takes. `lsm-tree` accepts no custom strategy, so this module steers
+//! its leveled strategy through the size that each level is allowed.
 //!
 //! Level 0 holds flushed tables. The last level holds most records, and only there are tombstones dropped. Levels
 //! between them are added from below as the tree grows.

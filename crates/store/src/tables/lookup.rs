@@ -1,7 +1,7 @@
-//! Look-ups of one name in one table. `lsm-tree` parses the blocks, but this module fetches them, for three reasons: a
-//! look-up must be able to fail instead of waiting for the disk; it must cause no read-ahead; and data blocks, of which
-//! a random read needs only a thirtieth, must not push filters and indexes out of the block cache.
-//!
+//! Look-ups of one *name* (storage key) in one table. `lsm-tree` parses the blocks, but this module fetches them, since
+//! a look-up must be able to fail instead of waiting for the disk; it must cause no read-ahead; and data blocks, of
+//! which a random read needs only a thirtieth, must not push filters and indexes out of the block cache. The *top* of a
+//! filter or an index lists its blocks, and *resident* means always in memory.
 //! ```text
 //! top of the filter ──▶ filter block ──may hold the name──▶ top of the index ──▶ index block ──▶ data block
 //!      resident       resident or cached                        resident         block cache     page cache

@@ -1,4 +1,5 @@
-//! Cancels and throttles merges. It is a compaction filter, which `lsm-tree` calls before each record that it keeps.
+//! Cancels merges (compactions), and makes them *rest*: sleep now and then in favour of clients. It is a compaction
+//! filter, which `lsm-tree` calls before each record that it keeps.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -19,11 +20,11 @@ pub(super) struct MergeControl {
     pub is_closed: Arc<AtomicBool>,
     /// The running merge is optional, so it is cancelled once `is_behind` is set.
     pub may_wait: Arc<AtomicBool>,
-    /// So many runs are unmerged that commits wait.
+    /// So many flushed tables are unmerged that commits wait.
     pub is_behind: Arc<AtomicBool>,
     /// The node has clients, and enough disk space.
     pub are_rests_allowed: Arc<AtomicBool>,
-    /// So many runs are unmerged that merges take no rests.
+    /// So many flushed tables are unmerged that merges take no rests.
     pub must_hurry: Arc<AtomicBool>,
 }
 

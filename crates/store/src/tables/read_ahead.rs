@@ -1,6 +1,6 @@
-//! Read-ahead for pipelines. The node's thread works through a pipeline's keys from the front, and a helper looks them
-//! up in the tables from the back. Neither waits for the other: what the helper has not found in time, the node's
-//! thread looks up itself.
+//! Read-ahead for clients' pipelines. The node's thread works through a pipeline's keys from the front, and a helper
+//! thread looks them up in the tables from the back. Neither waits for the other: what the helper has not found in
+//! time, the node's thread looks up itself.
 //!
 //! The helper reads only tables, and its results are valid only until the tables change. A commit can't make a result
 //! stale, since the node's thread asks the memtables first, as for any load.
@@ -16,7 +16,7 @@ use crate::disk::page_cache::Wait;
 use crate::tables::trees::Tables;
 
 /// The number of slots for results, to which keys are assigned by their hashes. A slot holds a record of under 4 KiB,
-/// since longer ones are separated from the tables, and the helper does not read those.
+/// since longer ones lie in files outside the tables, and the helper does not read those.
 const SLOTS: usize = 256;
 
 #[derive(Default)]

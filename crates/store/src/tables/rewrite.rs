@@ -1,6 +1,6 @@
 //! Rewrites a damaged table without its damaged blocks. A table that was just flushed spans all partitions, so dropping
-//! it whole would make a node rebuild all of them. Each block has its own checksum, so only the names in the damaged
-//! blocks are lost.
+//! it whole would make a node fetch all of them from other replicas. Each block has its own checksum, so only the
+//! *names* (storage keys) in the damaged blocks are lost.
 
 use std::io;
 use std::path::Path;
@@ -62,6 +62,7 @@ impl Tables {
                 _ => sum.ok_or_else(|| damaged("none of its blocks is sound")),
             }
         });
+        // If the table can't be rewritten, its whole range is reported as corrupt, so that the next discard drops it.
         if replaced
             .as_ref()
             .is_err_and(|error| is_lost(error) || is_engine_failure(error))

@@ -1,6 +1,8 @@
 //! A snapshot of a tree's sorted runs after its last change, for reads. `lsm-tree` has its own list, but keeps it
 //! locked while it syncs a new manifest: for a tenth of a second and more under load, during which every read would
 //! wait.
+//!
+//! A *name* is a storage key. A *separated* value is a long one that lies in a value file, to which its table points.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -269,6 +271,7 @@ fn follow(scan: impl Iterator<Item = impl Guard>, name: &Slice) -> lsm_tree::Res
     Err(damaged("a record points to a file of values that is not in the manifest").into())
 }
 
+/// Reports a failed read of `path` to `errors`, which turns it into damage if the file's errors persist.
 fn noted(errors: &ReadErrors, path: &Path, error: lsm_tree::Error) -> lsm_tree::Error {
     match error {
         lsm_tree::Error::Io(error) => errors.note(path, error).into(),

@@ -1,4 +1,7 @@
-//! Compaction within the free disk space. Here `space` is what merges may fill, in bytes.
+//! Keeps merges (compactions) within the free disk space. Here `space` is what merges may fill, in bytes.
+//!
+//! Long values are *separated* from the tables into value files. A merge frees the garbage in such a file by *moving*
+//! its live values to a new one, which takes space too.
 
 use std::io;
 use std::sync::Arc;
@@ -54,6 +57,7 @@ impl Tables {
             let version = tree.read().tree.current_version();
             let (files, garbage) = (version.gc_stats().len() as u64, version.gc_stats().stale_bytes());
             let live = version.blob_files.on_disk_size().saturating_sub(garbage);
+            // `parts` is the number of merges over which the moves must be spread.
             let parts = live.min(files * FILE_BYTES) as f64 / for_values.max(1) as f64;
             let stale = version
                 .blob_files

@@ -1,6 +1,6 @@
-//! The trash: replaced files that wait to be [shrunk](crate::disk::shrink). `lsm-tree` deletes such a file once its
-//! last reader has ended. A hard link in the trash keeps the blocks until the merger frees them. Where no link can be
-//! made, the file goes at once.
+//! The trash: files that merges have replaced, and that wait to be [deleted gradually](crate::disk::shrink). `lsm-tree`
+//! deletes such a file (the *original*) once its last reader has ended. A hard link in the trash keeps its blocks until
+//! the thread that merges frees them. Where no link can be made, the file goes at once.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,4 +1,5 @@
-//! One `lsm-tree` tree: its configuration, and its recovery from errors.
+//! One `lsm-tree` tree: its configuration, and its recovery from errors. A *name* is a storage key, a *merge* is a
+//! compaction, and *value files* (blobs) hold long values outside the tables.
 //!
 //! After an error the manifest on disk is in an unknown state: it may have been switched already, and the next change
 //! would overwrite it. So the tree is reopened before anything else is written, which also removes half-written files.
@@ -38,7 +39,7 @@ use crate::tables::trash;
 const SEPARATED_BYTES_MIN: u32 = 4 << 10;
 /// A flush writes one run: tables whose names do not overlap. With this many unmerged runs, commits stall.
 pub(crate) const RUNS_MAX: usize = 26;
-/// With more unmerged runs, merges take no rests.
+/// With more unmerged runs, merges no longer rest (pause in favour of clients).
 const RESTING_RUNS_MAX: usize = 6;
 /// The size of a block, unless indexes need too much memory.
 pub(super) const BLOCK_BYTES: u32 = 4 << 10;
@@ -198,6 +199,7 @@ impl Tree {
         drop_last(begun_scans());
     }
 
+    /// Publishes a new snapshot after a change, and puts the files that it has replaced into the trash.
     fn changed(&self, tree: AnyTree) {
         // A flush and a merge may end together. The older snapshot must not replace the newer one.
         let alone = lock(&self.publishing);
@@ -333,6 +335,7 @@ impl Tree {
         manifest::verify(&self.dir).is_ok_and(|number| number == self.read().tree.current_version().id())
     }
 
+    /// Removes the link to the manifest that was in force before a change.
     fn forget_before(&self) {
         // If the link stays, it is used only when the current manifest is broken.
         let _ = std::fs::remove_file(self.dir.join(BEFORE));

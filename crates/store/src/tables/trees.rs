@@ -1,4 +1,5 @@
-//! [`Tables`]: the two trees of a store, one of records and one of facts, behind one interface.
+//! [`Tables`]: the two LSM trees of a store behind one interface, one of records and one of *facts* (the node's
+//! metadata). A *name* is a storage key, a *merge* is a compaction, and a *run* is the sorted tables of one flush.
 
 use std::io;
 use std::path::Path;
@@ -193,8 +194,8 @@ impl Tables {
         Ok(())
     }
 
-    /// Empties the trash of both trees. Each merge does that for its own tree, but a reader may outlast the merge. Only
-    /// the merger calls this.
+    /// Deletes the replaced files of both trees that nobody reads any more. Each merge does that for its own tree, but
+    /// a reader may outlast the merge. Only the merger calls this.
     pub(crate) fn empty_trash(&self) {
         for tree in [&self.records, &self.facts] {
             let _alone = lock(&tree.merging);
@@ -224,7 +225,7 @@ impl Tables {
         are_merged && self.records.read().unmerged >= RUNS_MAX
     }
 
-    /// Sets whether flushes and merges that are not urgent may rest.
+    /// Sets whether flushes and merges that are not urgent may pause in favour of clients.
     pub(crate) fn allow_rests(&self, are_allowed: bool) {
         self.records.control.are_rests_allowed.store(are_allowed, Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The two ways in which one tree gets new tables: a flush and a merge.
+//! The two ways in which one LSM tree gets new tables: a flush and a merge (compaction). A *name* is a storage key.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -28,6 +28,7 @@ pub(super) fn merge(tree: &Tree, strategy: impl CompactionStrategy + Send + Sync
     merge_by(tree, |tree| tree.compact(Arc::new(strategy), NEWEST))
 }
 
+/// Runs `compact` as the tree's only merge. False if it changed nothing, or was cancelled.
 pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>) -> io::Result<bool> {
     let _alone = lock(&tree.merging);
     let merged = tree.write(|tree| {

@@ -1,9 +1,9 @@
-//! The write-ahead log's format. All integers are little-endian.
+//! The write-ahead log's format. All integers are little-endian, and a *name* is a storage key.
 //! ```text
 //! NNNNNNNN.log: a segment; numbers in hexadecimal, one after the other
 //! segment: | a mark | batches | stale bytes or zeros |
 //! batch:   | CRC32C u32 of the rest | bytes u32 | position ^ salt u64 | durable u64 | items | zeros to 8n bytes |
-//! mark:    a batch without items
+//! mark:    a batch without items, which only says how far the log is durable
 //! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored value |
 //! ```
 

@@ -1,4 +1,5 @@
-//! The sequence of segments that makes up the write-ahead log: beginning the next one, and releasing old ones.
+//! The sequence of files (*segments*) that makes up the write-ahead log: beginning the next one, and *releasing* old
+//! ones, which deletes them or keeps one for reuse.
 
 use std::collections::VecDeque;
 use std::fs::File;

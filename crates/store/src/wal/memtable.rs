@@ -1,5 +1,5 @@
-//! The memtable: one WAL segment's names (storage keys), in table order, each with the extent of its latest value in
-//! the segment.
+//! The memtable: the *names* (storage keys) written to one WAL segment, in table order, each with the *extent*
+//! (position and length) of its latest value in the segment.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -24,7 +24,7 @@ const NAMES_PER_WORD: usize = 4;
 /// The most names for which a filter is sized. About this many of the shortest records fit into a segment.
 const NAMES_MAX: usize = 1 << 20;
 
-/// A name of a record or a fact.
+/// The storage key of a record, or of a piece of the node's metadata.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
 /// The map's key for a name: its first sixteen bytes as a number that sorts the same, and then the name. Those bytes

@@ -1,5 +1,6 @@
-//! The write-ahead log (WAL). Every commit is written here first, and acknowledged once it is here. Its names stay in a
-//! memtable until a flush has written them to tables; then the segment's file is recycled.
+//! The write-ahead log (WAL), in files called *segments*. Every commit is written here first, and acknowledged once it
+//! is here. Its *names* (storage keys) stay in a memtable until a flush has written them to tables; then the segment's
+//! file is recycled.
 //!
 //! ```text
 //! node's thread ──encodes──▶ Queue ──a batch──▶ Writer ──write, sync──▶ segment ──▶ names ──▶ answers

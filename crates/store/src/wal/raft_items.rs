@@ -1,4 +1,5 @@
-//! How Raft logs lie in the write-ahead log: the names of their items, and the index of the live ones.
+//! How Raft logs lie in the write-ahead log. Each head, snapshot and entry is an *item* under a storage key (its
+//! *name*). This module has those names, and the index of the items that are still needed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! WAL recovery: reads the log when a store is opened. It tells three cases apart:
+//! WAL recovery: reads the log's files (*segments*) when a store is opened. It tells three cases apart:
 //!
 //! - a torn tail in the newest segment, being written when the node stopped, which was never acknowledged;
 //! - unsynced batches of which a power failure lost only some: the log ends at the first one that is gone;
@@ -117,7 +117,7 @@ fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
 struct SegmentContents {
     memtable: Memtable,
     raft_items: Vec<(Name, Extent)>,
-    /// Where the previous segment ended, according to this one's first mark.
+    /// Where the previous segment ended, according to the empty batch with which this one begins.
     begin: Position,
     end: Position,
     /// How far the log was durable, according to the last batch.

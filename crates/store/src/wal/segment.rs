@@ -20,7 +20,7 @@ pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 pub(crate) struct Segment {
     pub number: u32,
     pub file: File,
-    /// Its records and facts are durable in tables. It is released once nobody holds it or an older segment.
+    /// Its records and metadata are durable in tables. It is released once nobody holds it or an older segment.
     is_flushed: AtomicBool,
     /// Its release has begun: the file may be gone, or already reused for a later segment.
     pub(super) is_being_released: AtomicBool,
@@ -64,7 +64,7 @@ impl Segment {
         })
     }
 
-    /// Notes that the segment's records and facts are durable in tables.
+    /// Notes that the segment's records and metadata are durable in tables.
     pub(crate) fn flushed(&self) {
         self.is_flushed.store(true, Ordering::Release);
     }

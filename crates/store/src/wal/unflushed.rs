@@ -1,4 +1,5 @@
-//! The memtables: the names in the WAL segment being written, and in those that wait for their flush.
+//! The memtables of the WAL segment that is being written, and of those that wait for their flush. Each maps *names*
+//! (storage keys) to the places of their values in its segment.
 //!
 //! The writer inserts a batch's names all at once, after writing the batch and before answering. So nobody reads half a
 //! commit, or one that may yet fail. That work is mostly memory-bound, and the node's thread is spared it.

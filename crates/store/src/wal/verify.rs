@@ -38,7 +38,7 @@ impl Log {
             }
             Ok(reader.offset)
         };
-        // Try twice: the release of the previous segment may just be rewriting this one's first mark.
+        // Try twice: the release of the previous segment may just be rewriting this one's first, empty batch.
         let reached = match check().or_else(|_| check()) {
             Ok(reached) => Some(reached),
             Err(error) if is_media_error(&error) => None,

@@ -1,9 +1,10 @@
-//! Dismissal: a removed node learns of its removal and ends, although a secured cluster shows it no snapshot.
+//! Dismissal checker: a node that was removed from the cluster learns of that and ends, although a secured cluster no
+//! longer sends it the cluster's state.
 
 use crate::checkers::Violation;
 use crate::world::World;
 
-/// Checks a cluster at rest.
+/// Checks a cluster after the faults have stopped.
 pub(crate) fn check(world: &World) -> Result<(), Violation> {
     let is_removed = |host: &usize| {
         world

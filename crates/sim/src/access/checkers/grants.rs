@@ -1,5 +1,6 @@
-//! Grants checker: of a batch, exactly those operations are planned that the key's user may do. It reads grants as
-//! text, and shares nothing with the function that decides.
+//! Grants checker. A *grant* is one right of a user, such as `write:carts`. Of a batch, the HTTP frontend must *plan*
+//! (turn into commands) exactly those operations that the grants of the sender allow. The checker reads grants as text,
+//! and shares nothing with the function that decides.
 
 use torc_core::access::{Access, KeyHash};
 use torc_core::model::command::Command;

@@ -1,6 +1,6 @@
-//! Revocation: a key that was revoked, or whose user was dropped, never opens anything again, neither in a later
-//! revision of the users nor at a disk that has known of it. The operator gives each key out once, and a user comes
-//! with a key, so a dropped user that comes back shows as well.
+//! Revocation checker: a user's key that was revoked, or whose user was dropped, never authenticates again, neither in
+//! a later *revision* (version of the list of users) nor at a host whose disk has known of the revocation. The operator
+//! gives each key out once, and a user comes with a key, so a dropped user that comes back shows as well.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +44,8 @@ impl Revocation {
     }
 }
 
-/// Nodes skip revisions, so a new one may lie between two that are known.
+/// Checks that no key returns in a later revision. All are checked each time: nodes skip revisions, so a new one may
+/// lie between two that are known.
 fn check_order(accepted: &BTreeMap<u64, BTreeSet<u64>>) -> Result<(), Violation> {
     let mut revoked = BTreeSet::new();
     for (before, (revision, keys)) in accepted.values().zip(accepted.iter().skip(1)) {

@@ -1,6 +1,8 @@
-//! Secrecy: no secret of the cluster is sent over a plain link, to a node that takes plain links, or to a node whose
-//! removal the sender knows. It searches the bytes of every frame. A secret counts once any node has applied it, also
-//! if that is after it was sent: the authority of a refused command never protects anything.
+//! Secrecy checker: no secret of the cluster is sent over a plain (unencrypted) link, to a node that takes plain links,
+//! or to a node whose removal the sender knows. It searches the bytes of every frame.
+//!
+//! A secret counts once any node has applied it to its cluster state, also if that is after it was sent. One that is
+//! never applied, such as the CA key in a refused command, protects nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

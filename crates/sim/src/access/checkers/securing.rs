@@ -1,5 +1,5 @@
-//! Securing locks no member out knowingly: a node proposes it only if every member has told it over TLS that it takes
-//! no plain links.
+//! Checker that securing a cluster, which ends all plain (unencrypted) links, knowingly locks no member out: a node
+//! proposes it only if every member has told it over TLS that it takes no plain links.
 
 use crate::checkers::Violation;
 use crate::world::World;

@@ -1,5 +1,6 @@
-//! Agreement on users: one revision has the same users, keys, grants and authorities at every node. At rest the cluster
-//! is secured, and every host is a member that has the newest revision.
+//! Checker that nodes agree on the users: one *revision* (version of the access settings) has the same users, keys,
+//! grants and certificate authorities at every node. After the faults have stopped the cluster is secured, and every
+//! host is a member that has the newest revision.
 
 use std::collections::BTreeMap;
 

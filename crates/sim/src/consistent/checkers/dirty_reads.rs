@@ -30,7 +30,8 @@ pub(crate) fn check_majority(call: &Call, raft: &RaftChecker, setup: &Setup) -> 
     Ok(())
 }
 
-/// Checks that a read with Redis commands, which has just ended, shows only what is committed.
+/// Checks that a read with Redis commands, which has just ended, shows only what is committed. The journal is a list to
+/// which every write appends, so its length counts the writes.
 pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Violation> {
     let (CallFate::Ran(position, answers), true) = (&call.fate, call.is_read()) else {
         return Ok(());

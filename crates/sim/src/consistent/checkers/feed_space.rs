@@ -1,5 +1,6 @@
-//! Feed space checker: a leader drops records of the feed before their time only if so many of its voters have had a
-//! full disk that no majority had room.
+//! Feed space checker. A consistent bucket keeps its recent changes in a *feed*, for watchers and backups. A leader
+//! drops records of the feed before their time only if so many of its voters have had a full disk that no majority had
+//! room.
 
 use std::collections::BTreeMap;
 

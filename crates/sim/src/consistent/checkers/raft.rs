@@ -1,6 +1,6 @@
-//! Raft's safety invariants, checked after every step. A term has one leader. A committed entry is on a majority's
-//! disks, and is the same everywhere. The records of a caught-up member are the result of applying the committed
-//! entries to an empty bucket.
+//! Raft's safety invariants, checked after every step of a node. A term has one leader. A committed entry is on a
+//! majority's disks, and is the same everywhere. The records of a *caught-up* member (one that is not waiting for a
+//! snapshot) are the result of applying the committed entries to an empty bucket.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ pub(crate) struct RaftChecker {
     seen: BTreeMap<usize, (u32, MemberView)>,
     /// Hosts whose disks may have lost what they had acknowledged.
     forgetful: Vec<usize>,
-    /// The member ids of the voters.
+    /// The voters' identities in the group. A node that has lost its disk gets a new one.
     member_ids: Vec<MemberId>,
     /// Member ids that were on lost disks.
     lost: Vec<MemberId>,
@@ -143,6 +143,7 @@ impl RaftChecker {
         Ok(before.map(|before| (before, copy)))
     }
 
+    /// Checks that an entry which a host takes for committed is the known one, or else is on a majority's disks.
     fn check_entry(&mut self, host: usize, index: u64, voters: &[NodeId], world: &World) -> Result<(), Violation> {
         let bytes = world.hosts[host].disk.asked_entry(self.group(), index);
         let entry = match (self.log.get(index as usize - 1), bytes.and_then(Entry::from_bytes)) {
@@ -170,8 +171,8 @@ impl RaftChecker {
         if index == 1 { self.check_founders(world) } else { Ok(()) }
     }
 
-    /// Checks that the child of a split begins with enough voters to bear a loss. A bucket's first group may have
-    /// fewer, since it has no keys to lose yet.
+    /// Checks that the group which a split has added begins with enough voters to bear a loss. A bucket's first group
+    /// may have fewer, since it has no keys to lose yet.
     fn check_founders(&self, world: &World) -> Result<(), Violation> {
         let mapped = world.ring.cluster().slot_group(self.group());
         let is_child = mapped.is_some_and(|group| group.slots.first > 0);
@@ -215,6 +216,7 @@ impl RaftChecker {
         });
     }
 
+    /// Checks that a host's records are those that the log gives up to `index`.
     pub(crate) fn check_records(&self, host: usize, index: u64, world: &World) -> Result<(), Violation> {
         let held = world.hosts[host].disk.applied().iter();
         let held = held.filter(|(key, _)| key.bucket() == self.bucket || !world.setup.kind.is_split());

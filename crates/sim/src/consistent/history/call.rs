@@ -1,4 +1,4 @@
-//! One call in the history of a consistent bucket: a client's job and its outcome.
+//! One call in the history of a consistent bucket: a client's *job* (a pipeline or a transaction) and its outcome.
 //!
 //! Jobs reveal their order through a list, the journal. A write begins by pushing its number there. A read begins by
 //! asking for the journal's length. A blocking pop moves its element there; elements are negative. So the journal in

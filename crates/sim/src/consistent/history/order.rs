@@ -1,6 +1,6 @@
-//! The first half of the linearizability check: the order in the journal must fit what clients saw. An acknowledged
-//! write is in it once, at the position that its answer named; a refused one is not in it; and a call that ended before
-//! another began comes before it.
+//! The first half of the linearizability check. Every write appends to one list, the *journal*, and every call is told
+//! its length. The order in the journal must fit what clients saw: an acknowledged write is in it once, at the position
+//! that its answer named; a refused one is not in it; and a call that ended before another began comes before it.
 
 use std::collections::BTreeSet;
 
@@ -34,6 +34,7 @@ pub(crate) fn check<'a>(calls: &'a [Call], journal: &[i64]) -> Result<Vec<Turn<'
         .iter()
         .filter(|call| matches!(call.shape, Shape::Pop(_)) && call.fate == CallFate::Unknown);
     for &item in journal {
+        // A write adds the number of its call, and a blocking pop its element, which is negative.
         let call = match usize::try_from(item) {
             Ok(number) => calls.get(number),
             Err(_) => calls

@@ -1,5 +1,5 @@
-//! The checks of a consistent bucket after the faults have stopped. A failure with the property `rest` means only that
-//! it is too early, so the driver waits and tries again.
+//! The checks of a consistent bucket after the faults have stopped. A violation of the property `rest` means only that
+//! the cluster has not settled yet, so the driver of the run waits and tries again.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +39,7 @@ impl<W: Workload> ConsistentRun<W> {
         W::judge(self, &hosts)
     }
 
+    /// Checks that a group has settled: its voters have applied the whole log, and other hosts keep nothing of it.
     fn check_rest(&self, raft: &RaftChecker) -> Result<(), Violation> {
         let world = &self.world;
         let unrest = raft
@@ -65,7 +66,8 @@ impl<W: Workload> ConsistentRun<W> {
         Ok(())
     }
 
-    /// The records of each group. After a rescue no log is followed, so they are those on its leader's disk.
+    /// The records of each group. After a rescue (the re-founding of a group without a majority) no log is followed, so
+    /// they are those on its leader's disk.
     pub(crate) fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
         if self.checks_raft {
             let of_log = |raft: &RaftChecker| (raft.group(), raft.records.records.clone());

@@ -1,8 +1,8 @@
-//! Fault injection: which host a fault hits, and when. Some faults target the leader. An ambush waits for a moment at
-//! which a member is vulnerable.
+//! Fault injection for a consistent bucket: which host a fault hits, and when. Some faults target the leader. An
+//! *ambush* is a fault that waits for a moment at which a member of a Raft group is vulnerable.
 //!
-//! A disk is lost or damaged only if the group has been at its full strength since the last loss. It may be in any
-//! state by then.
+//! A disk is lost or damaged only if the group has been at its full strength since the last loss, with all voters
+//! caught up. It may be in any state by then. In a *split*, a parent group hands some of its keys to a new one.
 
 use torc_core::base::id::{CLUSTER_GROUP, GroupId};
 use torc_core::cluster::group_view::MemberView;
@@ -34,6 +34,7 @@ const TRIGGERS: [Trigger; 8] = [
 impl<W: Workload> ConsistentRun<W> {
     /// Strikes the leader or a random host, or lays an ambush, and schedules the next fault.
     pub(super) fn on_fault(&mut self) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if self.world.now_us >= self.world.setup.hostile_us {
             return;
         }
@@ -55,7 +56,7 @@ impl<W: Workload> ConsistentRun<W> {
     }
 
     /// Takes one host away for longer than a split waits for it, or than it may serve stale reads. It is away from all
-    /// groups, from one, or from the cluster group, so that its map grows old.
+    /// groups, from one, or from the cluster's own group, so that it misses changes of which group serves which keys.
     fn begin_absence(&mut self) {
         let (host, now_us) = (self.rng.index(self.world.hosts.len()), self.world.now_us);
         let for_us = self.rng.between(7_000_000, 14_000_000);
@@ -72,7 +73,8 @@ impl<W: Workload> ConsistentRun<W> {
 
     /// A member's view has changed. An ambush hits that member, or the leader on which it depends.
     pub(super) fn on_change(&mut self, host: usize, group: GroupId, before: MemberView, after: MemberView) {
-        // No fault strikes before the idle hours: its host would be back at once, and run through them.
+        // Some runs begin with idle hours. No fault strikes before they end: its host would be back at once, and run
+        // through them.
         if after.is_leading && after.last > before.last && self.world.now_us >= self.idle_until_us {
             self.cut_off_in(group, host);
             self.strike_split(group, host);

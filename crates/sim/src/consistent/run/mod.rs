@@ -1,5 +1,5 @@
-//! The driver of a run with a consistent bucket, for any [`Workload`]. It advances the world, checks Raft after every
-//! step, and injects faults until their time is up.
+//! The driver of a run with a consistent bucket, for any [`Workload`]. It advances the simulated world, checks Raft
+//! after every step, and injects faults until their time is up.
 
 pub(crate) mod at_rest;
 mod faults;
@@ -30,6 +30,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::observations::Observation;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 42;
 /// The time that the group has to converge after the last fault, in microseconds.
 const REST_US_MAX: u64 = 200_000_000;
@@ -48,11 +49,11 @@ pub(crate) struct ConsistentRun<W> {
     pub rng: Rng,
     /// Faults that are due, and wait for their triggers.
     ambushes: Vec<Trigger>,
-    /// See [`GroupPlan::idle_us`].
+    /// Until then no client calls and no fault strikes; see [`GroupPlan::idle_us`].
     idle_until_us: u64,
     /// When the last long absence of a host ends, in microseconds.
     absence_until_us: u64,
-    /// False once a majority is lost, since a rescue begins another log.
+    /// False once a majority is lost, since the group is then founded again with another log.
     pub checks_raft: bool,
 }
 
@@ -62,6 +63,7 @@ pub(crate) fn run_with<W: Workload>(
     keeps_trace: bool,
     play: fn(&mut ConsistentRun<W>) -> Result<(), Violation>,
 ) -> Report {
+    // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
     let until_us = world.setup.hostile_us;
     world
         .hosts
@@ -159,7 +161,8 @@ impl<W: Workload> ConsistentRun<W> {
             .chain(self.other_groups.values_mut())
     }
 
-    /// True for the child of a split that was reassigned: it has left the map, and has never committed an entry.
+    /// True for a group that a split was to add, but for which another was chosen: the cluster no longer lists it, and
+    /// it has never committed an entry.
     fn was_replaced(&self, raft: &RaftChecker) -> bool {
         let mapped = self
             .world
@@ -209,7 +212,7 @@ impl<W: Workload> ConsistentRun<W> {
                 .into_iter()
                 .chain(self.other_groups.values_mut())
             {
-                // A node that has restarted may know an older map.
+                // A node that has restarted may not know of this group yet.
                 let view = views.remove(&raft.group());
                 if view.is_some() || !self.world.setup.kind.is_split() {
                     let change = raft.check(host, view, &mut self.world)?;

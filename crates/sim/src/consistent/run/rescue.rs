@@ -1,5 +1,6 @@
-//! Runs in which two nodes are lost for good, mostly during a split. The operator rescues the cluster group, and each
-//! group that has lost its majority. Then the cluster must come to rest, and the workload judges what is left.
+//! Runs in which two nodes are lost for good, mostly during a *split*, in which a parent Raft group hands some of its
+//! hash slots to a new child. The operator *rescues* (founds again from a survivor's log) the cluster's own group, and
+//! each group that has lost its majority. Then the cluster must settle, and the workload judges what is left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,9 +26,9 @@ const CENSUS_US: u64 = 500_000;
 pub(crate) struct Remains {
     /// When the first entry was committed that none of them has, in microseconds; `u64::MAX` if there is none.
     pub intact_until_us: u64,
-    /// A lost entry has changed a record that all groups have.
+    /// A lost entry has changed a record of which every group has a copy, such as a table's schema.
     pub lacks_shared: bool,
-    /// The era of each group that was founded when the nodes were lost.
+    /// The era of each group that existed when the nodes were lost. An era identifies one founding of a group.
     pub eras: BTreeMap<GroupId, u64>,
     /// The log that each rescued group has kept.
     pub kept: BTreeMap<GroupId, Vec<Entry>>,
@@ -52,6 +53,7 @@ pub(crate) type Judge<W> = fn(&mut ConsistentRun<W>, &[usize], &Remains) -> Resu
 
 impl<W: Workload> ConsistentRun<W> {
     pub(crate) fn play_rescue(&mut self, judge: Judge<W>) -> Result<(), Violation> {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         let (hostile_us, count) = (self.world.setup.hostile_us, self.world.hosts.len());
         let first = self.rng.index(count);
         let (lost, survivor) = ([first, (first + 1) % count], (first + 2) % count);
@@ -83,7 +85,7 @@ impl<W: Workload> ConsistentRun<W> {
     }
 
     /// The survivor helps to found the child of a split, and then hears only of the parent until the split is over. So
-    /// the rescue needs the parent's copy.
+    /// the rescue needs the records that the parent has retained of the child's slots.
     fn miss_child(&mut self, survivor: usize) -> Result<(), Violation> {
         let Some((_, child, _)) = self.world.ring.cluster().splits().next() else {
             return Ok(());
@@ -128,7 +130,8 @@ impl<W: Workload> ConsistentRun<W> {
         remains
     }
 
-    /// As `torc cluster rescue` does at some node. The operator of all runs sees to the cluster group.
+    /// Rescues the bucket's groups at a random node, as `torc cluster rescue` does. The cluster's own group is left to
+    /// `workloads::operator`.
     fn rescue_groups(&mut self, remains: &mut Remains) -> Result<(), Violation> {
         let host = self.rng.pick(&Vec::from_iter(self.world.standing(Standing::Wanted)));
         self.world.dial();
@@ -143,7 +146,7 @@ impl<W: Workload> ConsistentRun<W> {
                     .kept
                     .entry(group.id)
                     .or_insert_with(|| self.log_of(group.id, &rescue));
-                // An empty replica is mended by another split.
+                // A survivor with an empty log does not count: another split refills its group.
                 remains
                     .incomplete
                     .extend((!rescue.is_caught_up && rescue.last > 0).then_some(group.id));

@@ -1,4 +1,5 @@
-//! Recognizes the [situations](crate::coverage) of a run from the groups' committed records and the nodes' views.
+//! Recognizes which of the dangerous [situations](crate::coverage) a run with a split bucket meets, from its Raft
+//! groups' committed records and from the nodes' views of those groups.
 
 use bytes::Bytes;
 use torc_core::cluster::Cluster;
@@ -15,7 +16,8 @@ use crate::coverage::{Harm, LeaderStage, Situation, SplitEvent};
 use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 use crate::setup::consistent::HOUR_US;
 
-/// The first byte of the record of a prepared transaction, and below it that of a decided one.
+/// The first byte of a transaction's record in two-phase commit: this one once it is prepared, the next once it is
+/// decided.
 const PREPARED: u8 = 0;
 const DECIDED: u8 = 1;
 
@@ -39,7 +41,7 @@ impl<W: Workload> ConsistentRun<W> {
         self.groups().flat_map(|raft| transactions(raft, PREPARED))
     }
 
-    /// The stages of the groups that a host leads.
+    /// The stages of transactions and splits that the groups which a host leads are in.
     pub(super) fn stages_at(&self, host: usize, is_wanted: impl Fn(&RaftChecker) -> bool) -> Vec<LeaderStage> {
         let is_unapplied = |decision| self.prepared().any(|share| id_in(share) == id_in(decision));
         let mut stages = Vec::new();
@@ -82,6 +84,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
+    /// Notes if a watch is reading while a transaction is prepared, or if one with a lease stays prepared for longer
+    /// than any lease lasts.
     fn note_prepared_situations(&mut self) {
         let (shares, now_us) = (Vec::from_iter(self.prepared().cloned()), self.world.now_us);
         let coverage = &mut self.world.coverage;
@@ -95,8 +99,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Compares the lease's expiry at its two keys. Only `RENAME` creates the second, so a difference of hours shows a
-    /// rename between groups whose times differ by that.
+    /// Compares the expiry of the lease that clients move between two keys. Only `RENAME` creates the second key, so a
+    /// difference of hours shows a rename between groups whose clocks differ by that.
     fn note_moving_lease(&mut self) {
         let end_ms = |key: &str| {
             let mut heads = self.groups().flat_map(|raft| records_under(raft, HEADS));

@@ -10,7 +10,8 @@ use crate::consistent::run::ConsistentRun;
 use crate::setup::consistent::GroupPlan;
 use crate::world::World;
 
-// Special clients have the highest numbers in `Alarm::Client`, so that they never meet an ordinary client's.
+// Special clients have the highest numbers in `Alarm::Client`, so that they never meet an ordinary client's. These
+// three follow changed keys for CLIENT TRACKING, watch the change feed, and make backups.
 pub(crate) const TRACKER: usize = usize::MAX;
 pub(crate) const WATCHER: usize = usize::MAX - 1;
 pub(crate) const COPIER: usize = usize::MAX - 2;
@@ -26,6 +27,7 @@ pub(crate) trait Workload: Sized {
     /// answering stale reads.
     fn only_read_at(&mut self, host: Option<usize>);
 
+    /// A client's timer has fired. `wait` is the number that the client gave that timer.
     fn on_alarm(&mut self, client: usize, wait: u64, world: &mut World);
 
     fn on_reply(
@@ -36,11 +38,12 @@ pub(crate) trait Workload: Sized {
         world: &mut World,
     ) -> Result<(), Violation>;
 
+    /// The node that had a request has died.
     fn on_hung_up(&mut self, request: RequestId, raft: &RaftChecker, world: &mut World) -> Result<(), Violation>;
 
     /// Makes a call that founds the group. The driver needs this if no client's call has done so.
     fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation>;
 
-    /// Judges a bucket at rest: writes at each of these hosts, reads everything, and checks the history.
+    /// Judges a bucket after the faults: writes at each of these hosts, reads everything, and checks the history.
     fn judge(run: &mut ConsistentRun<Self>, hosts: &[usize]) -> Result<(), Violation>;
 }

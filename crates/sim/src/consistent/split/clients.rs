@@ -1,4 +1,5 @@
-//! The clients of a split bucket. Each has one call in flight, at any node, and leaves a node that keeps it waiting.
+//! The clients of a split bucket, whose keys are shared out among several Raft groups. They send transactions of
+//! [`Step`]s on lists and leases. Each has one call in flight, at any node, and leaves a node that keeps it waiting.
 
 use std::collections::BTreeMap;
 
@@ -24,9 +25,11 @@ use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
 use crate::world::events::Alarm;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;
-/// With more loose keys, the final listing of all keys would exceed its job's time limit.
+/// A loose key is one that a single call writes, for flushes to delete. With more of them, the final listing of all
+/// keys would exceed its time limit.
 const LOOSE_KEYS_MAX: usize = 200;
 
 /// The list that a client has read last, which its next transaction may watch.
@@ -40,16 +43,18 @@ struct LastRead {
 #[derive(Clone, Default)]
 struct Client {
     watch: Option<LastRead>,
-    /// The length that the list of its `Unchanged` must have.
+    /// If its call is conditional on a list (`Step::Unchanged`): the length that the list must still have if it runs.
     watched: Option<usize>,
 }
 
 pub(in crate::consistent) struct ListClients {
     /// All calls so far, by number.
     pub calls: Vec<Call>,
+    /// The transaction of each call.
     pub(super) jobs: Vec<Script>,
     /// The numbers of calls without an answer.
     pub open: BTreeMap<RequestId, usize>,
+    /// A leader that a fault has hit, to which clients send only reads.
     pub only_reads_at: Option<usize>,
     pub(super) readers: Readers,
     pub(super) scans: Scans,
@@ -61,6 +66,7 @@ pub(in crate::consistent) struct ListClients {
     clients: Vec<Client>,
     closed_loop: ClosedLoop<()>,
     rng: Rng,
+    /// The calls that only read, in percent.
     reads: u64,
     /// The calls that have written loose keys, or tried to.
     puts: Vec<u64>,
@@ -93,6 +99,7 @@ impl ListClients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -262,7 +269,7 @@ impl Client {
         }
         if let Some((&Step::Read(list), answer)) = steps.iter().zip(answers).next_back() {
             // A real WATCH is never stale. A follower knows no locks, so its revision may be above that of a
-            // transaction which has yet to write the list. After a stale read the client so watches from the list's own
+            // transaction which has yet to write the list. So after a stale read the client watches from the list's own
             // revision, as with an `ETag`.
             let revision = match call.shape {
                 Shape::Stale => entries_in(answer).last().map_or(0, |last| last.revision),

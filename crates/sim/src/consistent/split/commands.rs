@@ -1,4 +1,4 @@
-//! Calls a split bucket with one of Redis's commands.
+//! Sends one of Redis's commands to the simulated bucket, and decodes the reply.
 
 use torc_core::base::id::RequestId;
 use torc_core::model::command::{Call, Command, Options};

@@ -1,7 +1,9 @@
-//! Flushes. Nothing older than an acknowledged flush shows again, and nothing later is lost.
+//! Checker of flushes (FLUSHDB) in a split bucket. Nothing older than an acknowledged flush shows again, and nothing
+//! later is lost. A *revision* is the counter that rises with each write to the bucket.
 //!
-//! A flushing job writes all lists again, so the lists in the end say which flushes ran, and at which revisions. What a
-//! flush deletes are the *loose keys*: each is written once, by the call whose number it has, and they have any slot.
+//! Clients append to lists, and a flushing job writes all lists again, so the lists in the end say which flushes ran,
+//! and at which revisions. What a flush deletes are the *loose keys*: each is written once, by the call whose number it
+//! has, and may lie in any of the bucket's Raft groups.
 
 use std::collections::BTreeSet;
 

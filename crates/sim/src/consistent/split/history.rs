@@ -1,5 +1,6 @@
-//! Strict serializability. The lists in the end say which calls ran, and in which order on each list. That gives what
-//! each call depends on, and those dependencies and real time must have no cycle.
+//! Checker of strict serializability in a split bucket. A write appends its call's number and its *revision* (the
+//! bucket's write counter) to lists, so the lists in the end say which calls ran, and in which order on each list. That
+//! gives what each call depends on, and those dependencies and real time must have no cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,7 @@ pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
         .collect()
 }
 
-/// The lists as a call has seen them that has appended to every one.
+/// The lists as `last` has seen them, a call that has appended to every one.
 pub(super) fn versions_in(last: &Call) -> Versions {
     let CallFate::Ran(_, answers) = &last.fate else {
         unreachable!("it was answered");
@@ -48,6 +49,7 @@ pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> A
             continue;
         };
         for (step, answer) in job.steps.iter().zip(answers) {
+            // A call's own append may not be applied yet when it is answered, if other groups take part.
             let unapplied = match step {
                 Step::Read(_) => 0,
                 Step::Append(_) if job.steps.len() == 1 => 0,

@@ -1,4 +1,7 @@
-//! The keys of a split bucket: no deleted one returns, and their count is right.
+//! Checker of the set of keys in a split bucket: no deleted key returns, and their count is right.
+//!
+//! Beside the clients' lists there are two kinds of key. Each list has a *token*, which is named after the list's
+//! length and replaced by every append. A *loose key* is written once, and deleted only by a flush.
 
 use std::collections::BTreeSet;
 

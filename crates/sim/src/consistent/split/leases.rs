@@ -1,12 +1,13 @@
-//! Lease checker, in true time. No lease ends early by more than the drift of clocks, whichever groups its transactions
-//! had, and tokens rise. Without faults no lease ends late either.
+//! Lease checker, in the simulation's true time. A *lease* is a key with a ttl and a fencing token. No lease ends early
+//! by more than the drift of clocks, whichever Raft groups its transactions had, and tokens rise. Without faults no
+//! lease ends late either.
 
 use crate::checkers::Violation;
 use crate::consistent::history::call::{Call, CallFate};
 use crate::languages::lists::{Script, Step};
 use crate::setup::consistent::DRIFT_PPM_MAX;
 
-/// How late a lease may end without faults, in microseconds. A group's time stands still during a handover.
+/// How late a lease may end without faults, in microseconds. A group's clock stands still while its leader changes.
 const LATE_US_MAX: u64 = 1_000_000;
 
 /// A call that has asked for a lease, or to extend it.

@@ -1,6 +1,9 @@
-//! Simulation of a split bucket, with the faults, ring changes and Raft checkers of a consistent one. Clients append to
-//! lists and take leases in transactions, while groups split. Others scan, rename, wait at queues, watch and back up.
-//! Runs about flushes also have stale reads, tracking and a restore. Those about pipelines have other clients.
+//! Simulation of a *split bucket*: a consistent bucket whose keys are shared out among several Raft groups, which split
+//! as they grow. It has the faults, ring changes and Raft checkers of any consistent bucket.
+//!
+//! Clients append to lists and take leases in transactions. Others scan, rename, wait at queues, watch and back up.
+//! Runs about flushes (FLUSHDB) also have stale reads, CLIENT TRACKING and a restore. Those about pipelines have other
+//! clients.
 
 mod clients;
 mod commands;
@@ -150,8 +153,7 @@ impl ConsistentRun<ListClients> {
         self.ask(hosts[0], lists.map(Step::Append).collect())
     }
 
-    /// Checks that the bucket has the lists, the token of each, the loose keys since the last flush, and `others` more
-    /// keys.
+    /// Checks that the bucket has exactly the keys that [`keys`] expects, and `others` more.
     fn check_keys(&mut self, host: usize, versions: &Versions, others: usize) -> Result<(), Violation> {
         let keys = self.ask(host, vec![Step::Keys])?;
         let CallFate::Ran(_, answers) = &self.clients.calls[keys].fate else {
@@ -161,7 +163,8 @@ impl ConsistentRun<ListClients> {
         Flushes::new(&self.clients.calls, &self.clients.jobs, versions).check_left(&loose, u64::MAX)
     }
 
-    /// Checks that no group still has records that a flush has deleted.
+    /// Checks that no group still has records that a flush has deleted. A flush begins a new generation, whose number
+    /// is the first two bytes of a record's name; generation 0 is for the group's own records.
     fn check_generations(&self) -> Result<(), Violation> {
         let names = self.groups().flat_map(|raft| raft.records.records.keys());
         let generations = BTreeSet::from_iter(names.map(|name| &name[..2]).filter(|it| **it != [0, 0]));

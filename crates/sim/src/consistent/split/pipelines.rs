@@ -1,5 +1,5 @@
-//! Clients that send pipelines over scattered keys, in either order. Each has keys of its own, so it knows every reply
-//! in advance: they must be those of a server that runs one command after another.
+//! Clients that send pipelines to a split bucket, over keys in several of its Raft groups. Each has keys of its own, so
+//! it knows every reply in advance: they must be those of a server that runs one command after another.
 //!
 //! A key's value lists the numbers of the writes to it. After a write with an unknown outcome, its client takes a new
 //! key instead.
@@ -23,6 +23,7 @@ use crate::setup::consistent::{BUCKET, GroupPlan};
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_064;
 const CLIENTS: usize = 3;
 /// One more client has no keys. It reads those of a pipeline that is under way.
@@ -45,6 +46,7 @@ struct Pipeline {
     /// The steps whose replies are still missing. `job` has their commands.
     steps: VecDeque<Step>,
     job: Job,
+    /// Replies that have come before those of earlier commands.
     early: EarlyReplies,
     request: Option<RequestId>,
     replies_bytes_max: usize,
@@ -58,6 +60,7 @@ struct Client {
 }
 
 pub(in crate::consistent) struct Pipelines {
+    /// Only commands on the same hash slot keep their order, and not all commands of a connection.
     by_key: bool,
     clients: Vec<Client>,
     /// What each key has, by the replies so far.
@@ -128,6 +131,7 @@ impl Workload for Pipelines {
     fn only_read_at(&mut self, _: Option<usize>) {}
 
     fn on_alarm(&mut self, client: usize, observed: u64, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us || self.clients[client].pipeline.is_some() {
             return;
         }

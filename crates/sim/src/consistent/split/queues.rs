@@ -1,5 +1,5 @@
-//! A producer with `RPUSH`, and consumers that wait in `BLPOP` on one queue or two while their groups split. Each
-//! element is taken once, and no consumer sleeps while one of its queues has an element.
+//! A producer with `RPUSH`, and consumers that wait in `BLPOP` on one queue or two while the queues' Raft groups split.
+//! Each element is taken once, and no consumer sleeps while one of its queues has an element.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -19,6 +19,7 @@ use crate::world::events::{Alarm, Event};
 /// The numbers of these clients in alarms. The first is the producer.
 pub(super) const QUEUE_CLIENTS: RangeInclusive<usize> = usize::MAX - 6..=usize::MAX - 4;
 pub(super) const QUEUES: [&str; 3] = ["queue0", "queue1", "queue2"];
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_048;
 /// A consumer waits until so many microseconds after the last fault.
 const WAIT_US: u64 = 20_000_000;
@@ -82,6 +83,7 @@ impl Queues {
     }
 
     pub(super) fn send_next(&mut self, client: usize, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }

@@ -1,6 +1,9 @@
-//! A watcher and a backup of a split bucket, checked against the lists in the end. A watcher sees every append once, in
-//! order and with the rest of its transaction. A backup has each list as of its mark, which is a moment of real time.
-//! No append that follows an answer may lie before the place where a watch from that answer's revision would begin.
+//! A watcher and a backup of a split bucket, checked against the lists to which clients append. Both read the *feed*,
+//! the bucket's recent changes, which are numbered by *revision* and kept only while readers ask for that.
+//!
+//! A watcher sees every append once, in order and with the rest of its transaction. A backup has each list as of its
+//! *mark*, the revision at which it ends, and lacks no append that was answered before it began. A watch that starts
+//! from the revision in an answer misses no append that was sent after that answer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +27,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_046;
 /// A retention of the feed that is longer than any run.
 const KEPT_MS: u64 = 3_600_000;
@@ -39,6 +43,7 @@ pub(super) struct Readers {
     watches: Vec<Watch>,
     has_expired: bool,
     opened: Vec<Opened>,
+    /// What the bucket has said about where a watch from a given revision must begin.
     checkpoints: Vec<Checkpoint>,
     copy: BackupCopy,
     backups: Vec<Backup>,
@@ -48,10 +53,13 @@ pub(super) struct Readers {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Asked {
+    /// The backup's next request.
     Copy,
     /// It begins a watch, or keeps the feed on for one.
     Open,
+    /// It asks where a watch from an earlier revision would have to begin.
     Rewind,
+    /// The watch's next read of the feed.
     Read,
 }
 
@@ -65,9 +73,9 @@ struct Opened {
 struct Watch {
     watcher: Watcher,
     from: u64,
-    /// When the last answered request was sent that keeps the feed on. `current_us` is the same for the last read that
-    /// reached the end of the feed.
+    /// When the last answered request was sent that keeps the feed on.
     marked_us: u64,
+    /// When the last read was sent that reached the end of the feed.
     current_us: u64,
     seen: Vec<SeenAppend>,
 }
@@ -112,7 +120,8 @@ impl BackupCopy {
             .for_each(|(name, value)| loader.push(name, Some(value)));
         (self.feed.iter()).for_each(|record| loader.push_feed(record).expect("the feed can be read"));
         let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
-        // Each flush writes the lists again, so the last generation has heads.
+        // Each flush begins a new generation of records and writes the lists again, so the last generation has them
+        // all.
         let mut heads = Vec::from_iter(writes.into_iter().filter(|(name, _)| is_head(name)));
         let generation = heads.iter().map(|(name, _)| name.slice(..2)).max().unwrap_or_default();
         heads.retain(|(name, _)| name.starts_with(&generation));
@@ -130,7 +139,8 @@ impl BackupCopy {
     }
 }
 
-/// True for the name of a key's head, in any generation.
+/// True for the name of a key's head (its main record). The first two bytes are the generation, which each flush
+/// raises.
 fn is_head(name: &[u8]) -> bool {
     name[..2] != [0, 0] && name[2] == b'H'
 }
@@ -199,6 +209,7 @@ impl Readers {
         let kept_ms = self.kept_ms;
         let is_kept = |watch: &Watch| world.now_us < watch.marked_us + kept_ms * 1_000 / 3;
         let (asked, job, wait_ms) = match (reader, self.watches.last()) {
+            // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
             (WATCHER | COPIER, _) if world.now_us >= world.setup.hostile_us => return true,
             (COPIER, _) => (Asked::Copy, self.copy.copier.job(), 0),
             (WATCHER, Some(watch)) if !self.has_expired && is_kept(watch) => match self.rng.below(10) {
@@ -381,6 +392,8 @@ impl Readers {
         (self.backups.iter()).try_for_each(|backup| backup.check(versions, calls))
     }
 
+    /// Checks that a watch "from now on", or from the revision in an answer, begins before every later append, and that
+    /// the former begins after every earlier one.
     fn check_beginnings(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
         let appends = Vec::from_iter((versions.iter().flatten()).map(|entry| (&calls[entry.call], entry.revision)));
         let missed = |answered_us: u64, start: u64| {

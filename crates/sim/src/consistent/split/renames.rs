@@ -1,4 +1,5 @@
-//! A client that moves a lease between its two keys with Redis's `RENAME`. The holders of the lease must not notice.
+//! A client that moves a lease (a key with a ttl and a fencing token) back and forth between two names with Redis's
+//! `RENAME`. The holders of the lease must not notice.
 
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
@@ -16,6 +17,7 @@ use crate::world::events::{Alarm, Event};
 
 /// The number of this client in alarms.
 pub(super) const RENAMER: usize = usize::MAX - 7;
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_049;
 
 pub(super) struct Renames {
@@ -42,6 +44,7 @@ impl Renames {
     }
 
     pub(super) fn send_next(&mut self, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }

@@ -1,4 +1,5 @@
-//! What a [rescue](crate::consistent::run::rescue) must leave of a split bucket.
+//! What a [rescue](crate::consistent::run::rescue), which re-founds Raft groups from their survivors, must leave of a
+//! split bucket, whose groups share out its hash slots and whose clients append to lists.
 //!
 //! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
 //! run. Otherwise writes are lost and transactions torn. Each list must then keep what the last group had of it whose
@@ -133,7 +134,7 @@ fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
     for entry in log {
         let Content::Data(data) = &entry.content else { continue };
         _ = records::read_entry(data, |name, record| {
-            // No client deletes a list, so a deletion is the sweep's or a split's.
+            // No client deletes a list, so a deletion is only the cleanup of the background sweep or of a split.
             let Some(record) = record else { return };
             slots = slots_in(name, &record).unwrap_or(slots);
             widest = if widest.is_empty() { slots } else { widest };

@@ -1,5 +1,6 @@
-//! Loads the last backup of a run into a hidden bucket with another number of groups, while nodes crash and batches
-//! come twice. That bucket must have the lists and the loose keys as of the backup's mark, and later revisions.
+//! Restore checker. It loads the last backup of a run into a hidden bucket with another number of Raft groups, while
+//! nodes crash and batches come twice. That bucket must have the clients' lists and other keys as of the backup's
+//! *mark* (the revision at which it ends), and must give later writes higher revisions.
 
 use torc_core::base::id::BucketId;
 use torc_core::cluster::ring::Wanted;

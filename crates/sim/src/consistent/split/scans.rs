@@ -1,5 +1,5 @@
-//! A client that goes through a split bucket with `SCAN`, again and again. A scan shows no key twice, and each list
-//! that was there when it began.
+//! A client that goes through a split bucket with `SCAN`, again and again. A scan shows no key twice, and shows each of
+//! the other clients' lists that was there when it began.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +18,7 @@ use crate::world::events::{Alarm, Event};
 
 /// The number of this client in alarms.
 pub(super) const SCANNER: usize = usize::MAX - 3;
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_047;
 
 pub(super) struct Scans {
@@ -52,6 +53,7 @@ impl Scans {
     }
 
     pub(super) fn send_next(&mut self, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }

@@ -1,6 +1,6 @@
-//! Checker of stale reads in a split bucket. A stale read shows no part of a transaction without the rest, and misses
-//! no append that its group had applied more than a few seconds before. `history` checks that it shows a state which
-//! the list once had.
+//! Checker of *stale* reads, which a follower may answer, in a split bucket whose clients append to lists. Such a read
+//! shows no part of a transaction without the rest, and misses no append that its Raft group had applied more than a
+//! few seconds before. `history` checks that it shows a state which the list once had.
 
 use torc_core::base::limits::STALE_MS_MAX;
 use torc_core::raft::ELECTION_TIMEOUT_MS;
@@ -13,7 +13,7 @@ use crate::faults::SLOW_PEER_US_MAX;
 use crate::setup::{FaultKind, Setup};
 use crate::world::World;
 
-/// A margin for the drift of clocks, late turns, and the time until a follower is told, in microseconds.
+/// A margin for the drift of clocks, late timers, and the time until a follower is told, in microseconds.
 const SLACK_US: u64 = 300_000;
 
 /// How old a stale read may be. A follower serves for a while after a leader's message. That message may have been in

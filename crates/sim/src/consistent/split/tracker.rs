@@ -1,6 +1,9 @@
-//! Check for CLIENT TRACKING in a split bucket. A node follows each group's changed keys, and learns of the next group
-//! from the end of one's slots. It hears of each append, or that any key of that group may have changed. Only the
-//! latter will do for a flush that has deleted keys.
+//! Check for CLIENT TRACKING in a split bucket, whose Raft groups each serve a range of hash slots. The *tracker* does
+//! what a node does for clients that cache: it keeps asking each group which keys have changed, and learns of the next
+//! group from the end of one's slots.
+//!
+//! It must hear of each append to a list, or that any key of that group may have changed. Only the latter will do for a
+//! flush that has deleted keys.
 
 use std::collections::BTreeMap;
 
@@ -26,6 +29,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_060;
 
 pub(super) struct Tracker {
@@ -63,6 +67,7 @@ impl Tracker {
 
     /// Asks the group that begins at this slot.
     pub(super) fn send_next(&mut self, first: u16, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }

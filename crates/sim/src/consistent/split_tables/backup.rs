@@ -1,5 +1,6 @@
-//! Backup checker for split tables. The feed is turned on while there are no tables. In the end it is read as by an
-//! incremental backup, and must give the records of all tables.
+//! Backup checker for DynamoDB tables in several Raft groups. The *feed*, the bucket's log of changes, is turned on
+//! while there are no tables. In the end it is read as by an incremental backup, and must give the records of all
+//! tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,7 @@ impl ConsistentRun<SplitTableClients> {
         let (mut copier, mut loader) = (Copier::after(first, KEPT_MS), Loader::new(Mark::default(), None));
         loop {
             let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
-            // A group that got its slots again may have lost changes, and says so.
+            // A group that was refilled after a rescue may have lost changes, and says so.
             if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.kind.has_rescue() {
                 return Ok(());
             }
@@ -34,6 +35,7 @@ impl ConsistentRun<SplitTableClients> {
                 }
             }
         }
+        // A name begins with its table's number, from 2 on. `STAMP` has a high number, but belongs to no table.
         let is_of_table = |name: &[u8]| name[..2] > [0, 1][..] && name != STAMP;
         let mut restored =
             BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("it has written them"));

@@ -1,4 +1,5 @@
-//! The clients of split tables. Each has one request in flight, and repeats it as an SDK does, at any node.
+//! The clients of DynamoDB tables whose bucket is split into several Raft groups. Each has one request in flight, and
+//! repeats it as an SDK does, at any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +22,10 @@ use crate::setup::consistent::GroupPlan;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_050;
-/// The timeout of all requests. The server gives a change of a table longer, which would hide that one is aborted again
-/// and again.
+/// The timeout of all requests. The server gives a change of a table more time, which here would hide that such a
+/// change is aborted again and again.
 const TIMEOUT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
 
@@ -32,7 +34,7 @@ pub(crate) struct SplitTableClients {
     pub(super) calls: Vec<Call>,
     /// The checker's own request, and its answer once it has ended.
     pub(super) asked: Option<(RequestId, Option<Option<Replies>>)>,
-    /// The revision at which the feed was turned on. Nobody writes before that.
+    /// The revision at which the change feed was turned on. Nobody writes before that.
     pub(super) first_mark: Option<u64>,
     /// When each request that has succeeded was answered.
     done_us: BTreeMap<u64, u64>,
@@ -42,7 +44,7 @@ pub(crate) struct SplitTableClients {
     current: BTreeMap<usize, (usize, u32)>,
     /// The requests in flight, each with its client and the number of its call.
     open: BTreeMap<RequestId, (usize, usize)>,
-    /// The steady items that were written before anybody asked for the index.
+    /// The steady items (those that never change) that were written before anybody asked for the index.
     older_than_index: BTreeSet<u64>,
     is_index_requested: bool,
     rng: Rng,
@@ -68,6 +70,7 @@ impl SplitTableClients {
     }
 
     pub(super) fn send_next(&mut self, client: usize, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }

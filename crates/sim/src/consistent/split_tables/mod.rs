@@ -1,6 +1,7 @@
-//! Simulation of a bucket of tables that is split as it grows. Clients append to items, alone and in transactions,
-//! write items that have expired, and add and drop an index and a second table. In the end the items are checked
-//! against the clients' answers, and index, counts, stream and feed against the items.
+//! Simulation of DynamoDB tables in a bucket that is split into more Raft groups as it grows. Clients append to items,
+//! alone and in transactions, write items that have expired, and add and drop an index and a second table. In the end
+//! the items are checked against the clients' answers, and the index, the counts, the stream and a backup against the
+//! items.
 
 mod backup;
 mod clients;
@@ -179,6 +180,9 @@ impl ConsistentRun<SplitTableClients> {
     fn check_background_tasks(&self) -> Result<(), Violation> {
         let groups = self.records_at_rest()?;
         let first = groups.iter().take(1).flat_map(|(_, records)| records.keys());
+        // A name begins with the number of a table or index, and a letter for its kind of record. Number 0 is for the
+        // group's own records, and 1 for those about tables: `O` says who owns a number, and `W` and `Y` belong to
+        // background tasks. `P` and `Q` are queues of index updates.
         let numbers = Vec::from_iter(first.filter(|name| name.starts_with(b"\0\x01O")).map(|name| &name[8..]));
         for name in groups.iter().map(|(_, records)| records).flat_map(Records::keys) {
             let is_stray = match name[..3] {

@@ -1,4 +1,5 @@
-//! The clients' requests. The table has the key `p`, and at times a global index on `g` and `p`.
+//! The requests of the clients of split tables. The main table has the key `p`, and at times a global index on `g` and
+//! `p`. Another table is only created, filled and dropped.
 
 use serde_json::{Value, json};
 use torc_dynamodb::{Attempt, Caller, Operation, RequestPlan, Response};
@@ -21,9 +22,10 @@ pub(super) enum Request {
     Append(Vec<u64>, Option<u64>),
     /// Puts items from this key on.
     Fill(u64),
-    /// Reads the entries of the steady items.
+    /// Reads the index entries of the steady items.
     Query,
     Create,
+    /// Turns on the table's TTL.
     Expire,
     AddIndex,
     DropIndex,
@@ -32,6 +34,7 @@ pub(super) enum Request {
     DropOther,
 }
 
+/// How many items one `Request::Fill` puts.
 pub(super) const FILLED: u64 = 12;
 
 fn number(number: u64) -> Value {

@@ -1,4 +1,5 @@
-//! What a [rescue](crate::consistent::run::rescue) must leave of split tables.
+//! What a [rescue](crate::consistent::run::rescue), which re-founds Raft groups from their survivors, must leave of
+//! DynamoDB tables in a split bucket.
 //!
 //! All groups must agree on the schemas. If the survivors had all that was committed, everything is checked as in any
 //! other run. Otherwise the table must have each append that was acknowledged before the first lost entry, the index

@@ -1,5 +1,6 @@
-//! Stream checker for split tables. It reads a child shard only once its parent has ended, as a careful client does.
-//! Every record must continue the last one of its item, and together they must give the table.
+//! Checker of the DynamoDB stream of a table in a split bucket. It reads a child shard only once its parent has ended,
+//! as a careful client does. Every record must continue the last one of its item, and together they must give the
+//! table.
 
 use std::collections::{BTreeMap, BTreeSet};
 

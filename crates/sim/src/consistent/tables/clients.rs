@@ -21,6 +21,7 @@ use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
 use crate::world::events::Alarm;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 50;
 const TIMEOUT_MS: u32 = 5_000;
 const ATTEMPTS_MAX: u32 = 4;
@@ -58,6 +59,7 @@ pub(crate) struct TableClients {
     pub(super) invocations: Vec<Invocation>,
     /// The numbers of calls without an answer.
     pub(super) open: BTreeMap<RequestId, usize>,
+    /// A leader that a fault has hit, to which clients send only reads.
     pub(super) only_reads_at: Option<usize>,
     /// Attempts that are still on their way to a node.
     late: Vec<Attempt>,
@@ -94,6 +96,7 @@ impl TableClients {
 
     /// A client makes its next attempt. The answer to its last one is still judged if it comes.
     pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -247,7 +250,8 @@ impl Invocation {
     }
 }
 
-/// True if this status is an answer, or a fault of this run may cause it.
+/// True if this status is an answer, or a fault of this run may cause it. A job is taken back if it ended with an error
+/// that undid its writes.
 fn is_explained(status: u16, is_taken_back: bool, world: &World) -> bool {
     let explains = |fault: &FaultKind| match fault {
         FaultKind::DiskFull => status == 503,

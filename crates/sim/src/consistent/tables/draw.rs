@@ -9,6 +9,7 @@ use crate::rng::Rng;
 use crate::setup::Setup;
 use crate::setup::consistent::GroupPlan;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 51;
 /// The number of partition keys of a table, and of its global index.
 pub(super) const PARTITIONS: i64 = 2;
@@ -16,7 +17,9 @@ const SORT_KEYS: i64 = 8;
 
 pub(super) struct Draw {
     rng: Rng,
+    /// Requests that only read, in percent.
     reads: u64,
+    /// Most requests use one of so many sort keys.
     hot_keys: u64,
     /// Writes that drop a table, in percent.
     drops: u64,

@@ -1,5 +1,6 @@
-//! Simulation of the tables' bucket, with one group. Clients send DynamoDB's JSON, and create, fill, index and drop two
-//! tables, under the faults and checkers of any consistent bucket. Their first call creates the bucket.
+//! Simulation of the consistent bucket that holds DynamoDB's tables, with one Raft group. Clients send DynamoDB's JSON,
+//! and create, fill, index and drop two tables, under the faults and checkers of any consistent bucket. Their first
+//! call creates the bucket. Each write is also noted in a *journal*, from which the checker learns their order.
 
 mod clients;
 mod draw;

@@ -1,9 +1,10 @@
-//! The second half of the linearizability check for tables: replayed in the journal's order, every answer must match
-//! the model's. The attempts of one request take effect once, and none does after the SDK was told that it had failed.
+//! The second half of the linearizability check for tables: replayed in the order in which the writes ran, every answer
+//! must match the model's. A *turn* is one write with the reads that saw it as the latest. The attempts of one
+//! *invocation* (a request of the SDK) take effect once, and none does after the SDK was told that it had failed.
 //!
 //! That guarantee has one limit. The reply to a request on one table is stored beside its first item, so attempts that
-//! find the table and attempts that don't are remembered in different records. A request with a token has no such
-//! limit.
+//! find the table and attempts that don't are remembered in different records. A request with a `ClientRequestToken`
+//! has no such limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -35,6 +35,7 @@ pub(super) enum Action {
 pub(super) enum Condition {
     Exists,
     IsAbsent,
+    /// The item's `g` has this value.
     InGroup(i64),
 }
 

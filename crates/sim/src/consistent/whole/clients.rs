@@ -1,5 +1,5 @@
-//! The client workload for a consistent bucket. Each client has one call in flight, at any node, and leaves a node that
-//! keeps it waiting.
+//! The clients of a consistent bucket with one Raft group, which send Redis commands. Each has one call in flight, at
+//! any node, and leaves a node that keeps it waiting.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,7 @@ use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
 use crate::world::events::Alarm;
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 41;
 const TIMEOUT_MS: u32 = 5_000;
 
@@ -35,14 +36,18 @@ pub(crate) struct WholeBucketClients {
     pub calls: Vec<Call>,
     /// The numbers of calls without an answer.
     pub open: BTreeMap<RequestId, usize>,
+    /// A leader that a fault has hit, to which clients send only reads.
     pub only_reads_at: Option<usize>,
     pub(super) tracker: Tracker,
     pub(super) readers: Readers,
     clients: Vec<Client>,
     closed_loop: ClosedLoop<()>,
     rng: Rng,
+    /// The calls that only read, in percent.
     reads: u64,
+    /// The reads that a follower may answer, in percent.
     stale_reads: u64,
+    /// Counts down, so that written values are unique and negative.
     last_value: i64,
 }
 
@@ -68,6 +73,7 @@ impl WholeBucketClients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub(crate) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -143,7 +149,8 @@ impl WholeBucketClients {
     }
 
     fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<KeyCommand>) {
-        // A full disk would refuse a pipeline's entry in the journal, and run its deletions.
+        // Every write begins by appending to the journal, the list that records their order. A full disk would refuse
+        // that command of a pipeline, and still run its deletions.
         let may_be_full = world.setup.faults.contains(&FaultKind::DiskFull);
         let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
             _ if self.only_reads_at == Some(host) => Shape::Read,

@@ -1,5 +1,6 @@
-//! Checks for the change feed, against the committed log. A watcher sees the changes of every entry, once and in order,
-//! or is told that its cursor is too old. A backup, restored, has the bucket's records as of its mark.
+//! Checks for the change *feed*, in which a consistent bucket keeps its recent writes, against the committed Raft log.
+//! Writes are numbered by *revision*. A watcher sees the changes of every entry, once and in order, or is told that its
+//! cursor is too old. A backup, restored, has the bucket's records as of its *mark*, the revision at which it ends.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +22,9 @@ use crate::setup::consistent::BUCKET;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_043;
-/// Longer than any run.
+/// A retention of the feed that is longer than any run.
 const FOR_EVER_MS: u64 = 3_600_000;
 
 /// A watcher and a backup, each with one call at a time, at any node.
@@ -48,6 +50,7 @@ struct Backup {
     copier: Copier,
     pages: Vec<(Name, Bytes)>,
     feed: Vec<Record>,
+    /// The mark at which the full backup ended. Later parts are incremental.
     first: Option<Mark>,
 }
 
@@ -81,6 +84,7 @@ impl Readers {
     }
 
     pub(super) fn send_next(&mut self, reader: usize, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -190,6 +194,7 @@ impl Watch {
         self.watcher.job()
     }
 
+    /// Adds newly seen commits, and compares them with the log's entries up to the watcher's revision.
     fn check(&mut self, commits: Vec<Commit>, raft: &RaftChecker) -> Result<(), Violation> {
         for commit in commits {
             if commit.revision <= self.seen.last().map_or(self.from, |last| last.revision) {
@@ -212,6 +217,7 @@ impl Watch {
             }
             self.checked_entries += 1;
             self.checked_revision = after;
+            // `H` marks the head (main record) of a key, whose name follows from the ninth byte on.
             let heads = writes.iter().filter(|(name, _)| name[2] == b'H');
             let heads = heads.map(|(name, record)| (name.slice(8..), record.as_ref().and_then(Head::decode)));
             let own = self
@@ -288,7 +294,7 @@ fn entries(raft: &RaftChecker, skipped: usize) -> impl Iterator<Item = (Option<u
     })
 }
 
-/// The revision in a record, if that is the root. It follows the version and the salt there.
+/// The revision in a record, if that is the bucket's root record. It follows the version and the salt there.
 fn revision_in(name: &[u8], record: &Bytes) -> Option<u64> {
     let mut reader = name.starts_with(b"\0\0R").then(|| Reader::after(record, 1))?;
     reader.number().and(reader.number())

@@ -1,5 +1,6 @@
-//! Simulation of a consistent bucket that has one group. Clients send Redis commands, and their answers are replayed
-//! against a model. In some runs others watch the feed, back the bucket up, or track keys.
+//! Simulation of a consistent bucket that is *whole*: it has one Raft group. Clients send Redis commands, and their
+//! answers are replayed against a model. In some runs others watch the change feed, back the bucket up, or follow
+//! changed keys for CLIENT TRACKING.
 
 mod clients;
 mod feed;

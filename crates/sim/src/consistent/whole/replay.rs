@@ -1,5 +1,6 @@
-//! The second half of the linearizability check: replayed in the journal's order, every answer must match the model's.
-//! So no lock has two holders in real time, and an expired key never reappears.
+//! The second half of the linearizability check: replayed in the order in which the writes ran, every answer must match
+//! the model's. So no lock has two holders in real time, and an expired key never reappears. A *turn* is one write with
+//! the reads that saw it as the latest.
 //!
 //! A key may be in several states: its ttl may have ended, and a pipeline whose answer was lost may have ended early.
 
@@ -15,6 +16,7 @@ struct Replay {
     keys: BTreeMap<String, BTreeSet<KeyState>>,
     /// The last turn that has certainly changed each key.
     changed: BTreeMap<String, usize>,
+    /// The last fencing token that a lock has given out.
     token: i64,
 }
 
@@ -41,6 +43,7 @@ pub(crate) fn check(calls: &[Call], turns: &[Turn]) -> Result<(), Violation> {
         }
         replay.read_stale(&turn.stale_reads)?;
         replay.read(&turn.reads)?;
+        // A blocking pop that found nothing is explained once the list may have been empty during it.
         if replay.states(QUEUE, 0).contains(&KeyState::default()) {
             empty_pops.retain(|pop| pop.ended_us < earliest_us || pop.began_us > begun_us[position + 1]);
         }
@@ -165,6 +168,7 @@ impl Replay {
         Ok(after)
     }
 
+    /// The states that a key may be in at `by_us`, including absent if it may have expired by then.
     fn states(&self, key: &str, by_us: u64) -> BTreeSet<KeyState> {
         let mut states = self.keys.get(key).cloned().unwrap_or_default();
         if states.is_empty()

@@ -1,5 +1,7 @@
-//! Check for CLIENT TRACKING: a node that follows the changed keys hears of each change, or that it has missed some.
-//! Each of its calls also reads the revisions of all keys, so the differences between two answers are known.
+//! Check for CLIENT TRACKING in a bucket with one Raft group. The *tracker* does what a node does for clients that
+//! cache: it keeps asking which keys have changed. It must hear of each change, or that it has missed some.
+//!
+//! Each of its calls also reads the *revisions* (versions) of all keys, so the changes between two answers are known.
 
 use std::collections::BTreeMap;
 
@@ -18,15 +20,19 @@ use crate::setup::consistent::BUCKET;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
+/// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_042;
 
 pub(super) struct Tracker {
     pub request: Option<RequestId>,
     rng: Rng,
     keys: Vec<Bytes>,
+    /// The last answer, with the cursor for the next call.
     last: Option<Changes>,
+    /// Each key's revision in the last answer; nil if it was absent.
     revisions: BTreeMap<Bytes, Reply>,
-    /// Keys that the last call itself may have found expired. The next answer must name them.
+    /// Keys that were gone in the last answer, but not named as changed. That call's own read may have found them
+    /// expired, too late for its list of changes, so the next answer must name them.
     owed: Vec<Bytes>,
 }
 
@@ -50,6 +56,7 @@ impl Tracker {
     }
 
     pub(super) fn send_next(&mut self, world: &mut World) {
+        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         if world.now_us >= world.setup.hostile_us {
             return;
         }
@@ -106,6 +113,8 @@ impl Tracker {
             if changes.keys.as_ref().is_none_or(|keys| keys.contains(key)) {
                 continue;
             }
+            // The answer does not name this key. That is right only if the key is unchanged and not owed, or has just
+            // gone.
             match before.filter(|before| *before != revision) {
                 None if !owed.contains(key) => {}
                 Some(_) if revision == Reply::Nil => self.owed.push(key.clone()),

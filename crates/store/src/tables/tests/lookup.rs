@@ -1,4 +1,4 @@
-//! Tests of look-ups: filters, the block cache and open files.
+//! Tests of look-ups of names (storage keys): filters, the block cache and open files.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
