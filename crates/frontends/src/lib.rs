@@ -1,4 +1,8 @@
-//! Client protocols: bytes and values in, commands out; outcomes in, bytes out. No sockets, no clocks, no async.
+//! The client protocols: HTTP, Redis, memcached and DynamoDB. Each turns a request into a *command* for the *core*, the
+//! node's state machine (`torc_core`), and turns the core's result, an *outcome*, into a reply. There are no sockets,
+//! clocks or async here: the server, also called the *shell*, has those.
+//!
+//! `docs/reference/glossary.md` defines Torc's other terms.
 
 #![warn(unreachable_pub)]
 pub mod dynamodb;

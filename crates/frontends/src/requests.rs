@@ -1,5 +1,6 @@
-//! Counts of clients' requests by operation and verdict. Each protocol counts a request when it writes the answer, and
-//! judges it by that answer. The core's outcome can't tell: a job that has run may be full of errors.
+//! Counts of clients' requests by operation and *verdict*: done, refused, failed or unknown. Each protocol counts a
+//! request when it writes the answer, and judges it by that answer. The core's outcome can't tell: a job (the commands
+//! sent to a consistent bucket at once) that has run may be full of errors.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -40,19 +41,19 @@ pub enum Operation {
     Update,
     /// Read of a Redis key.
     View,
-    /// Sort keys of a key.
+    /// List the sort keys under one partition key.
     List,
-    /// Keys of a bucket.
+    /// List the keys of a bucket.
     Keys,
-    /// Clear a bucket.
+    /// Delete all keys of a bucket.
     Clear,
-    /// Several at once.
+    /// Run several operations at once.
     Batch,
-    /// What each replica holds.
+    /// Show what each replica holds for a key.
     Inspect,
-    /// A whole record from elsewhere.
+    /// Merge exported records into a bucket.
     Import,
-    /// Commands for a consistent bucket.
+    /// Run commands in a consistent bucket.
     Call,
     /// What is refused before it is one of those, and data commands that are none of them.
     Other,
@@ -119,7 +120,7 @@ pub enum Verdict {
     Done,
     /// The request itself was at fault.
     Refused,
-    /// The cluster could not, and nothing was applied.
+    /// The cluster could not serve it, and nothing was applied.
     Failed,
     /// Nobody can tell whether it was applied.
     Unknown,
@@ -180,7 +181,8 @@ impl Verdict {
         }
     }
 
-    /// The worst verdict on any part of an outcome whose jobs are in this language. It decodes their replies.
+    /// The worst verdict on any part of an outcome whose jobs are in this language (Redis's commands or DynamoDB's
+    /// operations). It decodes their replies.
     pub fn of(outcome: &Outcome, language: LanguageId) -> Self {
         let worst = |all: &mut dyn Iterator<Item = Self>| all.max().unwrap_or(Self::Done);
         let failure = match outcome {

@@ -1,4 +1,5 @@
-//! Access control for tables. To a grant, the table `Orders` is the bucket `ddb.Orders`.
+//! Access control for DynamoDB's tables. A user's *grants*, such as `write:carts`, name buckets, so the table `Orders`
+//! is checked as if it were the bucket `ddb.Orders`.
 
 use torc_core::access::{self, Denied, Permit, Rights, TABLE_PREFIX, allows};
 use torc_dynamodb::{Access, Error, ErrorKind, Need, TableNames};
@@ -11,8 +12,7 @@ pub fn bucket_of(table: &str) -> String {
 /// Checks a request's grants before any table is looked up, so a forbidden table answers the same whether it exists or
 /// not.
 ///
-/// # Errors
-/// The first grant that is missing. A request that names no table still needs a key.
+/// # Errors The first grant that is missing. A request that names no table still needs an authenticated client.
 pub fn permit(rights: &Rights, needs: &[Need]) -> Result<Permit, Denied> {
     let of_key = allows(rights, access::Need::Key)?;
     needs.iter().try_fold(of_key, |_, need| {

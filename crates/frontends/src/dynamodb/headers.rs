@@ -20,6 +20,7 @@ pub enum Asked {
     Health,
     /// A browser asks whether a page may send an operation.
     Preflight,
+    /// The port serves no such method and path.
     Nothing,
 }
 

@@ -1,5 +1,6 @@
-//! Turns a DynamoDB job into a command for the core, and the core's failures into DynamoDB's errors. SDKs retry
-//! `ThrottlingException` and 503, which have changed nothing, and 500, which may have.
+//! Turns a *job*, an encoded DynamoDB request, into a command for the *tables' bucket*, the consistent bucket that
+//! holds all tables; and turns the core's failures into DynamoDB's errors. SDKs retry `ThrottlingException` and 503,
+//! which have changed nothing, and 500, which may have.
 
 use torc_core::model::bucket::Catalog;
 use torc_core::model::command::{Call, Command, Options};
@@ -13,10 +14,13 @@ use torc_txn::{Job, JobLimits};
 pub enum Refused {
     NoSuchPath,
     TooLarge,
+    /// The request took too long to arrive.
     Late,
+    /// The body could not be read to its end.
     Lost,
     NoMemory,
     TooManyConnections,
+    /// The request came from another machine without TLS.
     PlainText,
 }
 
@@ -55,8 +59,7 @@ impl From<Refused> for Error {
 
 /// The command that runs a job in the tables' bucket.
 ///
-/// # Errors
-/// Some node has no tables yet, or the job is too large for one message.
+/// # Errors Some node runs a release without tables, or the job is too large for one message.
 pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command> {
     let Some(tables_bucket) = catalog.tables_bucket() else {
         let text = "Tables are served once all nodes of the cluster run a release that has them; upgrade the others";

@@ -1,5 +1,5 @@
 //! AWS Signature Version 4: reads the `Authorization` header, and builds the texts that are hashed and signed. The
-//! shell does the hashing. No error repeats the header, since somebody may have put a key there.
+//! server does the hashing. No error repeats the header, since somebody may have put a key there.
 
 use http::HeaderMap;
 use http::header::AUTHORIZATION;

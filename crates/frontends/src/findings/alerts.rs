@@ -1,4 +1,7 @@
-//! The table of findings as Prometheus's alert rules: `docs/operations/alerts.yaml`.
+//! Prints the Prometheus alert rules that ship as `docs/operations/alerts.yaml`.
+//!
+//! A *finding* is a problem that Torc has detected, such as a full disk; a node exports each as a series of the metric
+//! `torc_finding`. `table.rs` lists all kinds of findings, and each kind that names an alert becomes one rule.
 
 use serde_json::json;
 
@@ -15,7 +18,7 @@ groups:
     rules:
 ";
 
-/// Names what a finding is about, by whichever of these labels it has.
+/// A template that ends an alert's summary with what it is about: the first of these labels that the series has.
 const SUBJECT: &str = "{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception \
      $labels.operation $labels.reason }} ({{ . }}){{ end }}";
 
@@ -29,9 +32,13 @@ pub fn alert_rules() -> String {
 fn rule(kind: &Kind, alert: &Alert) -> String {
     let found = format!("torc_finding{{finding=\"{}\"}} > 0", kind.name);
     let expression = match (kind.source, alert.condition) {
+        // Only `torc doctor` finds this, so no node exports it, and the rule is the kind's own expression.
         (Source::Doctor, Condition::Or(own)) => own.into(),
+        // The rule fires on the kind's own expression, or else on the finding.
         (_, Condition::Or(trend)) => format!("({trend}) or on (job, instance) ({found})"),
+        // Each node that has the finding gets its own alert.
         (Source::Node, _) => found,
+        // All nodes report a finding about the cluster, so these two arms merge their series into one alert.
         (_, Condition::Unless(other)) => format!("max by (job, bucket) ({found} unless {other})"),
         (_, Condition::Found) => format!("max by (job, bucket) ({found})"),
     };

@@ -1,4 +1,4 @@
-//! The table of findings as Markdown, for `docs/reference/findings.md`.
+//! Prints the tables of `docs/reference/findings.md`: a row for each kind of *finding*, a problem that Torc can detect.
 
 use super::table::ALL;
 use super::{Kind, Source};

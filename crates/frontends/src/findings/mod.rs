@@ -1,6 +1,6 @@
-//! The model of health: one table of all that can be wrong with a node, its machine or its cluster. The status, the
-//! command line, the console and the metric `torc_finding` show its findings. The shipped alert rules and the manual's
-//! list are printed from it.
+//! Health checks. A *finding* is a problem that Torc has detected in a node, its machine or its cluster, with its cause
+//! and a remedy. `table.rs` lists all kinds of them. The status, the command line, the console and the metric
+//! `torc_finding` show findings, and the shipped alert rules and the manual's list are printed from the table.
 
 mod alerts;
 mod manual;
@@ -37,7 +37,7 @@ pub enum Source {
     Node,
     /// Each node, about the cluster. All nodes find the same, so they share one alert.
     Cluster,
-    /// The command line, when it is run.
+    /// The command `torc doctor`, when somebody runs it.
     Doctor,
 }
 
@@ -55,9 +55,9 @@ pub struct Alert {
 pub enum Condition {
     /// While a node has the finding.
     Found,
-    /// Also while this expression holds.
+    /// While a node has the finding, or this PromQL expression holds.
     Or(&'static str),
-    /// But not for the series that this operand of PromQL's `unless` matches.
+    /// While a node has the finding, except for the series that this operand of PromQL's `unless` matches.
     Unless(&'static str),
 }
 
@@ -99,7 +99,7 @@ impl Finding {
 }
 
 impl Severity {
-    /// Sorts the most severe first. A word of a later release counts as a warning.
+    /// Sorts the most severe first. A severity that only a later release knows counts as a warning.
     #[must_use]
     pub fn rank(&self) -> u8 {
         match self {

@@ -1,4 +1,5 @@
-//! Every kind of finding. The names of findings and of alerts are released: add, but don't rename.
+//! Every kind of *finding*: a problem that Torc detects and reports to operators. Their dashboards rely on the names of
+//! findings and of alerts, so add, but don't rename. A row has the fields of a [`Kind`]:
 //!
 //! ```text
 //! CONSTANT = name, severity, source, page of the manual[, alert NAME after TIME [Or|Unless EXPRESSION]]:

@@ -1,4 +1,5 @@
-//! Access control at the HTTP port: the key in a request's headers, and what each route needs.
+//! Access control at the HTTP port: reads the client's *key* (its secret) from the headers, and says which *grant* (a
+//! right such as `write:carts`) each route needs.
 
 use std::borrow::Cow;
 
@@ -88,8 +89,8 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
     })
 }
 
-/// True for a target whose GET is about one node, and can be relayed to it. One that names a node would be relayed
-/// again.
+/// True for a path and query whose GET is about one node, and can be relayed to it. False if the query has `node=`,
+/// since the request would then be relayed again.
 #[must_use]
 pub fn is_about_one_node(target: &str) -> bool {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
@@ -112,8 +113,8 @@ fn names_node(query: &str) -> bool {
     query.split('&').any(|pair| pair.starts_with("node"))
 }
 
-/// The permit for an endpoint. `bucket` is percent-encoded, and is not looked up: a forbidden one answers the same
-/// whether it exists or not.
+/// Checks the client's grants for an endpoint. `bucket` is percent-encoded, and is not looked up: a forbidden one
+/// answers the same whether it exists or not.
 pub(crate) fn permit(endpoint: Endpoint, bucket: &str, query: &str, rights: &Rights) -> Result<Permit, Denied> {
     let bucket = match bucket.contains('%').then(|| percent::decode(bucket)) {
         Some(Ok(decoded)) => Cow::Owned(String::from_utf8_lossy(&decoded).into_owned()),
@@ -122,7 +123,8 @@ pub(crate) fn permit(endpoint: Endpoint, bucket: &str, query: &str, rights: &Rig
     allows(rights, need(endpoint, &bucket, query, rights))
 }
 
-/// The table of grants. It has no default, so a new endpoint does not compile without its row.
+/// What a client needs for an endpoint; `Need::Key` admits any authenticated client. The match has no default, so a new
+/// endpoint does not compile without its row.
 fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -> Need<'a> {
     use Endpoint as E;
     match endpoint {

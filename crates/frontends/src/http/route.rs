@@ -47,7 +47,7 @@ pub enum Route {
     Node(NodeRequest),
     /// An operation of DynamoDB's API, by its name and its body.
     DynamoDb(String, Bytes),
-    /// `BucketsView::of`, with the DynamoDB tables that the tables' bucket lists.
+    /// The list of buckets (`BucketsView::of`), to which the server adds DynamoDB's tables.
     Buckets,
     /// The `BucketView` of a table or a global index, by its name as a bucket.
     Table(String),
@@ -68,7 +68,7 @@ pub enum NodeRequest {
     MayStop,
     /// `machine_may_stop`.
     MachineMayStop,
-    /// Something that takes planning, or a decision of the cluster group.
+    /// A change of buckets or members, or a preview of one.
     Order(Box<Order>),
     /// Something about users, certificate authorities or securing the cluster.
     Security(Box<SecurityRequest>),
@@ -100,7 +100,7 @@ pub enum NodeRequest {
     Metrics,
     /// `inspect_context`.
     InspectContext(ClientContext),
-    /// Shows the pace of a kind of background work: `PaceView`.
+    /// Shows whether a kind of background work is paused, and its rate limit: `PaceView`.
     ShowPace(Work),
     /// Changes the pace of a kind of background work, and shows it: `PaceView`.
     SetPace(Work, PaceChange),
@@ -110,8 +110,9 @@ pub enum NodeRequest {
     SetFaults(Result<FaultSet, Problem>),
 }
 
-/// Routes a request. `target` is the raw path and query from the request line. Contexts and cursors must carry one of
-/// these `seals`. `now` fixes the expiry of what is written, so that every replica and every retry stores the same.
+/// Routes a request. `target` is the raw path and query from the request line. `seals` verifies the checksums by which
+/// the cluster recognises its own contexts and cursors. `now` fixes the expiry of what is written, so that every
+/// replica and every retry stores the same.
 #[must_use]
 pub fn route(
     method: &Method,
@@ -145,7 +146,7 @@ pub fn route(
     }
 }
 
-/// The most bytes of body that the shell reads for a request. Beyond it the answer is [`too_large`], without reading
+/// The most bytes of body that the server reads for a request. Beyond it the answer is [`too_large`], without reading
 /// on.
 #[must_use]
 pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
@@ -157,7 +158,7 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
         Some((Endpoint::DynamoDb, _)) => torc_dynamodb::limits::REQUEST_BYTES_MAX,
         Some((Endpoint::Batch | Endpoint::ImportRecords, _)) => BATCH_BYTES_MAX,
         Some((Endpoint::ImportRecord, bucket)) => match bucket_of(bucket, catalog).map(|bucket| bucket.mode) {
-            // The job holds the key and the command's name too.
+            // The request to the leader is limited in size, and holds the key and the command's name too.
             Ok(Mode::Consistent) => torc_redis::JobLimits::SMALL.job_bytes - UNUSED_BODY_BYTES_MAX,
             Ok(Mode::Available) | Err(_) => IMPORT_BYTES_MAX,
         },

@@ -1,4 +1,5 @@
-//! memcached's framing: where a command and its data end. The leader parses the rest (`torc_redis::memcached`).
+//! memcached's framing: where a command and its data end. The bucket's leader parses the rest
+//! (`torc_redis::memcached`).
 
 use bytes::{Buf, Bytes, BytesMut};
 use torc_redis::memcached::{number, words_of};
@@ -32,6 +33,7 @@ impl Framer {
         let skipped = self.skipped.min(input.len());
         input.advance(skipped);
         self.skipped -= skipped;
+        // Every request of memcached's binary protocol begins with this byte.
         if input.first() == Some(&0x80) {
             return Frame::Broken(
                 "CLIENT_ERROR Torc has memcached's text and meta protocols, not the binary one".into(),
@@ -79,6 +81,7 @@ impl Framer {
 /// The length of the data that follows a line, if it is a storage command.
 fn data_bytes_of(line: &[u8]) -> Result<Option<usize>, Frame> {
     let words = words_of(line);
+    // Which word is the length, and from which word on only `noreply` may follow.
     let (length_index, options) = match words.clone().next() {
         Some(b"set" | b"add" | b"replace" | b"append" | b"prepend") => (4, 5),
         Some(b"cas") => (4, 6),

@@ -1,5 +1,6 @@
-//! Access control: checks a command against the client's grants, and makes Redis's errors for a client that lacks one.
-//! `torc_core::access::allows` decides. A bucket is checked by its name, so it need not exist.
+//! Access control: checks a command against the client's *grants* (rights such as `write:carts`), and makes Redis's
+//! errors for a client that lacks one. `torc_core::access::allows` decides. A bucket is checked by its name, so it need
+//! not exist.
 
 use torc_core::access::{Denied, Grant, Need, Permit, Rights, allows};
 use torc_core::base::features;
@@ -16,7 +17,7 @@ use crate::resp::wire::refused::Refused;
 /// The error for an unauthenticated client. It is Redis's own text, because some clients compare more than the prefix.
 pub(crate) const NO_KEY: &str = "NOAUTH Authentication required.";
 
-/// True at an unsecured node.
+/// True at an unsecured node, which authenticates nobody and allows everything.
 pub(crate) fn is_open(host: &dyn Host) -> bool {
     matches!(host.identity().rights, Rights::Open)
 }
@@ -57,7 +58,7 @@ pub(crate) fn check(
     }
 }
 
-/// Reports a denied command to the host, and returns the error for the client.
+/// Reports a denied command to the node, and returns the error for the client.
 #[cold]
 pub(crate) fn refusal(spec: &CommandSpec, denied: &Denied, host: &mut dyn Host) -> Refused {
     host.on_denied(spec.name, denied);
@@ -98,7 +99,7 @@ pub(crate) fn caller(bucket: &str, host: &dyn Host) -> Result<Option<Caller>, Re
     }
     let has_all_channels = has(host, Need::Pattern(b"*"));
     if !host.has_feature(features::ACCESS) {
-        // Older leaders keep scripts from Sentinel's events too.
+        // A client with all channels needs no restriction: older leaders, too, keep scripts off Sentinel's channels.
         return has_all_channels
             .then_some(None)
             .ok_or_else(|| Refused::of("NOPERM until all nodes are upgraded, a script needs the grant 'channels:*'"));

@@ -14,8 +14,10 @@ use crate::resp::mutex::lock;
 
 /// If a mailbox's pending invalidations take more bytes, they are replaced by one that invalidates all keys.
 const INVALID_BYTES_MAX: usize = 256 << 10;
+/// The memory of an invalidated key beyond its name.
 const KEY_BYTES: usize = 64;
 
+/// An *order*: what CLIENT KILL or CLIENT UNBLOCK tells another connection to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ClientOrder {
     Kill,
@@ -69,6 +71,7 @@ impl Mailboxes {
 pub(crate) struct Mailbox {
     /// True while the connection waits in a blocking command.
     pub is_blocked: AtomicBool,
+    /// This flag and the next let the connection check for mail without taking the lock.
     has_order: AtomicBool,
     has_invalid: AtomicBool,
     mail: Mutex<Mail>,

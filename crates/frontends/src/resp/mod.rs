@@ -1,7 +1,7 @@
 //! The Redis protocol, RESP2 and RESP3: bytes become commands, and outcomes become replies in request order. There is
 //! no socket, clock or async here. Start at `connection/`: it parses input (`wire/`), looks each command up (`table/`),
-//! and either batches it into a job for a consistent bucket (`consistent/`) or calls its handler (`commands/`), whose
-//! outcome `answer/` turns into a reply.
+//! and either batches it into a *job*, the commands sent to a consistent bucket's leader at once (`consistent/`) or
+//! calls its handler (`commands/`), whose outcome `answer/` turns into a reply.
 
 mod access;
 mod answer;

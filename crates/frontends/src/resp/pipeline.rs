@@ -1,6 +1,7 @@
 //! Pipeline ordering: a connection's commands that have no reply yet, in arrival order. A command on a key waits for
-//! earlier ones on the same key. A barrier waits for all before it, and all after it wait for it. Only the front's
-//! reply can be sent; replies finished behind it are kept here.
+//! earlier ones on the same key. A *barrier*, such as a command on many keys, waits for all before it, and all after it
+//! wait for it. Only the front's reply can be sent; replies finished behind it are kept here. A command's *ticket* is
+//! its sequence number in the connection, by which its outcome finds it.
 
 use std::collections::VecDeque;
 
@@ -27,7 +28,8 @@ pub(crate) struct PendingCommand {
     pub length: ReplyLength,
     /// True if the command has taken more than one request to the core.
     pub is_in_parts: bool,
-    /// `None` for a command that is counted already, or that is counted with its job.
+    /// What the statistics need of the command. `None` if it is counted already, or is counted with its job (its batch
+    /// of commands for a consistent bucket).
     pub begun: Option<Begun>,
 }
 

@@ -1,4 +1,7 @@
-//! Requests about backups, and how a job's progress is shown.
+//! Requests about backups, and how the progress of a *job* (a backup, a verification or a restore) is shown.
+//!
+//! A job's tasks run in numbered stages: 0 prepares, 1 copies, 2 finishes, and 3 reads a new backup back. A
+//! verification has only stage 0.
 
 use torc_core::access::{Need, Permit, allows};
 use torc_core::base::time::Wall;
@@ -11,6 +14,7 @@ use crate::http::encoding::dates::rfc3339;
 use crate::http::reply::problem::Problem;
 use crate::http::request::{Request, object};
 
+/// A request about backups. The comments on its variants name the document that answers them.
 #[derive(Clone, PartialEq, Debug)]
 pub enum BackupRequest {
     /// `api::BackupStatus`.
@@ -82,6 +86,7 @@ impl BackupJob {
     }
 
     fn ended(job: &Job, error: Option<&str>) -> Self {
+        // The stage whose records and bytes are shown.
         let copies = u8::from(job.kind != JobKind::Verification);
         let sum = |part: fn(&Task) -> u64| of_stage(job, copies).map(part).fold(0, u64::saturating_add);
         Self {

@@ -1,4 +1,4 @@
-//! Builds the documents about buckets and the ring.
+//! Builds the JSON documents about buckets and about the ring, which says on which nodes each partition lies.
 
 use torc_core::base::id::{NodeId, Place};
 use torc_core::cluster::ring::{Ring, placement_hash};
@@ -15,7 +15,7 @@ use crate::http::api::{
 use crate::http::encoding::names;
 
 impl BucketsView {
-    /// All buckets of a catalog, which does not know the tables.
+    /// All visible buckets. DynamoDB's tables are left for the caller to add, since the catalog does not list them.
     #[must_use]
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
         let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
@@ -71,6 +71,8 @@ impl BucketView {
 }
 
 impl MoveView {
+    /// The moves of one partition's replicas: the one that is switching over, those still to be copied, and former
+    /// replicas that have yet to delete their records.
     fn all((partition, bucket): Place, ring: &Ring) -> Option<Vec<Self>> {
         let (part, placement) = (ring.part((partition, bucket))?, ring.placement_of(bucket)?);
         let name = |node: Option<NodeId>| node.map(|node| names::node(node, ring));
@@ -96,7 +98,8 @@ impl MoveView {
 }
 
 impl RingView {
-    /// A key's preference list. A consistent bucket's key is on its group's nodes, and has no fallbacks.
+    /// The nodes of a key: its replicas, and the fallbacks that stand in for those that are down. A consistent bucket's
+    /// key is on its group's nodes, and has no fallbacks.
     #[must_use]
     pub fn of(bucket: &Bucket, key: &[u8], ring: &Ring) -> Self {
         let of_key = ring.partitions().of_hash(placement_hash(&bucket.name, key));

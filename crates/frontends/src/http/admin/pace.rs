@@ -1,5 +1,6 @@
-//! Control of this node's background work: `/v1/admin/hints`, `/v1/admin/anti_entropy`, `/v1/admin/scrub` and
-//! `/v1/admin/reaping` (tombstone GC). A request changes only what it names. The settings last as long as the process.
+//! The *pace* of this node's background work (whether it is paused, and its rate limit): `/v1/admin/hints`,
+//! `/v1/admin/anti_entropy`, `/v1/admin/scrub` and `/v1/admin/reaping` (tombstone GC). A request changes only what it
+//! names. The settings last as long as the process.
 
 use torc_core::protocol::work::PaceChange;
 use torc_core::site::background::{Backlog, Pace};

@@ -12,13 +12,14 @@ use crate::http::encoding::percent;
 use crate::http::reply::problem::Problem;
 use crate::http::request::object;
 
+/// A request about security. The comments on its variants name the document that answers them.
 #[derive(Clone, PartialEq, Debug)]
 pub enum SecurityRequest {
     /// `api::Users`.
     ListUsers,
-    /// A user with its grants, and with a password or a key that the node draws: `api::UserChanged`.
+    /// A user with its grants, and with a password or a key that the node generates: `api::UserChanged`.
     CreateUser(Arc<str>, Vec<Grant>, WantedKey),
-    /// A password, or a key that the node draws: `api::UserChanged`.
+    /// A further password or generated key for this user: `api::UserChanged`.
     AddKey(Arc<str>, WantedKey),
     /// Any other change of this user: `api::UserChanged`.
     ChangeUser(Arc<str>, access::Change),
@@ -39,6 +40,7 @@ pub enum SecurityRequest {
 pub struct WantedKey {
     /// The key that the client has chosen. Without one, the node generates a key.
     pub password: Option<Secret>,
+    /// True if the key is also to sign DynamoDB requests (AWS Signature Version 4).
     pub is_sigv4: bool,
 }
 

@@ -1,5 +1,8 @@
-//! HTTP requests to available buckets. Each becomes a command for the core, by looking up the bucket, decoding the key
-//! and reading the headers.
+//! HTTP requests to available buckets, which replicate by quorums as Dynamo does. Each becomes a command for the core,
+//! by looking up the bucket, decoding the key and reading the headers.
+//!
+//! A *context* is the token that says which versions of a key a client has seen; a write replaces those. Contexts and
+//! cursors carry a *seal*: a checksum, keyed with the cluster's secret, that ties them to their key or bucket.
 
 use bytes::Bytes;
 use http::HeaderMap;

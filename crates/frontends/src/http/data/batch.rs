@@ -33,9 +33,9 @@ use crate::http::request::object::{self, Capped, NumberOrName, Object};
 /// One operation of a batch, after planning.
 #[derive(Debug)]
 pub(crate) enum BatchEntry {
-    /// Submitted to an available bucket. Contexts in its result carry this seal.
+    /// Submitted to an available bucket. The seal signs the result's causal context, so that it fits only this key.
     Asked(Seal),
-    /// Submitted to a consistent bucket.
+    /// Submitted to a consistent bucket, with the kind of result to expect.
     Called(Awaited),
     /// Refused without reaching the core.
     Refused(Problem),
@@ -116,6 +116,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
     let mut entries = Vec::with_capacity(body.operations.count);
     let mut commands = Vec::with_capacity(body.operations.count);
     for Object(item) in &body.operations.items {
+        // A planted bug, which tests switch on to prove that they catch it: only the first operation is checked.
         let checked = if active(Mutant::BatchCheckedOnce) {
             &body.operations.items[0].0
         } else {
@@ -154,6 +155,7 @@ pub(crate) fn reply(
 ) -> HttpReply {
     let mut outcomes = outcomes.into_iter();
     let mut next = || outcomes.next().expect("every operation that was asked has an outcome");
+    // The reply's `Torc-Answered` is that of the operation which the fewest replicas answered.
     let mut weakest: Option<Answered> = None;
     let mut body = String::with_capacity(64 + entries.len() * 128);
     body.push_str("{\"results\":[");

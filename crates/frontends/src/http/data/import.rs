@@ -96,7 +96,8 @@ fn call(brought: &[(Target, Bytes)], bucket: &Bucket, options: Options) -> Resul
     consistent::call(bucket, job, Options { by_key, ..options })
 }
 
-/// The reply to an import of `count` records that has not failed as a whole.
+/// The reply to an import of `count` records that has not failed as a whole. It counts the records that were skipped
+/// because their key exists or has expired, and lists the indexes of those that failed.
 pub(crate) fn reply(outcome: Outcome, count: usize) -> HttpReply {
     let mut is_answered = vec![matches!(outcome, Outcome::Written(_)); count];
     let parts = match outcome {

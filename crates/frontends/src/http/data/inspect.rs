@@ -1,4 +1,5 @@
-//! Inspection, for operators and debugging: what each replica holds for a key, and what a context token contains.
+//! Inspection, for operators and debugging: what each replica holds for a key, and what a context token contains. A
+//! *context* says which versions of a key a client has seen. Its *seal* is a keyed checksum that ties it to that key.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -104,6 +105,7 @@ fn siblings(record: &SiblingsRecord, seal: &Seal, nodes: &impl NodeNames) -> Map
         .collect()
 }
 
+/// Shows the record of a last-writer-wins bucket.
 fn register(record: &LwwRecord, seal: &Seal, nodes: &impl NodeNames) -> Map<String, Value> {
     let mut parts = payload(&record.payload);
     let token = token::encode(&ClientContext::Clock(record.highest()), seal);
@@ -164,6 +166,7 @@ fn context_parts(context: &Context, nodes: &impl NodeNames) -> Map<String, Value
     parts
 }
 
+/// Shows the request ids that a record remembers in order to recognise retries.
 fn requests(marks: &RequestMarks, nodes: &impl NodeNames) -> Value {
     let marks = marks.as_slice().iter().map(|mark| {
         json!({
@@ -175,6 +178,7 @@ fn requests(marks: &RequestMarks, nodes: &impl NodeNames) -> Value {
     marks.collect()
 }
 
+/// Shows a hybrid logical clock: its wall time, and the counter in its low 16 bits.
 fn clock(hlc: Hlc) -> Value {
     json!({ "at": dates::rfc3339(hlc.wall()), "count": hlc.0 & 0xffff })
 }

@@ -1,4 +1,7 @@
-//! Rendering: turns an outcome into the HTTP reply, with status, headers, and raw bytes or JSON.
+//! Rendering: turns the core's outcome of a command into the HTTP reply, with status, headers, and raw bytes or JSON.
+//!
+//! The causal contexts and cursors in a reply get a *seal*: a checksum, keyed with the cluster's secret, that ties them
+//! to their key or bucket.
 
 use std::sync::Arc;
 
@@ -39,6 +42,7 @@ pub struct Rendering {
     is_head: bool,
 }
 
+/// What the request has asked for.
 #[derive(Debug)]
 pub(crate) enum Kind {
     Value {

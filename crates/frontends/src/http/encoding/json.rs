@@ -37,7 +37,8 @@ pub(crate) fn push_number(number: u64, out: &mut String) {
     out.push_str(itoa::Buffer::new().format(number));
 }
 
-/// Appends `"context":…,"siblings":[…],"tombstones":…` of the record that the seal is of.
+/// Appends `"context":…,"siblings":[…],"tombstones":…` of a record. `seal` signs the causal context for that record's
+/// key.
 pub(crate) fn push_found(found: &Found, seal: &Seal, names: &impl NodeNames, out: &mut String) {
     out.push_str("\"context\":");
     push_context(found.context.as_ref(), seal, out);

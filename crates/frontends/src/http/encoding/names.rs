@@ -1,5 +1,7 @@
-//! Display names of nodes, actors and dots: `<node name>-<actor, hex>:<counter>`. An actor is written as its actor
-//! epoch in 16 hex digits, then its key epoch, so two actors never share a name.
+//! Display names of nodes, actors and dots: `<node name>-<actor, hex>:<counter>`. A *dot* identifies one write by its
+//! author, the *actor*, and a counter. An actor is a node with two numbers: its *actor epoch*, new after a crash, and a
+//! *key epoch*, new when the node writes a key of which it holds nothing. The first is written in 16 hex digits and the
+//! second follows it, so two actors never share a name.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! An HTTP reply as plain values: status, headers and body. The shell adds what belongs to the connection (date,
+//! An HTTP reply as plain values: status, headers and body. The server adds what belongs to the connection (date,
 //! length, framing).
 
 pub(crate) mod problem;
@@ -23,7 +23,7 @@ pub(crate) mod names {
 
     /// The causal context of a key. Replies carry it, and the client sends it back with its next write.
     pub(crate) static TORC_CONTEXT: HeaderName = HeaderName::from_static("torc-context");
-    /// `answered/n`.
+    /// How many of the key's replicas answered, such as `2/3`.
     pub(crate) static TORC_ANSWERED: HeaderName = HeaderName::from_static("torc-answered");
     /// `true` if fallback nodes counted towards the quorum.
     pub(crate) static TORC_SLOPPY: HeaderName = HeaderName::from_static("torc-sloppy");

@@ -232,7 +232,7 @@ impl Problem {
         )
     }
 
-    /// 413 with the limit and what was given.
+    /// Adds the limit that was exceeded and, if it is known, the size that was given.
     #[must_use]
     pub(crate) fn with_size(mut self, limit: u64, actual: Option<u64>) -> Self {
         self.size = Some((limit, actual));

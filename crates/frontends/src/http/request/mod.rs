@@ -19,7 +19,7 @@ use torc_core::model::seal::{Seal, Seals};
 use crate::http::encoding::percent;
 use crate::http::reply::problem::Problem;
 
-/// The parts of a request that planning looks at.
+/// What is needed to turn a request into a command: its own parts, and the node's buckets, secret and clock.
 pub(crate) struct Request<'a> {
     pub(crate) headers: &'a HeaderMap,
     pub(crate) body: Bytes,
@@ -47,7 +47,7 @@ impl Request<'_> {
         bucket_of(name, self.catalog)
     }
 
-    /// The seal that binds a context token to this record.
+    /// The seal (a keyed checksum) that binds a causal context to this record, so that it is refused for any other.
     pub(crate) fn seal(&self, bucket: &Bucket, target: &Target) -> Seal {
         self.seals.of_key(&bucket.sealed_name(), &target.key).over(&target.sort)
     }

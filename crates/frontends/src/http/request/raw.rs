@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method};
 
-/// A request's parts, as the shell would hand them to `route`.
+/// A request's parts, as the server would hand them to `route`.
 #[derive(Clone, Debug)]
 pub struct RawRequest {
     pub method: Method,

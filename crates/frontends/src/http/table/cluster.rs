@@ -19,6 +19,7 @@ const RESCUED: &[Answer] = &[ok(
     Content::Json("RescuePlan"),
 )];
 
+/// An operation without query parameters or special headers.
 pub(super) const fn order(
     method: Method,
     endpoint: Endpoint,

@@ -28,7 +28,7 @@ pub(crate) enum Endpoint {
     PutValue,
     /// DELETE of a key.
     DeleteValue,
-    /// The sort keys of a key.
+    /// Lists the sort keys under one partition key.
     ListSortKeys,
     /// The keys of a bucket.
     ListKeys,
@@ -67,15 +67,15 @@ pub(crate) enum Endpoint {
     SetDatabases,
     /// The members.
     Cluster,
-    /// What a change would move.
+    /// Which replicas a change of the members would move.
     Plan,
     /// A change of the members.
     Change,
     /// Aborts a change of the members.
     Abort,
-    /// What a rescue would remove.
+    /// Which members a rescue would remove.
     PlanRescue,
-    /// Founds the cluster group anew.
+    /// A rescue: founds Raft groups anew that have lost their majority for good.
     Rescue,
     /// Whether this node may stop.
     MayStop,
@@ -129,7 +129,7 @@ pub(crate) enum Endpoint {
     Slow,
     /// This node's check of its machine.
     Checkup,
-    /// The pace of a kind of background work.
+    /// The pace of a kind of background work: whether it is paused, and its rate limit.
     ShowPace(Work),
     /// Changes the pace of a kind of background work.
     SetPace(Work),
@@ -286,7 +286,7 @@ pub(crate) enum ReplyHeader {
     ETag,
     /// The bucket's revision, in a consistent bucket.
     Revision,
-    /// `answered/n`.
+    /// How many of the key's replicas answered, such as `2/3`.
     Answered,
     /// Fallback nodes counted towards the quorum.
     Sloppy,

@@ -1,4 +1,5 @@
-//! The route table's rows.
+//! The route table itself: every path of the HTTP API, with the methods, parameters, replies and errors of each. The
+//! rows about keys and about the node are written here, and the others come from the neighbouring files.
 
 use http::Method;
 use torc_core::protocol::work::Work;

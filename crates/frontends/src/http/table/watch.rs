@@ -1,4 +1,4 @@
-//! The route table's row for watches.
+//! The route table's row for watches, which stream the changes of a consistent bucket.
 
 use http::Method;
 

@@ -1,4 +1,5 @@
-//! Tests of orders about buckets and members, from the request to the cluster group's verdict.
+//! Tests of administrative requests about buckets and members, from the HTTP request to the decision of the cluster
+//! group, the Raft group that keeps the cluster's state.
 
 use serde_json::{Value, json};
 use torc_core::base::id::{BucketId, GroupId, NodeId};
@@ -45,7 +46,7 @@ fn put(cluster: &mut Cluster, name: &str, body: &Value) -> Result<Value, HttpRep
     ))
 }
 
-/// Its member lacks the feature `UPKEEP`, as one of release 0.3.0 does. Such a member may be on any machine.
+/// The test node lacks the feature `UPKEEP`, as one of release 0.3.0 does. Such a member may be on any machine.
 #[test]
 fn no_machine_may_stop_during_an_upgrade() {
     let node = Server::new().node;
@@ -307,7 +308,8 @@ fn a_rescue_of_a_split_bucket_says_once_what_may_be_torn() {
     assert_eq!(mentions_in_a_rescue(older, "different libraries"), [1, 0]);
 }
 
-/// For a split bucket, and for a whole one.
+/// How often the warnings of a rescue have these words: for a bucket that is split into groups, and for one that is
+/// not.
 fn mentions_in_a_rescue(features: u64, words: &str) -> [usize; 2] {
     let members = ["n1", "n2", "n3"].map(|name| Member {
         features,

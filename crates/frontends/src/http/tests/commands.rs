@@ -1,4 +1,4 @@
-//! Tests of the commands that requests become.
+//! Tests of the commands for the core that HTTP requests become.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -86,7 +86,7 @@ fn deadlines_and_w_reach_the_core() {
     }
 }
 
-/// A relative time to live would be fixed anew by each replica that a forward reaches.
+/// A relative time to live would be fixed anew by each replica to which the write is forwarded.
 #[test]
 fn a_ttl_becomes_a_moment_when_the_request_arrives() {
     let server = Server::new();

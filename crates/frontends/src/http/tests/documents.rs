@@ -22,7 +22,7 @@ use crate::http::route::{NodeRequest, Route};
 use crate::http::tests::schema;
 use crate::http::tests::server::{Server, catalog, context, error, json as body_of, message, ring};
 
-/// A document as it is sent. It must fit its schema, and read back as it was.
+/// Returns a document's JSON, after checking that it fits the schema `name` and reads back as it was.
 pub(super) fn held<T: Serialize + DeserializeOwned + PartialEq + Debug>(document: &T, name: &str) -> Value {
     let body = body_of(&HttpReply::document(document));
     let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
@@ -109,7 +109,7 @@ fn the_shells_documents_are_as_documented() {
         (&"00000001".into(), &"alive".into())
     );
     let body = held(&StatusView::default(), "Status");
-    // Transfers have no runs.
+    // An operator can't start a run of transfers, so the status has no `run_going` for them.
     for work in Work::ALL.into_iter().filter(|work| *work != Work::Transfers) {
         assert_eq!(body[work.name()]["run_going"], false, "{work:?}");
     }

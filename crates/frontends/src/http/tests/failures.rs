@@ -10,6 +10,7 @@ use crate::http::route::{Route, limits_of, too_large};
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, header, json};
 
+/// The reply to a request whose command fails with this cause.
 fn told(method: Method, target: &str, cause: Cause, certainty: Certainty) -> HttpReply {
     let server = Server::new();
     let Route::Command(planned) = server.route(&method, target, &[("torc-request-id", "id")], b"") else {

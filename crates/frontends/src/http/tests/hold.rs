@@ -1,4 +1,4 @@
-//! Checks a reply against what is documented for its request.
+//! Checks a reply against what the route table and the OpenAPI document say of its request.
 
 use http::Method;
 use serde_json::Value;

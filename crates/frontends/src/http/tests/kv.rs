@@ -409,7 +409,8 @@ fn request_ids_have_their_alphabet() {
     assert_eq!(header(&reply, "torc-request-id"), Some(&longest[..]));
 }
 
-/// The document must allow any JSON under this type, not only Torc's own form. `Server` checks every reply against it.
+/// The OpenAPI document must allow any JSON under this type, not only Torc's own form. `Server` checks every reply
+/// against it.
 #[test]
 fn a_value_of_json_comes_back_as_the_document_says() {
     let mut server = Server::new();

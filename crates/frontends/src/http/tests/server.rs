@@ -143,7 +143,7 @@ impl Server {
         self.ask("PUT", target, &[], body)
     }
 
-    /// What the shell is asked to answer.
+    /// Routes a request that the server answers itself, without a command for the core.
     pub(crate) fn node_request(&self, method: &str, target: &str, body: &[u8]) -> NodeRequest {
         let method = Method::from_bytes(method.as_bytes()).expect("a legal method");
         match self.route(&method, target, &[], body) {

@@ -52,6 +52,7 @@ fn path(resource: &Resource) -> String {
     }
 }
 
+/// A legal value of a parameter; `bad` has illegal ones.
 fn good(parameter: Parameter) -> &'static str {
     match parameter {
         Parameter::Sort | Parameter::Prefix | Parameter::StartSort | Parameter::Owner | Parameter::Key => "%00a",
@@ -115,7 +116,7 @@ fn body_of(operation: &Operation) -> Vec<u8> {
     }
 }
 
-/// The context of nothing for the record that a target of these tests names.
+/// A valid causal context that has seen no version, for the record that a target of these tests names.
 fn nothing_seen(server: &Server, target: &str) -> String {
     let sort = if target.contains("sort=%00a") { &b"\0a"[..] } else { b"" };
     let seal = server.seals.of_key("default", b"some/key").over(sort);

@@ -1,5 +1,5 @@
-//! The watchers of one bucket, by their filters. Events are written once for all watchers with the same filter, and a
-//! change costs nothing for those that it does not concern.
+//! Fans the changes of one bucket out to its watchers, each of which has a *filter*: a key or a prefix. Events are
+//! written once for all watchers with the same filter, and a change costs nothing for those that it does not concern.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use torc_txn::feed::{Change, Commit};
 
 use crate::http::watch::{Filter, events};
 
-/// Bounds the events that one page of the feed becomes, since a key may match thousands of prefixes.
+/// Bounds the events that one batch of commits becomes, since a key may match thousands of prefixes.
 const TEXT_BYTES_MAX: usize = 8 << 20;
 
-/// Watchers of any type, by a number of their own.
+/// The watchers of one bucket. `W` is the caller's handle of a watcher, and the caller gives each a unique number.
 #[derive(Debug)]
 pub struct Audience<W> {
     by_filter: BTreeMap<Filter, BTreeMap<u64, W>>,
@@ -78,6 +78,7 @@ impl<W> Audience<W> {
         let (mut builders, mut bytes) = (BTreeMap::<&Filter, Option<SelectionBuilder>>::new(), 0);
         for commit in commits {
             for (filter, changes) in self.concerned(commit) {
+                // Beyond the bound a filter's events are dropped, unless it is the only filter concerned.
                 let is_only = builders.len() == usize::from(builders.contains_key(filter));
                 let builder = builders
                     .entry(filter)

@@ -1,5 +1,6 @@
-//! The text of a watch's events. An event's id is the revision from which a watch resumes, `@`, and the bucket's id.
-//! The id is needed because a later bucket of the same name counts its revisions anew.
+//! The text of a watch's server-sent events. An event's id is the *revision* (the bucket's write counter) from which
+//! the watch resumes, `@`, and the bucket's id. That id is needed because a later bucket of the same name counts its
+//! revisions anew.
 
 use std::fmt::Write as _;
 
@@ -60,6 +61,7 @@ pub(super) fn push_commit(BucketId(bucket): BucketId, commit: &Commit, changes: 
     out.push_str("]}\n\n");
 }
 
+/// Appends one change. `head` is the key's new main record, or `None` if the key is gone.
 fn push_change(Change { key, head }: &Change, out: &mut String) {
     out.extend([
         r#"{"op":""#,

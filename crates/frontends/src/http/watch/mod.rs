@@ -1,5 +1,6 @@
-//! Watches: the changes of a consistent bucket as server-sent events. A watch's only state is a revision, so it can
-//! resume at any node. The server makes the calls; this module says which, and what the client is sent.
+//! Watches: the changes of a consistent bucket as server-sent events. A watch's only state is a *revision*, the counter
+//! that rises with each write to the bucket, so it can resume at any node. The server polls the bucket's *change feed*,
+//! its log of recent writes; this module says which, and what the client is sent.
 
 mod audience;
 pub mod events;
@@ -30,6 +31,7 @@ pub struct Watch {
     pub bucket: BucketId,
     pub filter: Filter,
     pub start: Start,
+    /// True if the bucket is divided among several Raft groups.
     pub is_split: bool,
 }
 
@@ -85,7 +87,7 @@ impl Watch {
     }
 
     /// The status and headers of the event stream. The connection serves no later request, because it belongs to the
-    /// key that opened the watch.
+    /// credentials that opened the watch.
     #[must_use]
     pub fn head() -> HttpReply {
         let mut reply = HttpReply::text("text/event-stream", Bytes::new());

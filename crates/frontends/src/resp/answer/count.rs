@@ -1,5 +1,6 @@
-//! DBSIZE of an available bucket. Its first page counts a small bucket whole. The rest of a large one is divided into
-//! slices of the ring, which are counted side by side. Each page has its own deadline, and the command has none.
+//! DBSIZE of an available bucket. Keys are counted page by page, in the order of their hashes, and the first page
+//! covers a small bucket whole. The rest of a large one is divided into *slices*, equal ranges of hashes, which are
+//! counted side by side. Each page has its own deadline, and the command has none.
 
 use std::borrow::Cow;
 
@@ -41,7 +42,7 @@ impl Slice {
 }
 
 impl Count {
-    /// The first page, and the answer that asks for the others.
+    /// The command for the first page, and the state machine that asks for the others.
     pub(crate) fn start(scope: Scope) -> (Command, Answer) {
         let count = Box::new(Self {
             scope,

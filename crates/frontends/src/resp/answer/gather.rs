@@ -1,5 +1,6 @@
-//! Multi-key and multi-field commands: run in parts, each after the previous one is done, and answered as one. So no
-//! node, here or at the keys' replicas, has more than a part to do at a time, and other clients get a turn in between.
+//! Multi-key and multi-field commands in an available bucket. They run in *parts* of a bounded number of keys or
+//! fields, each after the previous one is done, and are answered as one. So no node, here or at the keys' replicas, has
+//! more than a part to do at a time, and other clients get a turn in between.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -90,14 +91,17 @@ pub(crate) struct Gather {
     words: OwnedArgs,
     /// The arguments of the part that was submitted last.
     part: Range<usize>,
-    /// Fields before this argument were found to have long values.
+    /// A part that ended at this argument was too large for the replicas, so the fields up to here go in smaller parts.
     long_until: usize,
     /// The most fields in a part before `long_until`.
     long_items_max: usize,
-    /// Deletes for the values that the last part has found. They run before the next part.
+    /// DEL in a bucket with siblings reads first. These are the deletes of what the last part has found; they run
+    /// before the next part.
     found: Vec<Command>,
     reply: Items,
+    /// The integer reply so far.
     sum: i64,
+    /// How many keys or fields are written, which an error must tell the client.
     written: usize,
     failure: Option<Failure>,
 }
@@ -166,7 +170,7 @@ impl Gather {
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
         let items = self.part.len() / self.what.words();
         match outcome {
-            // The fields hold more than replicas send at once, and nothing was done.
+            // The fields hold more than replicas send at once, and nothing was done. Retry with half as many.
             Outcome::Failed(Failure {
                 cause: Cause::ResultTooLarge { .. },
                 certainty: Certainty::NotApplied,
@@ -212,6 +216,7 @@ impl Gather {
         }
     }
 
+    /// The error line for a failure. If earlier parts were written, the outcome counts as unknown.
     fn line_of(&self, failure: &Failure) -> Cow<'static, str> {
         if self.written == 0 {
             return of_failure(failure);

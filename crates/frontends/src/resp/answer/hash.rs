@@ -1,4 +1,5 @@
-//! Replies about a hash's fields: those that a command names, or all of them, which are read in parts.
+//! Replies about a hash in an available bucket: about the fields that a command names, or about all of them, which are
+//! read in parts of a bounded size.
 
 use std::borrow::Cow;
 
@@ -54,7 +55,7 @@ pub(crate) enum Fields {
     Scanned(HashScan),
 }
 
-/// The parts that must fit into the memory budget before the next one is requested.
+/// The next part is requested only if this many parts of its size fit into the memory budget.
 const PARTS_AHEAD: usize = 4;
 
 /// A command about all fields of a hash, under way.

@@ -1,4 +1,5 @@
-//! HSCAN. Fields are walked in the order of their names, and a page reads little more than it shows.
+//! HSCAN in an available bucket. Fields are walked in the order of their names, and a page reads little more than it
+//! shows.
 //!
 //! A cursor is a number and can't hold a name, so it is a digest of the next field's name. The node that gave it
 //! remembers the name (`host/hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted
@@ -78,7 +79,8 @@ impl HashScan {
         }
     }
 
-    /// The first read. Fields mean nothing without the hash's head, so even a later page reads the head first.
+    /// The first read. Even a later page begins with the hash's head, its main record, which says whether the hash and
+    /// its fields still exist.
     pub(crate) fn first_part(&self) -> Position {
         Position::default().limited(if self.cursor == 0 { self.lacking() } else { 0 })
     }
@@ -114,6 +116,7 @@ impl HashScan {
             (Start::At(name) | Start::Sought(name), Some(rest)) => Some(rest.skipping_to(name.clone()).limited(fields)),
             (Start::At(_), None) => None,
             (Start::Sought(from), None) => {
+                // The cursor's field was not found: search again from the first field or, after that, restart the scan.
                 let again = if from.is_empty() { Start::At } else { Start::Sought };
                 self.start = again(Bytes::new());
                 Some(self.first_part())

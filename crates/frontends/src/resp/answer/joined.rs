@@ -14,8 +14,10 @@ use crate::resp::wire::writer::Writer;
 /// The limits of a merged update, which stay far below what a replica does in one step.
 const FIELDS_MAX: usize = 32;
 const PAIR_BYTES_MAX: usize = 1 << 10;
+/// The error for an outcome of an unexpected form.
 const MISFIT: &str = "UNKNOWN a replica gave an answer that does not fit the command";
 
+/// The merged `HSET`s, kept so that they can be run one by one, and their replies so far.
 #[derive(Debug)]
 pub(crate) struct Joined {
     commands: Vec<UpdateKey>,

@@ -26,8 +26,8 @@ use crate::resp::wire::refused::of_failure;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
-/// The most pages that it reads. A page reads 16 ranges at most, so these cover the default partitions even if each has
-/// other replicas.
+/// The most pages that it reads. A page covers at most 16 ranges of the ring, so this is enough for the default number
+/// of partitions, even if each is a range of its own.
 const PAGES_MAX: u32 = 20;
 /// How long such an INFO reuses an available bucket's count, in milliseconds: if the count took one page, and if it
 /// took more.
@@ -39,6 +39,7 @@ pub(crate) struct Keyspace {
     /// The text of INFO before the databases' lines.
     text: String,
     databases: Vec<Database>,
+    /// True if the client has asked for this section by name.
     is_named: bool,
     since: Wall,
     pages: u32,
@@ -63,6 +64,7 @@ struct Seen {
     ttls_ms: u64,
 }
 
+/// Whom or what to ask next for a bucket's count.
 #[derive(Debug)]
 enum Question {
     Leader,
@@ -229,6 +231,7 @@ impl Database {
             .next
             .as_ref()
             .and_then(|next| RecordKey::hash_from(self.bucket, next));
+        // Extrapolate from the share of all 2^64 hashes that the walk has covered.
         let walked = end.map_or(1 << u64::BITS, |hash| u128::from(hash).max(1));
         let scaled = |seen: u64| u64::try_from((u128::from(seen) << u64::BITS) / walked).unwrap_or(seen);
         self.count = KeyCount {

@@ -1,6 +1,9 @@
-//! Answers: the state machines that turn outcomes into Redis replies, mostly for available buckets. Most take one
-//! outcome; some submit further commands to the core. An answer writes only when it is complete: until then nothing of
-//! it may be in the output.
+//! An [`Answer`] is the state machine that turns the core's outcome of a command into its Redis reply, mostly for
+//! available buckets. Most take one outcome; some submit further commands. An answer writes only when it is complete:
+//! until then nothing of it may be in the output.
+//!
+//! The *host* is the node that serves the connection. A key's *head* is its main record: a string's value, or the
+//! record under which a hash's fields lie. A *view* reads the head and some fields together.
 
 mod count;
 mod field;
@@ -77,13 +80,13 @@ pub(crate) enum Answer {
     Job(JobRun),
     /// A request for the host, which is sent once all earlier commands are answered.
     HostRequest(Box<HostRequest>),
-    /// The reply in the outcome of a host request.
+    /// Passes on the reply with which the host has answered a request.
     Told,
-    /// The tracker's first call for a bucket. Only CLIENT TRACKING replies, with OK.
+    /// The first poll of a bucket's changes for CLIENT TRACKING. It replies OK if `says_ok`, and otherwise nothing.
     Following { bucket: BucketId, says_ok: bool },
     /// MOVE, COPY, MIGRATE.
     Transfer(Box<Transfer>),
-    /// WAIT, WAITAOF.
+    /// WAIT, or with `is_of_disks` WAITAOF: how many further nodes hold the connection's last write.
     Holders { is_of_disks: bool },
     /// OK, if the write succeeded.
     Ok,
@@ -127,9 +130,9 @@ pub(crate) enum Answer {
     Gather(Box<Gather>),
     /// Several HSETs, each with a reply of its own.
     Joined(Box<Joined>),
-    /// TORC.GET, with the seal of the context.
+    /// TORC.GET. The seal signs the causal context in the reply, so that it fits only this key.
     Siblings(Box<Seal>),
-    /// TORC.PUT, with the seal of the context.
+    /// TORC.PUT, whose reply is the new context, signed likewise.
     Context(Box<Seal>),
 }
 
@@ -156,7 +159,7 @@ impl Answer {
         }
     }
 
-    /// The scope of a command that may run in several parts.
+    /// The bucket and quorums of a command that may run in several parts.
     pub(crate) fn scope(&self) -> Option<&Scope> {
         match self {
             Self::AllFields(all) => Some(all.scope()),

@@ -33,7 +33,7 @@ pub(crate) struct Transfer {
     destination: Destination,
     replaces: bool,
     keeps_source: bool,
-    /// The keys that are still under way, and the source's revision when they were dumped.
+    /// The keys that are still under way, and the source bucket's revision (its write counter) when they were dumped.
     keys: Vec<Bytes>,
     revision: u64,
     stage: Stage,
@@ -60,6 +60,7 @@ impl Transfer {
         replaces: bool,
         keeps_source: bool,
     ) -> (Command, Answer) {
+        // `torc.watch` replies with the bucket's revision, by which the deletion later notices a write in between.
         let reads = keys
             .iter()
             .flat_map(|key| ["dump", "pttl", "torc.watch"].map(|name| vec![name.into(), key.clone()]));
@@ -207,6 +208,8 @@ impl Transfer {
     }
 }
 
+/// A command that runs `commands` atomically in a consistent bucket, unless a watched key has changed after the
+/// revision given with it.
 fn transaction(bucket: BucketId, watched: &[(Bytes, u64)], commands: impl IntoIterator<Item = Vec<Bytes>>) -> Command {
     let mut builder = JobBuilder::transaction(watched);
     commands.into_iter().for_each(|words| builder.push(words));

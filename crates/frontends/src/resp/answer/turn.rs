@@ -1,4 +1,5 @@
-//! What an answer may use while it handles an outcome: the reply buffer, the session, the host and the memory budget.
+//! What a command's state machine (an `Answer`) may use while it turns one outcome of the core into a reply: the reply
+//! buffer, the connection's session, the node (`host`) and the memory budget.
 
 use std::borrow::Cow;
 

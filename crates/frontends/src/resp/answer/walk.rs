@@ -1,4 +1,5 @@
-//! Walks over a bucket's keys, for SCAN, KEYS and RANDOMKEY; and a key's time to live.
+//! SCAN, KEYS and RANDOMKEY in an available bucket, which walk over its keys page by page in the order of their hashes;
+//! and the reply of TTL. A SCAN cursor is the hash at which the walk continues.
 
 use std::borrow::Cow;
 
@@ -47,7 +48,8 @@ impl Scan {
         }
     }
 
-    /// The cursor for a page's `next_hash`.
+    /// The cursor for a page's `next_hash`. `is_short` says that all nodes understand short cursors. A whole hash that
+    /// looks like one is shortened regardless.
     fn cursor_of(above: u64, is_short: bool) -> u64 {
         match above {
             0 => 0,

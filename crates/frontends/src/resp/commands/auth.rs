@@ -1,4 +1,5 @@
-//! Authentication: AUTH, the option AUTH of HELLO, and ACL. No reply repeats their arguments, which may be secret.
+//! Authentication: AUTH, the option AUTH of HELLO, and ACL. No reply repeats their arguments, which may be secret. Here
+//! a *key* is a user's secret, which Redis clients send as their password. An *unsecured* node authenticates nobody.
 
 use crate::resp::access;
 use crate::resp::commands::call::{Call, CommandPlan};

@@ -1,4 +1,6 @@
-//! The interface of command handlers: what a handler sees, and the plan that it returns.
+//! The interface of Redis command handlers: a handler gets a [`Call`], and returns a [`CommandPlan`] that tells the
+//! connection what to do next. A command's *words* are its name (word 0) and its arguments. An [`Answer`] turns the
+//! core's outcome into the reply, and the *host* is the node that serves the connection.
 
 use std::sync::Arc;
 
@@ -24,7 +26,8 @@ use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
-/// The steps of work that collecting the node's facts counts; each connected client adds `CLIENT_STEPS`.
+/// Collecting the node's facts counts as this many steps of work, plus `CLIENT_STEPS` for each client. A connection
+/// that has done many steps pauses for the others.
 const FACTS_STEPS: usize = 8_192;
 const CLIENT_STEPS: usize = 64;
 
@@ -55,7 +58,7 @@ pub(crate) enum CommandPlan {
     Pause(Answer),
     /// EXEC in an available bucket: these commands as one barrier.
     Transaction(Transaction),
-    /// A job of its own for a consistent bucket.
+    /// A request to a consistent bucket's leader that is not batched with other commands.
     Job(JobRun),
     /// CLIENT REPLY.
     Replying(Replying),
@@ -119,7 +122,7 @@ impl Call<'_> {
         Ok(target(self.bucket()?.id, key))
     }
 
-    /// The seal of the context of the key at word 1.
+    /// The seal (a keyed checksum) that ties a causal context to the key at word 1.
     ///
     /// # Errors
     /// NOBUCKET.
@@ -185,7 +188,7 @@ impl Call<'_> {
         Ok(CommandPlan::Key(command, answer))
     }
 
-    /// A read of the wanted part of the key at word 1.
+    /// A read of the key at word 1: its type and expiry, and the fields that `want` names.
     ///
     /// # Errors
     /// NOBUCKET.

@@ -17,6 +17,7 @@ use crate::resp::wire::refused::Refused;
 
 const SAME: &str = "ERR source and destination objects are the same";
 
+/// The connection's bucket, which must be a consistent one.
 fn source(call: &mut Call<'_>) -> Result<BucketId, Refused> {
     call.consistent_bucket()
         .ok_or_else(|| call.needs_agreement(call.spec.name))
@@ -87,6 +88,7 @@ pub(crate) fn migrate(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         match args.at(index - 1).to_ascii_lowercase().as_slice() {
             b"copy" => keeps_source = true,
             b"replace" => replaces = true,
+            // AUTH takes one argument and AUTH2 two, which is the word's length minus 3.
             word @ (b"auth" | b"auth2") if index + word.len() - 3 <= args.len() => {
                 let words = index..index + word.len() - 3;
                 index = words.end;

@@ -10,7 +10,7 @@ use crate::resp::commands::{
 use crate::resp::table::{COMMANDS, CommandSpec};
 use crate::resp::wire::refused::Refused;
 
-/// Runs a command outside a job, and says what the connection does next.
+/// Runs a command that is not sent to a consistent bucket's leader, and says what the connection does next.
 pub(crate) type Handler = fn(&mut Call<'_>) -> Result<CommandPlan, Refused>;
 
 /// The data commands that available buckets support.

@@ -1,4 +1,5 @@
-//! Hash commands.
+//! Hash commands in an available bucket. Each field is a record of its own. A consistent bucket runs these commands at
+//! its leader instead (`torc_redis`).
 
 use torc_core::base::limits::SORT_KEY_BYTES_MAX;
 use torc_core::model::keyspace::{Update, Want};
@@ -31,7 +32,8 @@ pub(crate) fn hset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.update(Update::HashSet(vec![field]), answer)
 }
 
-/// Several fields may be too many or too long for one step. They go part after part, as one command on the key.
+/// Several fields may be too many or too long for one request to the replicas. They go part after part, as one command
+/// on the key.
 fn in_parts(call: &mut Call<'_>, what: Gathering) -> Result<CommandPlan, Refused> {
     let (command, answer) = call.gather(what)?;
     Ok(CommandPlan::Key(command, answer))

@@ -1,4 +1,4 @@
-//! INFO.
+//! The command INFO: the node's facts and statistics, in Redis's sections and under its field names.
 
 use crate::resp::answer::{Answer, Keyspace};
 use crate::resp::commands::call::{Call, CommandPlan};

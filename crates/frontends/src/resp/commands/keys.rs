@@ -1,4 +1,5 @@
-//! Commands on keys of any type: existence, expiry and deletion.
+//! Commands on keys of any type in an available bucket: existence, expiry and deletion. A key's *head* is its main
+//! record, which has its type and expiry.
 
 use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
 use torc_redis::options::{ExpireConditions, MemoryCommand, ObjectCommand};

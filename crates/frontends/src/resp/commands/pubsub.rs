@@ -76,6 +76,7 @@ fn with_subscriber<T>(
     result
 }
 
+/// Writes the confirmation of one (un)subscription, with the number of subscriptions that the client now has.
 fn confirm(call: &mut Call<'_>, subscriber: &Subscriber, kind: SubscriptionKind, name: Option<&[u8]>) {
     let count = match kind {
         SubscriptionKind::Channel | SubscriptionKind::Pattern => {

@@ -1,4 +1,4 @@
-//! Commands on a whole bucket: SCAN, KEYS, RANDOMKEY, DBSIZE and FLUSHDB.
+//! Commands on a whole available bucket: SCAN, KEYS, RANDOMKEY, DBSIZE and FLUSHDB.
 
 use bytes::Bytes;
 use torc_core::base::limits::PAGE_ITEMS_MAX;

@@ -11,7 +11,7 @@ use crate::resp::statistics::{SlowCommand, Spike, Statistics};
 use crate::resp::table::{self, COMMANDS, CommandSpec};
 use crate::resp::wire::refused::Refused;
 
-/// The one kind of spike that Torc records.
+/// The only event of LATENCY that Torc records: a slow command.
 const EVENT: &str = "command";
 
 /// `SLOWLOG GET [count] | LEN | RESET`

@@ -1,4 +1,5 @@
-//! String commands. A blind write writes only the key's head; a read-modify-write runs at a replica of the key.
+//! String commands in an available bucket. A plain SET writes the key's main record without a read, unless the bucket
+//! keeps siblings. A read-modify-write, such as APPEND, runs at a replica of the key.
 
 use torc_core::model::command::Ttl;
 use torc_core::model::keyspace::{ExpiryChange, Update};
@@ -59,6 +60,7 @@ pub(crate) fn set(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.update(update, answer)
 }
 
+/// Sets the key at argument 1 to the argument with the index `value`.
 fn set_until(call: &mut Call<'_>, value: usize, ttl: Ttl) -> Result<CommandPlan, Refused> {
     let (key, data) = (call.args.bytes(1), call.args.bytes(value));
     Ok(CommandPlan::Key(call.scope()?.set(key, data, ttl), Answer::Ok))

@@ -1,4 +1,6 @@
-//! Torc's own commands, for what Redis lacks: contexts, quorums and buckets.
+//! Torc's own Redis commands, for what Redis lacks: choosing a bucket by name, setting quorums, and reading and writing
+//! with a *context*, the token that says which versions of a key the client has seen. A context's *seal* is a keyed
+//! checksum that ties it to its key.
 
 use torc_core::model::causality::{Value, token};
 use torc_core::model::command::{Command, Put, PutAction, PutContext, Ttl};

@@ -1,4 +1,5 @@
-//! CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO.
+//! The commands of client-side caching: CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. `resp/tracking/` sends the
+//! invalidations.
 
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use crate::resp::wire::refused::Refused;
 
 /// The most bytes of all prefixes of a connection together.
 const PREFIX_BYTES_MAX: usize = 16 << 10;
+/// Each prefix counts this much beyond its length.
 const PREFIX_BYTES: usize = 16;
 
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix]… [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`

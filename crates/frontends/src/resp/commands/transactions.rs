@@ -1,5 +1,6 @@
-//! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands are one job: atomic and isolated. In an
-//! available bucket they run as a pipeline does, and other clients may read and write in between.
+//! MULTI, EXEC, DISCARD, WATCH. In a consistent bucket the queued commands go to the leader as one *job*, which is
+//! atomic and isolated. In an available bucket they run as a pipeline does, and other clients may read and write in
+//! between.
 
 use std::collections::LinkedList;
 use std::sync::Arc;
@@ -153,8 +154,8 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             "EXECABORT Transaction discarded because it watches keys of another bucket.",
         ));
     }
-    // Check the grants again. In an available bucket each command is also checked when it runs, so only a new catalog
-    // calls for it here.
+    // Check the grants again. In an available bucket each command is also checked when it runs, so that is needed here
+    // only if the buckets or databases have changed since MULTI.
     if let Some(checked) = &transaction.checked
         && (bucket.is_some() || !Arc::ptr_eq(&checked.catalog, call.host.catalog()))
     {
@@ -189,6 +190,8 @@ fn aborted(why: &Refused) -> Refused {
     Refused::of(format!("EXECABORT Transaction discarded because of: {}", why.0))
 }
 
+/// Turns a transaction into a job. Commands that the connection runs itself, such as CLIENT, are kept aside, and run
+/// once the job has committed.
 fn as_job(
     call: &mut Call<'_>,
     bucket: BucketId,

@@ -1,5 +1,6 @@
-//! Admission: finds a command in the table and checks the client's grants. An unauthenticated client may send only a
-//! few bytes, and learns nothing about commands other than those that authenticate.
+//! Admission: finds a command in the table and checks the client's grants (its rights, such as `write:carts`). An
+//! unauthenticated client may send only a few bytes, and learns nothing about commands other than those that
+//! authenticate.
 
 use torc_core::access::{Denied, Need, Permit, Rights, allows};
 

@@ -1,5 +1,6 @@
-//! The backlog: what must run before any further input. That is a transaction after its EXEC, a command that waits for
-//! its turn, and what was read together with them.
+//! A connection's *backlog*: the commands that it has read and must run before it takes further input. These are a
+//! transaction's commands after EXEC, a command that waits for earlier replies or has paused for other clients, and the
+//! commands that were read together with them.
 
 use std::collections::VecDeque;
 
@@ -29,7 +30,7 @@ pub(crate) enum Step {
     Wait,
     /// As `Wait`; then the reply to EXEC is whole.
     EndOfTransaction,
-    /// As `Wait`; then replies are sent again.
+    /// As `Wait`; then the effect of CLIENT REPLY SKIP ends.
     EndOfSkip,
 }
 

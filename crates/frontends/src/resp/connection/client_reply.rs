@@ -1,4 +1,5 @@
-//! CLIENT REPLY. Commands run as always, and what they have written is taken off the output before it can be sent.
+//! `CLIENT REPLY OFF` and `SKIP`, by which a client asks for no replies. Commands run as always, and what they have
+//! written is taken off the output before it can be sent.
 
 use super::Connection;
 use super::backlog::Step;

@@ -1,4 +1,6 @@
-//! Counting a connection's commands once they have their replies.
+//! Counts a connection's commands once they have their replies: for Redis's statistics and slow log, and for the node's
+//! metrics, which count by operation and *verdict* (done, refused, failed or unknown). A *job* is a batch of commands
+//! for a consistent bucket; its commands are counted when its replies come.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -124,13 +126,15 @@ impl Session {
         }
         let replies = match (&run.purpose, &replies[0]) {
             (JobPurpose::Watch(_), _) => return,
-            // A pin job is not counted: unless it has failed, the XREAD itself comes next.
+            // The job that only resolves XREAD's `$` to ids is not counted: unless it has failed, the XREAD itself
+            // comes next.
             (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
             (JobPurpose::Pin(_), _) => return,
             (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
             _ if run.job.is_transaction() => return,
             _ => replies,
         };
+        // A blocking command counts as taking no time, since its wait is no slowness.
         let time_us = if run.wait_ms > 0 {
             0
         } else {

@@ -1,4 +1,8 @@
-//! Dispatch: sends a command into a transaction, into a job, back to wait for its turn, or to its handler.
+//! Decides where each command goes: into the open transaction, into the next *job* (a batch of commands for a
+//! consistent bucket), into the backlog to wait for earlier replies, or to its handler.
+//!
+//! Connections share a thread, so each counts its work in *steps* of some nanoseconds, and ends its *turn* on the
+//! thread after a bounded number of them.
 
 use std::sync::Arc;
 
@@ -38,8 +42,8 @@ impl Connection {
         self.session.steps > TURN_STEPS_MAX
     }
 
-    /// Tells the node which keys a pipeline will name. Most commands have their key first, and a wrong guess costs one
-    /// look-up.
+    /// Tells the node which keys a pipeline will name, so that it can prefetch them. Most commands have their key
+    /// first, and a wrong guess costs one look-up.
     pub(super) fn look_ahead<'a>(&mut self, commands: impl Iterator<Item = Args<'a>>, host: &dyn Host) {
         if let Ok(bucket) = self.session.bucket(host.catalog())
             && bucket.mode == Mode::Available
@@ -98,7 +102,8 @@ impl Connection {
             return self.add_to_batch(permit, bucket, spec, args, bytes, host);
         }
         self.close_batch();
-        // A revocation finds a connection by its current key, so nothing of an earlier user may be left running.
+        // Revoking a user's key closes the connections that use it now, so nothing of an earlier user may be left
+        // running.
         let may_change_user = || spec.needs == Needs::Nothing && !spec.has(AT_ONCE) && !access::is_open(host);
         let may_mute = || spec.name == "client" && args.is(1, "reply");
         if !self.pending.is_empty() && (spec.has(IN_TURN) || may_change_user() || may_mute()) {

@@ -1,6 +1,7 @@
-//! Pipelining for consistent buckets: batches a connection's commands into jobs. At most one job is in flight, and
-//! commands that arrive meanwhile form the next. Each job is a barrier among the pending commands, so its replies go
-//! straight to the output. That holds too if the core divides it among the groups of a split bucket.
+//! Pipelining for consistent buckets: batches a connection's commands into *jobs*, which the leader runs. At most one
+//! job is in flight, and commands that arrive meanwhile form the next. A job starts after all earlier commands and
+//! before all later ones, so its replies go straight to the output, even if several Raft groups of a split bucket share
+//! the work.
 //!
 //! The reply to a committed write is never dropped. So a job reserves memory for its replies before it starts, and the
 //! leader rolls back a command whose reply needs more. That command is resubmitted with a larger reservation, or
@@ -34,8 +35,8 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 const BATCH_COMMANDS_MAX: usize = 1_024;
 /// No job starts while the client has more than this to read: the replies to a pipeline must not pile up.
 const UNREAD_BYTES_MAX: usize = 256 << 10;
-/// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply of a small and
-/// of a large job.
+/// The reply budget that a job asks for after a smaller one was not enough. The last two hold any reply under
+/// `JobLimits::SMALL` and `JobLimits::LARGE`.
 const REPLY_LIMITS: [usize; 5] = [256 << 10, 2 << 20, 8 << 20, 32 << 20, JobLimits::LARGE.replies_bytes];
 /// The groups that run a pipeline in parallel share this multiple of the usual reply budget, because their shares are
 /// rounded down and their replies differ in length.
@@ -72,7 +73,8 @@ impl Connection {
         self.has_given_up = true;
     }
 
-    /// Registers the waker that is called when the connection's mailbox gets an order or an invalidation.
+    /// Registers the waker that is called when the connection's mailbox gets an order (CLIENT KILL or UNBLOCK) or an
+    /// invalidation of cached keys.
     pub fn wake_with(&self, waker: &std::task::Waker) {
         self.session.mailbox.wake_with(waker);
     }
@@ -220,6 +222,7 @@ impl Connection {
         let protocol = self.pending.at(0).protocol;
         self.pending.hold(0, run.held_bytes(), 0);
         self.has_timed_out = is_timeout(&outcome);
+        // CLIENT UNBLOCK decides the reply only if the command has certainly taken nothing.
         let is_void = matches!(&outcome, Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied);
         let replies = match self.unblocked.take().filter(|_| is_void) {
             Some(ClientOrder::Error) => vec![Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")],

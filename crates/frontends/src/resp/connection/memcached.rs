@@ -21,7 +21,8 @@ use crate::resp::wire::refused::Refused;
 
 /// The release whose protocol Torc follows. Clients read it as three numbers.
 const VERSION: &str = "1.6.21";
-/// The steps that a command counts towards a turn if the connection answers it itself.
+/// A command that the connection answers itself counts as this many steps of work. After many steps a connection
+/// pauses, so that the others on its thread get to run.
 const LOCAL_STEPS: usize = 256;
 
 impl Connection {

@@ -71,6 +71,8 @@ impl Connection {
     }
 
     /// Replaces the reply just written from `start` on with an error, if it is long and exceeds the memory budget.
+    /// `is_front` says that the reply is in the output, not in `scratch` behind earlier commands. `has_changed` says
+    /// that the command may have written, which the error must admit.
     pub(super) fn reserve_reply(&mut self, is_front: bool, start: usize, has_changed: bool) {
         let out = if is_front { &self.output } else { &self.scratch };
         if !self.has_room_for(out.len() - start) {

@@ -1,6 +1,10 @@
 //! A Redis connection's state machine: bytes in, commands out, outcomes in, bytes out. A command starts as soon as the
 //! earlier ones on its key are done; replies go out in request order. What waits is bounded: past the bounds the
 //! connection takes no more input.
+//!
+//! Each call of `receive` or `on_outcome` is one *turn* of the connection on its thread. The *host* is the node that
+//! serves it. Commands for a consistent bucket are batched into *jobs* for its leader (`jobs.rs`). A *barrier* is a
+//! command that waits for all earlier ones, and that all later ones wait for (`resp/pipeline.rs`).
 
 mod admission;
 mod backlog;
@@ -52,17 +56,21 @@ pub struct Connection {
     framer: Option<Box<Framer>>,
     pending: PendingCommands,
     reply_size: ReplySize,
+    /// The commands collected for the next job.
     batch: Option<JobBatch>,
     /// The recent size of the replies to this connection's jobs.
     job_size: ReplySize,
     /// The memory reserved for the replies of the current job.
     reserved_bytes: usize,
+    /// True if the server has abandoned the blocking command.
     has_given_up: bool,
     /// How CLIENT UNBLOCK wants the blocking command to end.
     unblocked: Option<ClientOrder>,
     /// True if the last job got no answer from its bucket.
     has_timed_out: bool,
+    /// Set once a pipeline was too long for the memory budget; all further commands are then refused.
     overflow: Option<Overflow>,
+    /// This many bytes of unread output don't hold up further commands.
     unread_bytes_allowed: usize,
     has_more_messages: bool,
     backlog: Backlog,
@@ -73,6 +81,7 @@ pub struct Connection {
     scratch: BytesMut,
     /// The commands that were found in the input for the current turn.
     turn: Vec<CommandSize>,
+    /// The connection's memory limit, which the server sets.
     held_bytes_max: usize,
     /// Replies refused for lack of memory, for the caller to count.
     over_budget: u64,
@@ -80,6 +89,7 @@ pub struct Connection {
     speaks_http: bool,
     /// The catalog from which `bulk_bytes_max` was computed.
     catalog: Option<Arc<Catalog>>,
+    /// The longest bulk string that is read at all.
     bulk_bytes_max: usize,
 }
 
@@ -319,6 +329,7 @@ impl Connection {
         );
     }
 
+    /// Hands an outcome to its pending command, writes or keeps the reply, and starts the commands that waited for it.
     fn settle(&mut self, ticket: Ticket, outcome: Outcome, host: &mut dyn Host) {
         let Some(index) = self.pending.index_of(ticket.0) else {
             return;
@@ -457,6 +468,7 @@ impl Connection {
         }
     }
 
+    /// Writes a reply that needs nothing of the core, in its place behind the pending commands.
     fn answer(&mut self, write: impl FnOnce(&mut Writer<'_>)) {
         self.close_batch();
         let protocol: Protocol = self.session.protocol;

@@ -1,4 +1,5 @@
-//! Reading commands from a connection's input, a turn's worth at a time.
+//! Reads commands from a connection's input and dispatches them. It parses several at a time into `Connection::turn`,
+//! and splits their bytes off the input as one *frame*, which their arguments share.
 
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use crate::resp::wire::parser::Parsed;
 
 /// Most commands taken from the input at once.
 const TURN_COMMANDS_MAX: usize = 64;
-/// For fewer commands it does not pay to look ahead.
+/// For fewer commands it does not pay to prefetch their keys.
 const LOOK_AHEAD_COMMANDS_MIN: usize = 4;
 /// After a frame of this length, the rest of the input is copied to a new buffer. Otherwise it would keep the whole old
 /// one in memory.

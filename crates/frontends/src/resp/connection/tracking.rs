@@ -1,4 +1,5 @@
-//! The commands of a connection with CLIENT TRACKING, and the invalidations that it writes.
+//! A connection's part in client-side caching (CLIENT TRACKING): it notes the keys that its commands read and write,
+//! and writes the invalidations that tell the client to drop keys from its cache.
 
 use torc_core::access::Permit;
 
@@ -36,6 +37,7 @@ impl Connection {
             self.follow_bucket(host);
         }
         self.route(permit, spec, args, bytes, host);
+        // Tickets number the pending commands. An open batch of commands will take one more.
         let ticket = self.pending.next_ticket() + u64::from(self.batch.is_some());
         let Some(tracking) = self
             .session
@@ -52,6 +54,8 @@ impl Connection {
         }
     }
 
+    /// Makes the node poll the changes of the connection's bucket. Later commands wait for the first poll, so that no
+    /// change after their reads is missed.
     fn follow_bucket(&mut self, host: &mut dyn Host) {
         if let Some(bucket) = self.session.readable_consistent_bucket(host)
             && let Some(first) = self
@@ -69,7 +73,7 @@ impl Connection {
         }
     }
 
-    /// Registers the keys whose replies are written.
+    /// Registers the client as caching the keys whose replies are now written.
     #[inline]
     pub(super) fn track_answered(&mut self) {
         if let Some(tracking) = self

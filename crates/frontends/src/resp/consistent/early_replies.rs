@@ -1,5 +1,6 @@
-//! Restores the order of a pipeline's replies. If the groups of a split bucket run it in parallel, one may stop early
-//! while another has run later commands. Those replies wait here, and only the commands without one are sent again.
+//! Restores the order of a pipeline's replies. The pipeline goes to a consistent bucket as one *job*. If the bucket is
+//! split into several Raft groups that run it in parallel, one may stop early while another has run later commands.
+//! Those replies wait here, and only the commands without one are sent again.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,6 @@
-//! A job for a consistent bucket while it is in flight: its deadline, its reply budget, and what its replies are for.
+//! The state of a *job*, the commands that a connection has sent to a consistent bucket's leader at once, while it is
+//! in flight: its deadline, the memory for its replies, and what the replies are for. A job may take several attempts.
+//! A *split* bucket consists of several Raft groups, which may share a job.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -38,6 +40,7 @@ pub(crate) struct JobRun {
     pub is_stale: bool,
     /// True if only the commands of the same hash slot must keep their order.
     pub by_key: bool,
+    /// Replies that have come before those of earlier commands.
     pub early: EarlyReplies,
 }
 
@@ -48,7 +51,8 @@ pub(crate) enum JobPurpose {
     Pipeline(usize),
     /// EXEC with commands that the connection runs itself. `None` stands for a command of the job.
     Mixed(Vec<Option<OwnedArgs>>),
-    /// WATCH, with its arguments: the session keeps the revision.
+    /// WATCH, with its arguments: the reply is the bucket's revision (its write counter), which the session keeps for
+    /// EXEC.
     Watch(OwnedArgs),
     /// XREAD with `$`: the reply says which ids that means now, and the command then waits with those.
     Pin(OwnedArgs),

@@ -1,4 +1,5 @@
-//! The topology for Sentinel and Cluster clients: the reachable nodes, the primary, and who has which slots.
+//! The topology for Sentinel and Cluster clients: the reachable nodes, the primary, and who has which slots. Any Torc
+//! node takes any command, but these clients expect one *primary*, so one ready node is reported as that.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

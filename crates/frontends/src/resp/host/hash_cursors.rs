@@ -1,4 +1,5 @@
-//! HSCAN cursors in available buckets, and a cache of the fields that the latest ones point to.
+//! HSCAN cursors in available buckets. A cursor is a digest of the name of the field at which the next page begins. A
+//! digest can't be reversed, so each node caches the names behind its latest cursors.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -44,11 +45,12 @@ fn digest(seed: u64, bytes: &[u8]) -> u64 {
     hash ^ hash >> 29
 }
 
-/// A cached field name. It records its hash, because where a page begins reveals something about the name, and a client
-/// may not read every bucket.
+/// A cached field name. It records which Redis hash it belongs to, because where a page begins reveals something about
+/// the name, and a client may not read every bucket.
 #[derive(Clone, Debug)]
 struct Entry {
     hash: Walked,
+    /// The cursor; or the digest of the hash's key, in the entry for the hash's latest cursor.
     id: u64,
     name: Bytes,
 }

@@ -1,4 +1,5 @@
-//! The host interface: what a connection needs from its node. The server implements it.
+//! The [`Host`] interface: what a Redis connection needs from the node that serves it. The server implements it. The
+//! *core* is the node's state machine, which runs commands on the data and returns their *outcomes*.
 
 pub(crate) mod discovery;
 pub(crate) mod hash_cursors;
@@ -55,7 +56,7 @@ pub trait Host {
     fn key_counts(&self) -> Option<&KeyCounts> {
         None
     }
-    /// False for a consistent bucket that was never used. A call would found its group.
+    /// False for a consistent bucket that was never used. A request to it would create its Raft group.
     fn is_founded(&self, _bucket: BucketId) -> bool {
         true
     }
@@ -63,7 +64,7 @@ pub trait Host {
     fn has_feature(&self, _feature: u64) -> bool {
         false
     }
-    /// How large a job may be.
+    /// How large a job (the commands sent to a consistent bucket at once) and its replies may be.
     fn job_limits(&self) -> JobLimits {
         JobLimits::SMALL
     }
@@ -72,7 +73,7 @@ pub trait Host {
         Arc::default()
     }
     fn catalog(&self) -> &Arc<Catalog>;
-    /// What the cluster seals contexts with.
+    /// The cluster's keys for the checksums that tie a causal context to its key.
     fn seals(&self) -> &Seals;
     /// The wall clock.
     fn now(&self) -> Wall;

@@ -1,4 +1,5 @@
-//! Work that a connection asks of its host because the core has no command for it. The outcome is `Outcome::Replies`.
+//! Work that a Redis connection asks of the server (its *host*), because the core, which runs commands on the data, has
+//! no command for it. The result comes back as `Outcome::Replies`.
 
 use bytes::Bytes;
 

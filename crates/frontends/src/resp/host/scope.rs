@@ -1,5 +1,6 @@
-//! A command's scope: its connection's bucket and quorums when it arrived. Its later parts use the same, whatever the
-//! connection has changed meanwhile.
+//! A Redis command's *scope*: the bucket and quorums that its connection had when it arrived. It builds the commands
+//! for the core. A command that runs in several parts uses the same scope for all, whatever the connection has changed
+//! meanwhile.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;

@@ -1,6 +1,7 @@
 //! Pub/sub within one node: the subscriptions of all connections, shared by all threads. A publisher puts its message
 //! into each subscriber's inbox, and learns whether subscribers are falling behind. Unread messages are bounded per
-//! inbox and in total.
+//! inbox and in total. So is the work of matching patterns, which is counted in *steps*: a step looks at one byte of a
+//! pattern.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -74,6 +75,7 @@ struct Table {
     /// The subscribers' inboxes, by kind of subscription, name and client id.
     listeners: [BTreeMap<Bytes, BTreeMap<u64, Arc<Inbox>>>; 3],
     bytes: usize,
+    /// The most steps that matching all patterns against one message takes.
     patterns_weight: usize,
     /// The total bytes of all messages delivered so far. Its value at a message's delivery tells the message's age.
     position: u64,

@@ -1,4 +1,5 @@
-//! The grant that a subscription needs. Subscriptions to Sentinel's events need none.
+//! The *grant* (a user's right, such as `channels:news`) that a subscription needs. For Sentinel's events it is enough
+//! to be authenticated, which is `Need::Key`.
 
 use torc_core::access::{Need, is_sentinel_channel};
 

@@ -56,8 +56,9 @@ struct Unsent {
 #[derive(Debug, Default)]
 struct Others {
     tables: BTreeMap<NodeId, BTreeMap<Bytes, Bytes>>,
-    /// The subscribers at all peers together, by key.
+    /// The subscribers at all peers together, by the key of their entries.
     sums: BTreeMap<Bytes, u64>,
+    /// The most work that matching all peers' patterns against one channel takes, in bytes of patterns looked at.
     patterns_steps: usize,
     bytes: usize,
     bytes_max: usize,

@@ -1,4 +1,5 @@
-//! A subscriber: one connection's subscriptions, and its inbox.
+//! A subscriber: one connection's pub/sub subscriptions, and its *inbox*, the queue of messages that it has yet to
+//! write.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,7 +19,7 @@ use crate::resp::wire::writer::Writer;
 pub(super) struct Content {
     channel: Box<[u8]>,
     text: Box<[u8]>,
-    /// The node's delivery position when the message was published. Older messages have lower positions.
+    /// How many bytes of messages the node had delivered before this one, which tells its age.
     position: u64,
     /// Its memory, including its entries in all inboxes.
     bytes: usize,
@@ -76,6 +77,7 @@ struct Mail {
     rights: Rights,
     messages: VecDeque<Arc<Message>>,
     bytes: usize,
+    /// True once messages were dropped for lack of memory. The connection must then be closed.
     has_lost: bool,
     waker: Option<Waker>,
 }

@@ -60,19 +60,21 @@ pub(crate) struct Session {
     /// All else that the node's connections share.
     pub shared: Arc<Shared>,
     pub mailbox: Arc<Mailbox>,
+    /// This and `done` hold the counts that are not yet added to the node's statistics and metrics.
     pub tally: Tally,
     pub done: DoneRequests,
     /// CLIENT TRACKING.
     pub tracking: Option<Box<Tracking>>,
     /// The connection's subscriptions, if it has any.
     pub subscriber: Option<Subscriber>,
-    /// The work done in this turn, in steps. A step takes some nanoseconds, like matching one byte of a pattern.
+    /// The work done since the connection last took input, in steps of some nanoseconds, like matching one byte of a
+    /// pattern. After too many it pauses for the other clients.
     pub steps: usize,
     /// The bytes that the client has published to subscribers that were behind, since it last waited for them.
     pub lead_bytes: usize,
     /// The bytes that the client has sent while unauthenticated.
     pub unauthenticated_bytes: usize,
-    /// How many wrong keys the client has sent in a row.
+    /// How many wrong passwords the client has sent in a row.
     pub wrong_keys: u8,
     choice: BucketChoice,
     /// The chosen bucket, cached with the catalog in which it was found. A catalog is replaced as a whole, and rarely.
@@ -202,7 +204,7 @@ impl Session {
         (bucket.mode == Mode::Consistent).then_some(bucket.id)
     }
 
-    /// True if the chosen bucket is split, and its groups may run a pipeline in parallel.
+    /// True if the chosen bucket is split into several Raft groups, and these may run a pipeline in parallel.
     pub(crate) fn pipelines_by_key(&mut self, catalog: &Arc<Catalog>) -> bool {
         (self.bucket(catalog)).is_ok_and(|bucket| bucket.groups > 0 && bucket.pipeline_order == PipelineOrder::Key)
     }

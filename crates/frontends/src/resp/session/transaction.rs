@@ -14,7 +14,8 @@ pub(crate) const TRANSACTION_BYTES_MAX: usize = 128 << 20;
 /// What MULTI has queued.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    /// The queued commands. There may be a million, and a vector that grows would move them all in one turn.
+    /// The queued commands. There may be a million, and a vector that grows would move them all at once, which stalls
+    /// the thread.
     pub commands: LinkedList<OwnedArgs>,
     /// The memory of the queued commands, including overhead.
     pub bytes: usize,
@@ -29,7 +30,7 @@ pub(crate) struct Transaction {
 /// The state against which the grants of a transaction's commands were checked.
 #[derive(Debug)]
 pub(crate) struct Checked {
-    /// The catalog at the time of MULTI.
+    /// The cluster's buckets and databases at the time of MULTI.
     pub catalog: Arc<Catalog>,
     /// The bucket that the last queued SELECT or TORC.USE will choose.
     pub choice: Option<BucketChoice>,

@@ -1,5 +1,5 @@
-//! WATCH: the keys that a connection watches, each with the bucket's revision at its WATCH. EXEC sends them to the
-//! leader, which keeps no state about them, so they hold across a change of leader.
+//! WATCH: the keys that a connection watches, each with the bucket's *revision* (its write counter) at its WATCH. EXEC
+//! sends them to the bucket's leader, which keeps no state about them, so they hold across a change of leader.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
 //! What a node counts of its Redis clients' commands, for INFO, SLOWLOG and LATENCY.
 //!
-//! A command's time runs from its arrival to its reply, so it includes the disk and the other nodes. Clocks are read
-//! once in a turn, so a command that is answered from memory counts as taking no time. So does a blocking command.
+//! A command's time runs from its arrival to its reply, so it includes the disk and the other nodes. The clock is not
+//! read for each command, so one that is answered at once from memory counts as taking no time. So does a blocking
+//! command, whose wait is no slowness.
 
 mod slow_log;
 
@@ -185,6 +186,7 @@ impl<'a> ReplyKind<'a> {
         }
     }
 
+    /// Counts the strings and the nils in an encoded reply to MGET.
     fn of_strings(array: &[u8]) -> Self {
         let (mut rest, mut hits, mut lines) = (array, 0, 0_u64);
         while let Some(end) = rest.iter().position(|byte| *byte == b'\r') {

@@ -1,6 +1,6 @@
-//! The command table: each command's name, arity, flags, keys and required grant. Data commands are described by
-//! `torc_redis`; this table adds the commands that a connection runs itself. One hash look-up finds a name. The
-//! handlers are in `commands/handlers.rs`.
+//! The command table: each command's name, arity, flags, keys and required grant (a user's right). Data commands are
+//! described by `torc_redis`; this table adds the commands that a connection runs itself. One hash look-up finds a
+//! name. The handlers are in `commands/handlers.rs`.
 
 pub(crate) mod needs;
 pub(crate) mod unsupported;
@@ -25,7 +25,7 @@ pub(crate) const READ: u32 = flags::READ as u32;
 pub(crate) const FAST: u32 = flags::FAST as u32;
 /// Runs a script.
 pub(crate) const SCRIPT: u32 = flags::SCRIPT as u32;
-/// A data command: in a consistent bucket it goes into a job.
+/// A data command: in a consistent bucket it goes into a *job*, a batch of commands for the bucket's leader.
 pub(crate) const DATA: u32 = 1 << 8;
 /// Inside a transaction the command goes into the job; outside, the connection runs it itself.
 pub(crate) const IN_JOB: u32 = 1 << 9;
@@ -43,6 +43,7 @@ pub(crate) const SUBSCRIBED: u32 = 1 << 14;
 pub(crate) const SECURED: u32 = 1 << 15;
 /// COPY: with the option DB it reaches beyond its bucket, and then its handler runs it instead of a job.
 pub(crate) const ACROSS: u32 = 1 << 16;
+/// The flags of the commands that subscribe and unsubscribe.
 const LISTENS: u32 = NO_MULTI | IN_TURN | SUBSCRIBED;
 
 /// The commands that go into the audit log, at least with some arguments.
@@ -120,6 +121,7 @@ impl CommandSpec {
     }
 }
 
+/// `NONE`, `ONE` and `ALL` say which arguments are keys, as values of `CommandSpec::keys`.
 const NONE: (i8, i8, i8) = (0, 0, 0);
 const ONE: (i8, i8, i8) = (1, 1, 1);
 const ALL: (i8, i8, i8) = (1, -1, 1);

@@ -1,4 +1,5 @@
-//! The grant that each command needs at a secured node. `resp/access.rs` checks it.
+//! The *grant* (a user's right, such as `write:carts`) that each Redis command needs at a node that authenticates its
+//! clients. `resp/access.rs` checks it.
 
 /// The grant that a command in the table needs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

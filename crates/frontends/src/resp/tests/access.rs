@@ -1,5 +1,5 @@
-//! Tests of a secured node: unauthenticated clients, changes of user, and what jobs carry. The process tests have every
-//! command with every grant.
+//! Tests of a secured node: unauthenticated clients, changes of user, and the rights that are sent to a bucket's leader
+//! with a script. The process tests have every command with every grant.
 
 use proptest::prelude::*;
 use torc_core::access::{Credential, Identity, Need, Rights, allows};
@@ -8,7 +8,7 @@ use torc_redis::{Caller, Job, RedisJob};
 
 use super::node::{Client, World, command};
 
-/// In these tests a key is its user's name and grants, such as `shop,read:redis,monitor`.
+/// In these tests a key (a password) is its user's name and grants, such as `shop,read:redis,monitor`.
 pub(super) fn identity_of(key: &[u8]) -> Option<Identity> {
     let (user, grants) = std::str::from_utf8(key).ok()?.split_once(',')?;
     let grants: Result<_, _> = grants.split_terminator(',').map(str::parse).collect();

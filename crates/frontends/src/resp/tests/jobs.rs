@@ -1,4 +1,5 @@
-//! Tests of consistent buckets: how commands become jobs, and replies find their commands.
+//! Tests of consistent buckets: how commands are batched into *jobs* for the bucket's leader, and how replies find
+//! their commands.
 
 use torc_core::model::command::{Call, Command};
 use torc_core::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
@@ -235,6 +236,7 @@ fn flushall_empties_only_the_connections_bucket() {
 fn a_pop_reserves_memory_for_a_long_element_and_never_waits_with_it() {
     let mut client = client();
     let push = format!("RPUSH q {}", "x".repeat(100_000));
+    // Of the last attempt: the KiB allowed for its reply, the KiB that the connection holds, and its wait in seconds.
     let attempt = |client: &Client| {
         let call = calls(client).pop().expect("a call");
         (
@@ -316,7 +318,7 @@ fn replies_of_groups_wait_for_their_turn_and_only_the_commands_without_one_are_s
         Outcome::Replies(Replies::of(&replies), Answered::default())
     };
     client.give(b"INCR a\r\nINCR b\r\nINCR c\r\nINCR d\r\nINCR e\r\nINCR f\r\nPING\r\n");
-    // The first group has ended early, the second has failed, and a barrier has kept `f` back.
+    // The first group has ended early, the second has failed, and `f` has not been run.
     let parts = vec![
         (vec![2, 4], counts(&[30, 50])),
         (vec![0, 1], counts(&[10])),

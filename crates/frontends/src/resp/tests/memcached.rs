@@ -3,6 +3,7 @@
 use super::node::Client;
 use crate::resp::connection::Connection;
 
+/// The replies to this input, with `|` for each line end, and whether the connection is closing.
 fn answers(bucket: &str, parts: &[&[u8]]) -> (String, bool) {
     let mut client = Client::new();
     client.connection = Connection::new(1, String::new()).speaking_memcached(bucket);

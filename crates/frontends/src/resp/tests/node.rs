@@ -25,7 +25,7 @@ use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::host::{Host, ServerFacts, Ticket};
 
-/// A node by itself: n is 1, every command ends in the step that begins it or in the next.
+/// A cluster of one node, which is also the connection's `Host`. Submitted commands wait until the test runs them.
 pub(crate) struct World {
     node: Node,
     pub catalog: Arc<Catalog>,
@@ -339,7 +339,7 @@ impl Host for World {
     }
 }
 
-/// A connection, driven as the shell drives it.
+/// A connection, driven as the server drives it.
 pub(crate) struct Client {
     pub connection: Connection,
     pub world: World,

@@ -1,4 +1,5 @@
-//! Which jobs of a connection may be stale after READONLY.
+//! Tests of READONLY: which of a connection's *jobs* (its batches of commands for a consistent bucket) a follower may
+//! answer from stale data.
 
 use std::sync::Arc;
 

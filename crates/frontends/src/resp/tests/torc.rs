@@ -31,7 +31,7 @@ fn values_are_replaced_by_context_and_stand_beside_each_other_without() {
     let context = token(&answer);
     assert!(client.ask(&format!("TORC.PUT k {context} three")).starts_with('$'));
     client.script("GET k => $5|three");
-    // A context that has seen the first alone leaves the third beside the fourth.
+    // A context that has seen only `one` does not replace `three`, so `four` becomes its sibling.
     assert!(client.ask(&format!("TORC.PUT k {first} four")).starts_with('$'));
     client.script(
         "GET k => -SIBLINGS use TORC.GET

@@ -1,4 +1,4 @@
-//! CLIENT TRACKING, with the tracker's calls made by hand.
+//! Tests of CLIENT TRACKING. The test itself polls the bucket's leader for changed keys, as the server would.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use crate::resp::tracking::TrackedGroup;
 
 const STRONG: BucketId = BucketId(3);
 
+/// A client with tracking on, its node's shared state, and the Raft group that is polled for it.
 struct Caching(Client, Arc<Shared>, OnceCell<TrackedGroup>);
 
 impl Caching {
@@ -69,6 +70,7 @@ impl Caching {
         );
     }
 
+    /// What the client was sent since the last call, with `|` for a line end and `!` for the start of an invalidation.
     fn pushed(&mut self) -> String {
         assert!(self.0.connection.take_messages(Waker::noop()));
         self.0.taken().replace("\r\n", "|").replace(">2|$10|invalidate|", "!")

@@ -1,8 +1,9 @@
 //! CLIENT TRACKING: a client caches what it reads, and is told when that has changed.
 //!
-//! A key is registered once its reply is written, so no invalidation overtakes the value that it is about. If the key
-//! has changed while the read was under way, the invalidation follows the reply at once. In an available bucket it
-//! always follows at once, because no node sees all writes.
+//! This is one connection's part; the node's [`Tracker`] knows who caches which key. A key is registered there once its
+//! reply is written, so no invalidation overtakes the value that it is about. If the key has changed while the read was
+//! under way, the invalidation follows the reply at once. In an available bucket it always follows at once, because no
+//! node sees all writes.
 
 mod tracker;
 
@@ -42,9 +43,10 @@ pub(crate) struct Tracking {
     tracker: Arc<Tracker>,
     mailbox: Arc<Mailbox>,
     buckets: Vec<BucketId>,
-    /// The catalog in which the connection's last command looked up its bucket.
+    /// The catalog (the cluster's buckets and databases) in which the connection's last command looked up its bucket.
     catalog: Arc<Catalog>,
-    /// The keys of unanswered commands. Each is answered once all tickets below its number are.
+    /// The keys of unanswered commands. Each is answered once all commands with a ticket (a sequence number in the
+    /// connection) below its number are.
     running: VecDeque<(u64, Named)>,
     /// The keys of the command or transaction that is being dispatched.
     queued: Vec<Named>,
@@ -170,7 +172,7 @@ impl Tracking {
             self.bytes -= size_of::<Named>() + key.len();
             let is_invalid = match bucket {
                 Some(bucket) if is_read => !self.tracker.register(bucket, self.id, &key, since),
-                // The client learns of its own write without waiting for the leader's list.
+                // The client learns of its own write without waiting for the next poll of the leader.
                 Some(bucket) => self.tracker.unregister(bucket, self.id, &key),
                 None => is_read,
             };

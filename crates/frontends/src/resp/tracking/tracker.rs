@@ -1,9 +1,10 @@
-//! The tracker: which of a node's clients cache which keys.
+//! The tracker of client-side caching (CLIENT TRACKING): which of a node's clients cache which keys.
 //!
-//! While a bucket has such clients, the node keeps a blocking call at the leader of each of its groups, which returns
-//! the keys that have changed (`torc_txn::ChangeCursor`) and where the group's slots end. Whenever a call fails or a
-//! leader can't continue from the cursor, all keys of that group are invalidated, and after a split those that have
-//! moved. So a lost message, a new leader or a partition can't leave a stale value in a cache.
+//! A consistent bucket has one or more Raft *groups*, each for a range of hash *slots*. While a bucket has caching
+//! clients, the node long-polls the leader of each group. Such a *call* returns the keys that have changed since a
+//! cursor (`torc_txn::ChangeCursor`), and where the group's slots end. Whenever a call fails or a leader can't continue
+//! from the cursor, all keys of that group are invalidated, and after a split those that have moved. So a lost message,
+//! a new leader or a partition can't leave a stale value in a cache.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -30,6 +31,7 @@ const TIMEOUT_MS: u32 = 2_000;
 /// The memory for the registered keys of all buckets: about 200,000 keys. Beyond it, some are invalidated though they
 /// have not changed.
 const BYTES_MAX: usize = 32 << 20;
+/// The memory of a registered key beyond its name, and of each client that caches it.
 const KEY_BYTES: usize = 112;
 const READER_BYTES: usize = 16;
 /// Keys are hashed into this many classes. A read is invalidated needlessly if another key of its class changes while
@@ -61,6 +63,7 @@ struct State {
     waker: Option<Waker>,
 }
 
+/// A bucket whose changes the node polls.
 #[derive(Debug, Default)]
 struct Followed {
     id: u64,
@@ -87,6 +90,7 @@ struct Group {
     changed_at: u64,
 }
 
+/// A tracking client of a bucket. With BCAST it has `prefixes`, and its reads are not registered.
 #[derive(Debug)]
 struct Member {
     mailbox: Arc<Mailbox>,
@@ -127,6 +131,7 @@ impl Tracker {
         followed.groups.is_empty().then(|| call(bucket, 0, None))
     }
 
+    /// Notes that a command uses this catalog, in which a database number may stand for another bucket than before.
     pub(super) fn see(&self, catalog: &Catalog) {
         for followed in lock(&self.state).buckets.values_mut() {
             followed.is_remapped |= followed.databases != *catalog.databases();
@@ -143,7 +148,8 @@ impl Tracker {
         }
     }
 
-    /// Registers a client that has received a key's value. Returns false if the value may be stale already.
+    /// Registers a client that has received a key's value. Returns false if the value may be stale already. `since` is
+    /// the tracker's clock before the read.
     pub(super) fn register(&self, bucket: BucketId, id: u64, key: &Bytes, since: u64) -> bool {
         let mut state = lock(&self.state);
         let mut bytes: usize = state.buckets.values().map(|followed| followed.bytes).sum();

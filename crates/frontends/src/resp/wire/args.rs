@@ -1,4 +1,5 @@
-//! A command's arguments ("words", its name first): offsets into the input buffer, so taking one out copies nothing.
+//! A command's arguments ("words", its name first): offsets into a *frame*, a shared piece of the input buffer, so
+//! taking one out copies nothing.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! Error replies: the line as the client sees it, prefix first.
+//! Redis error replies: each is the line as the client sees it, with a prefix such as `ERR` first. The core's failures
+//! become such lines here.
 
 use std::borrow::Cow;
 
@@ -38,7 +39,7 @@ impl Refused {
         Self(format!("NOBUCKET there is no bucket '{name}'").into())
     }
 
-    /// A command or transaction that no job can hold.
+    /// A command or transaction that is too large for one request to a consistent bucket's leader.
     pub(crate) fn job_too_large(what: &str, limits: JobLimits) -> Self {
         Self::of(format!(
             "TOOLARGE a {what} in a consistent bucket may have {} bytes; split it",

@@ -24,6 +24,7 @@ use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
 use crate::http::request::{Request, object};
 
+/// The default placement: replicas are spread over as many data centres, racks and machines as there are.
 const SPREAD: &str = "spread";
 
 impl PlacementView {
@@ -101,6 +102,8 @@ impl BucketChange {
                 let wanted = cluster.wanted_by(old.id).cloned().unwrap_or(Wanted::Copies(old.n));
                 Ok(cluster.to_adjust(self.settings.over(old)?, self.settings.wanted(wanted)?))
             }
+            // The bucket is predefined, but not created until its first use, so its predefined settings are the
+            // defaults.
             None if let Some(unused) = cluster.unused_named(name) => {
                 let wanted = self.settings.wanted(cluster.wanted_by_unused())?;
                 Ok(cluster.to_create(self.settings.over(&unused)?, wanted))
@@ -120,6 +123,7 @@ impl BucketChange {
 }
 
 impl BucketSettings {
+    /// The bucket `old` with these settings applied.
     fn over(&self, old: &Bucket) -> Result<Bucket, Problem> {
         let modes = [
             (BucketMode::Available, Mode::Available),

@@ -1,4 +1,5 @@
-//! Membership changes: the requests, and previews of what they would move and lose.
+//! Changes of the cluster's members, and *rescues*, which found a Raft group anew after it has lost its majority for
+//! good. Parses the requests, and builds the *plans* that tell an operator beforehand what would move or be lost.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,7 @@ use crate::http::api::{Blocked, ChangeBody, PlanRow, PlanView, RescueRequest, Re
 use crate::http::reply::problem::Problem;
 use crate::http::request::object;
 
-/// A change request, and the epoch of the plan that the client has seen.
+/// Reads a change request, and the ring epoch (the ring's version) of the plan that the client has seen.
 pub(crate) fn parse_change_request(body: &[u8]) -> Result<(ChangeRequest, Option<u64>), Problem> {
     let body: ChangeBody = object::read(body, "a change of the cluster")?;
     if !body
@@ -49,7 +50,8 @@ pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueRequest, Problem> {
 }
 
 impl PlanView {
-    /// The plan of a change request that was tried on this cluster, at the given transfer rate.
+    /// The plan of a change. `preview` is its trial on a copy of `cluster`, `survey` says which members are up and how
+    /// much they hold, and `bytes_per_second` is the transfer rate for the estimate.
     #[must_use]
     pub fn of(preview: &Preview, cluster: &Cluster, survey: &LivenessView, bytes_per_second: u64) -> Self {
         let shares = preview.after.shares();
@@ -218,7 +220,8 @@ fn lost_majority(bucket: &Bucket, cluster: &Cluster, removed: &[NodeId]) -> Opti
 const CONSEQUENCES: &str =
     "counters may go back, and locks that are held may be given again. New tokens are greater than all old ones.";
 
-/// What the rescue of a split bucket's group loses.
+/// What the rescue of a split bucket's group loses. Every group but the one with slot 0 was split off an older group,
+/// which may still have a copy of its keys.
 fn loss_in(group: &SlotGroup, rescue: Option<&Rescue>) -> &'static str {
     let is_empty = rescue.is_some_and(|rescue| rescue.last == 0);
     match (group.slots.first, is_empty) {

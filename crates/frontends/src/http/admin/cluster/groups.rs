@@ -1,4 +1,5 @@
-//! The status of consistent buckets' Raft groups, as one node sees them: who leads, who is missing, and what to do.
+//! The status of consistent buckets' Raft groups, as one node sees them: who leads, who is missing, and what to do. A
+//! *split* bucket has several groups, each for a range of hash slots.
 
 use std::collections::BTreeMap;
 
@@ -73,8 +74,8 @@ impl BucketGroupView {
     }
 }
 
-/// The estimated time left of each split, by the new group. It is that of the transfers at the parent group's leader,
-/// since a split is one of them.
+/// The estimated time left of each split, by the new group. A split is one of the transfers at the parent group's
+/// leader, so this is that node's estimate for all its transfers.
 fn seconds_left_of_splits(groups: &[GroupView], node: &Node) -> BTreeMap<GroupId, u64> {
     let usage = node.liveness_view().usage;
     let of_split = |(parent, child, _)| {
@@ -84,6 +85,7 @@ fn seconds_left_of_splits(groups: &[GroupView], node: &Node) -> BTreeMap<GroupId
     node.ring().cluster().splits().filter_map(of_split).collect()
 }
 
+/// A group's state, and its description with advice. `missing` are the voters that this node, `own`, can't reach.
 fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluster) -> (GroupState, String) {
     let names = |nodes: &[NodeId]| names_of(cluster, nodes).join(", ");
     let away = names(&Vec::from_iter(

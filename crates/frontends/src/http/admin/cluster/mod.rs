@@ -1,4 +1,6 @@
-//! The cluster administration API: operators' requests and replies about buckets, members, plans and progress.
+//! The cluster administration API: operators' requests and replies about buckets, members, plans and progress. The
+//! *cluster group* is the Raft group that decides on members and buckets. A *rescue* founds a Raft group anew after it
+//! has lost its majority for good.
 
 mod buckets;
 mod changes;
@@ -30,11 +32,11 @@ pub enum Order {
     SwapDatabases(u8, u8),
     /// Set the keyspace notifications. Only the Redis port asks for this.
     SetEvents(u16),
-    /// Show what a change request would move: `PlanView`.
+    /// Show which replicas a change of the members would move: `PlanView`.
     Plan(ChangeRequest),
-    /// Make a change request, unless something was decided after this epoch: `PlanView`.
+    /// Change the members, unless the cluster group has decided something after this ring epoch: `PlanView`.
     Change(ChangeRequest, Option<u64>),
-    /// Call the change off.
+    /// Abort the change of the members that is under way.
     Abort,
     /// Show what a rescue would remove: `RescueView`.
     PlanRescue,

@@ -1,4 +1,5 @@
-//! Refusals of cluster changes, with messages that say what to do.
+//! Refusals of cluster changes, with messages that say what to do; and the check whether a node or a machine may be
+//! stopped without failing requests. The *cluster group* is the Raft group that decides on members and buckets.
 
 use http::StatusCode;
 use torc_core::access;
@@ -100,6 +101,7 @@ fn blocked(message: String, advice: String) -> Blocked {
     Blocked { message, advice }
 }
 
+/// Why the cluster group can't decide anything; `None` if it can.
 pub(super) fn group_words(cluster: &Cluster, liveness: &LivenessView) -> Option<Blocked> {
     if liveness.reaches_majority() {
         let what = "the cluster group finds no leader, so members and buckets can't change";
@@ -113,6 +115,7 @@ pub(super) fn group_words(cluster: &Cluster, liveness: &LivenessView) -> Option<
     ))
 }
 
+/// Why replicas can't be placed as the buckets want.
 pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
     match obstacle {
         Obstacle::TooFewNodes { wanted, left } => {
@@ -148,6 +151,7 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
     }
 }
 
+/// Says that `count` partitions wait for the node `name` to do its part in their moves.
 pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Blocked {
     let (what, advice) = match duty {
         Duty::Give => ("is to give them, and is away", bring_back(name)),
@@ -162,6 +166,7 @@ pub(super) fn wait_words(name: &str, duty: Duty, count: u32) -> Blocked {
     blocked(format!("{}: {name} {what}", partitions(count as usize)), advice)
 }
 
+/// Says that a leaving node stays a voter of the cluster group because its successor, `name`, is unreachable.
 pub(super) fn vote_words(name: &str) -> Blocked {
     blocked(
         format!("a leaver keeps its vote while {name} is away"),
@@ -200,6 +205,7 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
             .err()
     };
     let cluster = ring.cluster();
+    // Waiting does not help if the nodes are needed even with all members ready, and no replica is on its way.
     let lasting = needed(&all_ready(cluster)).filter(|_| will_stay(cluster, &groups));
     let code = if lasting.is_some() {
         Code::ChangeRefused

@@ -1,5 +1,5 @@
-//! The cluster's status, `GET /v1/cluster`: the members as one node sees them, the progress of their moves, and what
-//! blocks them.
+//! The cluster's status, `GET /v1/cluster`: the members as one node sees them, the progress of *moves* (transfers of
+//! partitions' replicas between nodes), and what blocks them.
 
 use std::collections::BTreeMap;
 
@@ -89,6 +89,7 @@ fn blocked(cluster: &Cluster, survey: &LivenessView) -> Vec<Blocked> {
     for ((node, duty), partitions) in cluster.waits(survey) {
         all.push(wait_words(&name_of(cluster, node), duty, partitions));
     }
+    // A leaving node keeps its vote in the cluster group until the voters that are to succeed it are reachable.
     let is_held = |voter: &NodeId| cluster.member(*voter).is_some_and(Member::is_leaving);
     if all.is_empty() && cluster.is_at_rest() && survey.voters.iter().any(is_held) {
         let heirs = cluster

@@ -1,4 +1,5 @@
-//! Conditional requests: `If-Match` and `If-None-Match` (RFC 9110 §13.1). An entity tag is a key's revision in quotes.
+//! Conditional requests: `If-Match` and `If-None-Match` (RFC 9110 §13.1). An entity tag is a key's *revision* in
+//! quotes: the value of the bucket's write counter when the key was last written.
 
 use http::HeaderMap;
 use http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};

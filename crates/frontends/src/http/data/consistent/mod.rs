@@ -1,4 +1,5 @@
-//! HTTP requests to consistent buckets. Each becomes one typed operation for the bucket's leader.
+//! HTTP requests to consistent buckets, which replicate by Raft. Each becomes one typed operation, encoded as a *job*
+//! for the bucket's leader, and an [`Awaited`] that says how to render its result.
 
 mod conditions;
 mod replies;
@@ -24,7 +25,8 @@ use crate::http::table::Endpoint;
 pub(crate) use conditions::Conditions;
 pub(crate) use replies::{Awaited, failed, push_result};
 
-/// What the cursors of each listing are sealed over. Clients keep cursors across upgrades.
+/// These labels go into the seal (the keyed checksum) of a cursor, so that one listing refuses the other's cursors.
+/// They must not change, since clients keep cursors across upgrades.
 const KEYS_CURSOR: &[u8] = b"TORC.KVKEYS";
 const RECORDS_CURSOR: &[u8] = b"TORC.EXPORT";
 

@@ -1,4 +1,7 @@
-//! HTTP responses for consistent buckets: renders the result of a typed operation.
+//! HTTP responses for consistent buckets: renders the result that the bucket's leader has returned.
+//!
+//! A *revision* is a counter that rises with each write to the bucket, and serves as ETag. A *seal* is the keyed
+//! checksum that is appended to a cursor, so that clients can't forge one.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -27,9 +30,9 @@ pub(crate) enum Awaited {
         conditions: Conditions,
     },
     Write,
-    /// The token of an acquired lock.
+    /// The fencing token of an acquired lock.
     Token,
-    /// Whether a token held its lock.
+    /// Whether the token given to renew or release a lock still held it.
     Holder,
     /// A page of keys, with the seal of its cursor.
     Keys(Seal),
@@ -186,6 +189,7 @@ fn tagged(mut reply: HttpReply, revision: u64) -> HttpReply {
     reply
 }
 
+/// 412 for a failed condition. `revision` is the key's, or 0 if it does not exist.
 fn unmet(revision: u64) -> HttpReply {
     let refusal =
         |why: &str| Problem::new(Code::PreconditionFailed, format!("the condition does not hold: {why}")).reply();
