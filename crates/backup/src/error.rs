@@ -1,4 +1,4 @@
-//! Why a task has failed. No earlier backup and no bucket has changed.
+//! Why a task of a backup, a verification or a restore has failed. No earlier backup and no bucket has changed.
 
 pub type Result<T> = std::result::Result<T, Error>;
 
@@ -16,7 +16,7 @@ pub enum Error {
     /// A bucket was dropped meanwhile.
     #[error("a bucket was dropped meanwhile")]
     Dropped,
-    /// The change feed no longer has all changes since the backup.
+    /// A consistent bucket's change feed, its log of recent writes, no longer has all changes since the backup.
     #[error(
         "the change feed no longer reaches back to the backup: it is kept for `feed_seconds`, and neither on a full \
          disk nor over a rescue"
@@ -34,6 +34,7 @@ impl Error {
     }
 }
 
+/// The error for a stored plan or task result that this release can't make sense of.
 #[must_use]
 pub fn unknown_job() -> Error {
     Error::Refused("the job was begun by another release of Torc; begin it again".into())

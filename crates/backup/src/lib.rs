@@ -1,10 +1,11 @@
-//! Backups: their files in a folder or in S3, and the tasks that write, verify and restore them. The cluster group
-//! hands out the tasks (`torc_core::cluster::backups`); the server runs them on a thread of their own.
+//! Backups: their files in a folder or in S3, and the tasks that write, verify and restore them. The cluster group (the
+//! Raft group that keeps the cluster's state) hands out the tasks (`torc_core::cluster::backups`); the server runs them
+//! on a thread of their own.
 //!
-//! A full backup and the later ones that build on it share a folder at the *target*. An available bucket is saved as
-//! records. A consistent bucket is saved as *pages* of records plus its change *feed*, up to a *mark*: a revision with
-//! its time. DynamoDB's tables all lie in one consistent bucket, the *tables' bucket*. `docs/internals/backups.md` has
-//! the formats.
+//! A full backup and the later ones that build on it share a folder at the *target*, the directory or S3 bucket. An
+//! available bucket is saved as records. A consistent bucket is saved as *pages* of records plus its change *feed*, up
+//! to a *mark*: a revision with its time. DynamoDB's tables all lie in one consistent bucket, the *tables' bucket*.
+//! `docs/internals/backups.md` has the formats.
 
 #![warn(unreachable_pub)]
 

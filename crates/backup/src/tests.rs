@@ -1,4 +1,5 @@
-//! Tests of the files' envelope, of retention and of the rate limit. The server's process tests cover the rest.
+//! Tests of the files' envelope (compression and encryption), of retention and of the rate limit. The server's process
+//! tests cover the rest.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,6 +19,7 @@ const SAMPLE_BYTES: u64 = 64 << 20;
 /// The largest record that can be restored: it is sent to its replicas in one frame, together with its name.
 const RECORD_BYTES_MAX: usize = FRAME_BYTES_MAX - (64 << 10);
 
+/// Says whether a name and its value (`None` for a deletion) are valid in a file of this bucket.
 type Check = fn(&Bucket, &[u8], Option<&Bytes>) -> bool;
 
 /// Verifies a backup. With `only_own`, the files of the earlier backups that it builds on are only sampled.
@@ -92,6 +93,7 @@ fn sample(mut files: Vec<&SavedFile>) -> Vec<SavedFile> {
     files.into_iter().take_while(has_room).cloned().collect()
 }
 
+/// Each list of a saved bucket's files, with the check for the records in it.
 fn lists(content: &Content) -> Vec<(&Vec<SavedFile>, Check)> {
     let record: Check = |bucket, name, value| value.is_none_or(|value| decode(bucket, name, value).is_some());
     let hash: Check = |_, _, value| value.is_some();

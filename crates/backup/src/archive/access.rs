@@ -1,4 +1,6 @@
-//! [`Archive`]: writes, reads and lists the files of backups, and turns a target's failures into errors for users.
+//! [`Archive`]: writes, reads and lists the files of backups at a *target* (a folder or an S3 bucket), and turns the
+//! target's failures into errors for users. A backup consists of data files, a *manifest* that lists them, and a
+//! `.verified` marker once it has been read back.
 
 use std::sync::Arc;
 use std::time::Duration;

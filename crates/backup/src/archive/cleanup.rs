@@ -1,6 +1,7 @@
-//! Deletes what a cluster no longer needs at its target: the files of backups that ended without a manifest, and those
-//! that retention has expired. A failed deletion does not fail the backup. It is recorded in a note at the target,
-//! where every node can read it.
+//! Deletes what a cluster no longer needs at its *target*, the folder or S3 bucket with its backups: the files of
+//! backups that ended without a manifest (the list of their files, which is written last), and those that retention has
+//! expired. A failed deletion does not fail the backup. It is recorded in a note at the target, where every node can
+//! read it. A backup's *number* is the end of its ID, and rises from one backup to the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -140,7 +141,7 @@ impl Archive {
         outcome
     }
 
-    /// Deletes markers, then manifests, then data, so that no manifest ever names a missing file.
+    /// Deletes the `.verified` markers, then manifests, then data, so that no manifest ever names a missing file.
     async fn delete_in_order(&self, files: &[&str]) -> Result<()> {
         let rank = |path: &str| [".verified", ".manifest"].iter().position(|end| path.ends_with(end));
         for turn in [Some(0), Some(1), None] {

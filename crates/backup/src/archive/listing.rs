@@ -1,4 +1,5 @@
-//! The files that a listing of the target has found, and the backups among them.
+//! The files that a listing of the *target* (the folder or S3 bucket for backups) has found, and the backups among
+//! them. A backup exists once its *manifest*, the list of its files, does.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -32,6 +33,7 @@ pub struct ListedBackup {
     /// The id of its cluster.
     pub cluster: String,
     pub id: String,
+    /// True if its `.verified` marker is listed too: the backup is complete, and was read back.
     pub is_verified: bool,
 }
 
@@ -53,8 +55,8 @@ impl Listing {
         self.unreadable.iter().map(|(folder, why)| (&**folder, &**why))
     }
 
-    /// The listed backups by cluster, each cluster's newest first. They are ordered by their numbers, since a clock may
-    /// have been wrong.
+    /// The listed backups by cluster, each cluster's newest first. They are ordered by the numbers that end their IDs,
+    /// since a clock may have been wrong.
     #[must_use]
     pub fn backups(&self) -> Vec<ListedBackup> {
         let found = |path: &String| {

@@ -1,4 +1,5 @@
-//! The backups at a target: reading, writing, listing and deleting their files.
+//! The backups at a *target*, the folder or S3 bucket that keeps them: reading, writing, listing and deleting their
+//! files.
 
 pub(crate) mod access;
 mod cleanup;

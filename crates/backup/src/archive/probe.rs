@@ -1,4 +1,5 @@
-//! Checks with one small file that a target allows all that backups need: listing, writing, reading and deleting.
+//! A *probe* checks with one small file that the target (the folder or S3 bucket for backups) allows all that backups
+//! need: listing, writing, reading and deleting.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,4 +1,5 @@
 //! Retention: decides which folders of backups are old enough to be deleted. It runs only after a backup was verified.
+//! A folder holds one full backup and the later ones that build on it, so it is deleted as a whole.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

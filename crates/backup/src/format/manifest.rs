@@ -1,5 +1,8 @@
 //! The manifest: a JSON file with all that a restore needs to know of a backup. It also names the files of the earlier
 //! backups that this one builds on, so a restore needs no other manifest.
+//!
+//! A consistent bucket is saved as *pages* (its records) and its *feed* (the log of its writes). A *mark* is a point in
+//! that log: a revision of the bucket, with its times. The *tables' bucket* holds all of DynamoDB's tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +39,7 @@ pub struct Manifest {
     pub buckets: Vec<SavedBucket>,
     /// The buckets that could not be saved, each with the reason.
     pub missing: BTreeMap<String, String>,
+    /// The bucket of each Redis database, by its number.
     pub databases: BTreeMap<u8, String>,
     /// Redis's `notify-keyspace-events`, as bits.
     pub events: u16,
@@ -81,16 +85,21 @@ pub struct SavedGroup {
     pub tables: Vec<String>,
 }
 
+/// A mark as it is stored: every write that was acknowledged before it has a revision up to `revision`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SavedMark {
     pub revision: u64,
+    /// The Raft group's own clock, which never steps, but stands still while the group is down.
     pub time_ms: u64,
+    /// The date by the leader's wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
+    /// The bucket's root record, which holds its counters.
     pub root: Binary,
     /// The date by the clock of the node that saved the mark. It is set only if `wall_ms` was far ahead of that clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_ms: Option<u64>,
-    /// In a split bucket: the first slot and the time of each group, ordered by slot. Release 0.3.0 saved none.
+    /// In a bucket that is split into Raft groups by hash slots: the first slot and the time of each group, ordered by
+    /// slot. Release 0.3.0 saved none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub group_times: Vec<(u16, u64)>,
 }
@@ -255,6 +264,7 @@ impl Content {
 }
 
 impl SavedMark {
+    /// The most trustworthy date of the mark.
     pub(crate) fn date_ms(&self) -> u64 {
         self.clock_ms.unwrap_or(self.wall_ms)
     }

@@ -1,4 +1,4 @@
-//! What lies at a target: the names of the files, their envelope, manifests and records.
+//! The format of backups: the names of their files, the envelope of each file, manifests and records.
 
 pub(crate) mod manifest;
 pub(crate) mod names;

@@ -1,5 +1,5 @@
-//! The names of Torc's files at a target. A file with any other name is somebody else's, and is neither listed nor
-//! deleted. If the target is a folder, a file's name ends in `#` and digits while it is being written.
+//! The names of Torc's files at a target, the folder or S3 bucket for backups. Files with other names are neither
+//! listed nor deleted. In a folder, a file's name ends in `#` and digits while it is being written.
 //!
 //! ```text
 //! CLUSTER_ID/FULL_ID/ID-RANDOM.data, ID.manifest, ID.verified    the files of a backup
@@ -9,13 +9,15 @@
 
 use torc_core::cluster::Cluster;
 
+/// A probe is a small file by which a node tests its access to the target.
 pub(crate) const PROBE_PREFIX: &str = "probe-";
 
 pub(crate) fn is_cluster(name: &str) -> bool {
     name.len() == 16 && is_hex(name)
 }
 
-/// True for the ID of a backup: its time, a hyphen, and the number of the preceding job.
+/// True for the ID of a backup, such as `20261224T093000Z-7`: its time, and the number of the cluster's last job (a
+/// backup, verification or restore) before it. That number only rises, so it orders backups even after a wrong clock.
 pub(crate) fn is_id(name: &str) -> bool {
     let is_time = |time: &str| time.ends_with('Z') && time.bytes().all(|byte| byte.is_ascii_alphanumeric());
     (name.split_once('-')).is_some_and(|(time, number)| is_time(time) && is_number(number))
@@ -26,7 +28,8 @@ pub(crate) fn is_probe(name: &str) -> bool {
     (random.and_then(|rest| rest.strip_suffix(".tmp"))).is_some_and(|random| random.len() == 16 && is_hex(random))
 }
 
-/// The ID of the backup that has written the file at this path; `None` if it is no file of a backup.
+/// The ID of the backup that has written the file at this path; `None` if it is no file of a backup. The folder is
+/// named after the full backup that it builds on (`FULL_ID`).
 pub(crate) fn backup_of(path: &str) -> Option<&str> {
     let [cluster, full, name] = Vec::from_iter(path.split('/')).try_into().ok()?;
     let id = match finished(name).rsplit_once('.')? {

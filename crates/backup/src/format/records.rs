@@ -1,4 +1,5 @@
-//! Decodes the saved records of available buckets.
+//! Decodes the saved records of available buckets. A record is saved under a *name*: its key in the store, without the
+//! bucket's id.
 
 use bytes::Bytes;
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};

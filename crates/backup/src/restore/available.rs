@@ -1,5 +1,5 @@
-//! Loads one range of an available bucket, which is hidden until the restore ends. It loads the records of the full
-//! backup, with the changes of the later backup applied.
+//! Restores one range of key hashes of an available bucket, which is hidden until the restore ends. It loads the
+//! records of the full backup, with the changes of the later backup applied.
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
@@ -17,8 +17,9 @@ use crate::format::records::decode;
 use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, options};
 
-/// Records are read in rounds of this size. Each round is sorted into the bucket's ring order, which differs from the
-/// backup's if the bucket gets a new name. A round is large enough for several records of a partition to share a write.
+/// Records are read in rounds of this size. Each round is sorted into the order of the keys' hashes, which differs from
+/// the backup's if the bucket gets a new name. A round is large enough for several records of a partition to share a
+/// write.
 const ROUND_RECORDS: usize = 32_768;
 const ROUND_BYTES: usize = 4 << 20;
 /// The most records in one import command, and roughly its most bytes. A batch is small because a client's request may
@@ -28,6 +29,7 @@ const BATCH_BYTES: usize = 128 << 10;
 /// Enough batches to keep an idle cluster busy. While it serves clients, the node runs only a few of them at a time.
 const BATCHES_AT_ONCE: usize = 16;
 
+/// Merges the full backup's records with the later changes, both sorted by name. A change replaces its record.
 struct Merged<'a> {
     records: RecordReader<'a>,
     changes: RecordReader<'a>,

@@ -1,5 +1,6 @@
-//! The batches of writes that restore a consistent bucket: its saved pages, its saved feed and, for a moment after the
-//! backup, the feed that the live bucket still has.
+//! The batches of writes that restore a consistent bucket. First come its saved *pages* (its records), then its saved
+//! *feed* (the log of its writes) and, for a moment after the backup, the feed that the live bucket still has. With
+//! `--until`, a [`Cut`] corrects the dates in the feed, and loading stops at that moment.
 
 use std::collections::VecDeque;
 
@@ -32,7 +33,7 @@ pub(super) struct Batches<'a> {
     pub pages: RecordReader<'a>,
     worker: &'a Worker,
     feed: SavedFeed<'a>,
-    /// The backup's last mark. It is passed to the loader once the saved feed has been read.
+    /// The point of the feed at which the backup ends. It is passed to the loader once the saved feed has been read.
     last: Option<Mark>,
     live: Option<LiveFeed>,
     cut: Option<Cut>,

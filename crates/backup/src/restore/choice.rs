@@ -1,4 +1,4 @@
-//! Chooses the backup that a request to restore or verify means.
+//! Chooses the backup at the *target* (the folder or S3 bucket) that a request to restore or verify means.
 //!
 //! `latest` means the cluster's own last backup. But a cluster that replaces a lost one soon has an empty backup of its
 //! own, so `latest` is refused where another cluster's backup is more likely meant.
@@ -39,7 +39,7 @@ pub struct Backups<'a> {
 
 pub(super) struct Chosen {
     pub manifest: Manifest,
-    /// For `latest` with `--until`: the following backup, whose feed may reach the wanted moment.
+    /// For `latest` with `--until`: the following backup, whose feed (its log of writes) may reach the wanted moment.
     pub later: Option<Manifest>,
     /// True if no backup of the same cluster has a date that suggests a wrong clock.
     pub are_dates_trusted: bool,
@@ -249,6 +249,7 @@ impl<'a> Backups<'a> {
             .then_some("holds next to nothing of what an earlier cluster had")
     }
 
+    /// True if the cluster made this backup within `NEW_FOR_MS` of its first one, and before it had restored anything.
     fn is_of_a_new_cluster(&self, found: &ListedBackup) -> bool {
         let restored = self.cluster.backups().last(JobKind::Restore);
         let has_restored = restored.is_some_and(|(job, error)| error.is_none() && job.number <= number_in(&found.id));

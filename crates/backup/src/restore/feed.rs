@@ -1,5 +1,5 @@
-//! The change feed of a consistent bucket as a restore reads it: first from the backup's files, and after the backup's
-//! last mark from the live bucket.
+//! Reads the *change feed* of a consistent bucket, the log of its writes, for a restore: first from the backup's files,
+//! and from where the backup ends, from the live bucket. The records of one commit share a *revision* number.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::{Copied, Copier, Record};

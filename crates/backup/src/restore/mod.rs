@@ -1,6 +1,6 @@
 //! The tasks of a restore: create hidden buckets; load each consistent bucket, DynamoDB's tables, and each hash range
-//! of the available buckets; publish the buckets. Creating and publishing are decisions of the cluster group, which the
-//! server proposes.
+//! of the available buckets; publish the buckets. Creating and publishing are decisions of the cluster group (the Raft
+//! group that keeps the cluster's state), which the server proposes.
 
 mod available;
 mod batches;

@@ -1,4 +1,6 @@
-//! The plan of a restore, which the cluster group stores with the job, and the steps that follow from it.
+//! The plan of a restore, and the steps that follow from it. The plan is stored in the cluster's replicated state, so
+//! that any node can run a step. Buckets are loaded while they are *hidden* from clients, and *published* at the end.
+//! DynamoDB's tables all go into one consistent bucket, the *tables' bucket* or *pool*.
 
 use serde::{Deserialize, Serialize};
 use torc_core::base::limits::{SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
@@ -16,8 +18,11 @@ use crate::restore::source::Source;
 pub struct RestorePlan {
     /// The path of the backup's manifest.
     pub manifest: String,
+    /// `--unencrypted`: an unencrypted backup is accepted although the nodes have a key.
     pub takes_plain: bool,
+    /// `--until`: the moment as of which consistent buckets and tables are restored.
     pub until_ms: Option<u64>,
+    /// `--replace`: existing buckets and tables of the same names are dropped.
     pub replaces: bool,
     /// With `--users`: the backup's users that the cluster lacked when the restore was planned.
     pub users: Vec<String>,
@@ -48,11 +53,15 @@ pub(super) struct NewTables {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
+    /// Creates the hidden buckets.
     Hide,
     /// Loads the consistent bucket that has this index among the plan's buckets.
     Group(usize),
+    /// Loads DynamoDB's tables.
     NewTables,
+    /// Loads this range of key hashes of all available buckets.
     Range(usize),
+    /// Makes the loaded buckets visible under their names.
     Publish,
 }
 
@@ -128,6 +137,7 @@ impl RestorePlan {
         Ok(())
     }
 
+    /// The change that makes the hidden buckets visible, with their saved limits, and points Redis's databases at them.
     #[must_use]
     pub fn to_publish(&self, cluster: &Cluster, manifest: &Manifest) -> JobChange {
         let databases = self.databases(cluster, manifest).restorable;

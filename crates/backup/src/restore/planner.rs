@@ -1,4 +1,6 @@
-//! Plans a restore, and refuses what can't work before anything is loaded.
+//! Plans a restore, and refuses what can't work before anything is loaded. A consistent bucket can be restored as of
+//! any moment (`--until`) that its *feed*, the log of its writes, covers. A backup has the feed between two *marks*,
+//! `first` and `last`; the live bucket may have the rest.
 
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
@@ -90,6 +92,7 @@ fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) 
     let note = |(number, name)| format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
     planned.notes.extend(lost.into_iter().map(note));
     let task = |step| Task {
+        // Stage 0 creates the hidden buckets, stage 1 loads them, and stage 2 publishes them.
         stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
         progress: TaskProgress {
             records_expected: Some(records_of(step, &contents)),
@@ -101,6 +104,8 @@ fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) 
     Ok(planned)
 }
 
+/// Chooses the backup from which a bucket is read: the next one, if that continues its feed. Refuses a moment of
+/// `--until` that is known to lie outside the feed.
 fn source<'a>(
     saved: &'a SavedBucket,
     chosen: &'a Chosen,
@@ -191,6 +196,7 @@ impl PlannedRestore {
                 let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
                 return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
             }
+            // A new random `restore` number, never 0, makes the bucket refuse the contexts of the original one.
             (bucket.name, bucket.restore) = (name.as_str().into(), u64::from_le_bytes(random()) | 1);
             settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
             let settings = Binary(bucket.to_saved(&wanted));
@@ -254,6 +260,7 @@ impl PlannedRestore {
     }
 }
 
+/// How many records a step is expected to load.
 fn records_of(step: Step, contents: &[(u32, &Content)]) -> u64 {
     let (tables, buckets): (Vec<_>, Vec<_>) = contents.iter().partition(|(id, _)| *id == TABLES_BUCKET_ID.0);
     let content = |(_, content): &(u32, &Content)| sum(content.files().iter().map(|file| file.records));

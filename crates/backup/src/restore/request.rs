@@ -14,9 +14,12 @@ pub struct Request {
     /// What to restore: a bucket, `ddb.NAME` for one table, or `ddb.` for all tables; `None` for everything.
     pub bucket: Option<String>,
     pub new_name: Option<String>,
+    /// `--replace`: existing buckets and tables of the same names are dropped.
     pub replaces: bool,
     pub adds_users: bool,
+    /// `--unencrypted`: an unencrypted backup is accepted although the nodes have a key.
     pub takes_plain: bool,
+    /// `--until`: the moment as of which consistent buckets and tables are restored.
     pub until_ms: Option<u64>,
     /// A replication to use instead of the saved one.
     pub wanted: Option<Wanted>,
@@ -44,6 +47,7 @@ impl Request {
     }
 }
 
+/// The buckets of a backup that the request names. A table is read from the one bucket that holds all tables.
 pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
     let Some(name) = &request.bucket else {
         return Ok(manifest.buckets.iter().collect());
@@ -55,7 +59,7 @@ pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<
     };
     let found = manifest.buckets.iter().find(|bucket| bucket.name == own);
     let is_there = |bucket: &&SavedBucket| match (name.strip_prefix(TABLE_PREFIX), bucket.content.group()) {
-        // With `--until` an unlisted table is not refused, since the feed may have it.
+        // With `--until` an unlisted table is not refused, since it may have existed at that moment.
         (Some(table), Some(group)) if !table.is_empty() && request.until_ms.is_none() => {
             group.tables.iter().any(|known| known == table)
         }

@@ -1,4 +1,6 @@
-//! Fits a backup's settings to the cluster that restores it, and says in notes what differs from the backup.
+//! Fits a backup's settings to the cluster that restores it, and says in notes what differs from the backup. The
+//! *tables' bucket*, or *pool*, is the one consistent bucket that holds all of DynamoDB's tables, so they share its
+//! replication.
 
 use std::sync::Arc;
 

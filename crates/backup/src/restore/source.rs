@@ -1,4 +1,5 @@
-//! The saved bucket from which a restore reads.
+//! The saved bucket from which a restore reads. A consistent bucket's *feed* is the log of its writes, by which it can
+//! be restored as of a chosen moment (`--until`).
 
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::BucketId;
@@ -14,7 +15,7 @@ pub(super) struct Source {
     pub id: u32,
     /// The cluster still has the bucket, so its feed continues beyond the backup.
     pub is_live: bool,
-    /// The bucket is split, so its feed comes from several groups.
+    /// The bucket is split into several Raft groups, so its feed comes from all of them.
     #[serde(default)]
     pub is_split: bool,
 }

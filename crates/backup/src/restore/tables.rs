@@ -1,5 +1,6 @@
-//! Loads DynamoDB's tables into the tables' bucket. A first pass over the backup finds their schemas as of the wanted
-//! moment.
+//! Restores DynamoDB's tables into the *tables' bucket*, the consistent bucket that holds them all. A first pass over
+//! the backup finds their schemas as of the wanted moment. The tables are then *staged*: created and loaded unseen,
+//! until `install_tables` makes them visible.
 
 use std::collections::BTreeSet;
 
@@ -32,6 +33,7 @@ pub(super) async fn load(
     let schemas = schemas(Batches::new(worker, point, cut.clone())?).await?;
     worker.progress().records = 0;
     let all = || schemas.0.keys().map(|name| (name.clone(), name.clone())).collect();
+    // The records of each table and global index begin with two bytes of their own, which select what is loaded.
     let mut prefixes = BTreeSet::new();
     for (former, name) in tables.names.clone().unwrap_or_else(all) {
         let absent = || Error::Refused(format!("the backup has no table '{former}' as of that time"));
@@ -57,6 +59,8 @@ pub(super) async fn load(
     Batches::new(worker, point, cut)?.load(load).await
 }
 
+/// The first pass. Schemas sort before all items, so it reads only the first saved records, and then the log of
+/// changes.
 async fn schemas(mut batches: Batches<'_>) -> Result<Schemas> {
     let mut schemas = Schemas::default();
     while let Some((name, value)) = batches.pages.next_if(|name| !Schemas::end_before(name)).await? {

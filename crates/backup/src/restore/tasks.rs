@@ -1,4 +1,4 @@
-//! Runs the tasks of a restore that load records.
+//! Runs the steps of a restore that load records into the new buckets, which are hidden from clients until the end.
 
 use torc_core::base::limits::CLOCK_AHEAD_MS_MAX;
 use torc_core::base::time::Wall;
@@ -38,7 +38,7 @@ impl RestorePlan {
             }
             (Step::Range(range), _) => {
                 let manifest = worker.archive.manifest(&self.manifest, self.takes_plain).await?;
-                // A record that is later than its backup, or than the present, was stamped by a wrong clock.
+                // A record that is later than its backup, or than the present, got its timestamp from a wrong clock.
                 let began_ms = cluster.backups().job.as_ref().map_or(u64::MAX, |job| job.began_ms);
                 let saved_ms = manifest.ended_ms.saturating_add(CLOCK_AHEAD_MS_MAX);
                 let latest = Wall(saved_ms.min(began_ms).min(worker.clock.now_ms()));

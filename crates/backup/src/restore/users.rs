@@ -1,4 +1,5 @@
-//! Adds the users of a backup that the cluster lacks. Existing users stay as they are.
+//! Adds the users of a backup that the cluster lacks. Existing users stay as they are. A user's *keys* are the secrets
+//! by which it authenticates.
 
 use torc_core::access::{Change, Key, KeyHash, KeyId, User};
 use torc_core::cluster::Cluster;

@@ -1,5 +1,6 @@
-//! Saves one hash range of an available bucket, read with a strict quorum. A full backup also saves a hash of each
-//! record. A later backup compares the bucket with those hashes, and saves only what differs.
+//! Saves one hash range of an available bucket, read from a quorum of its own replicas, without fallback nodes. A full
+//! backup also saves a hash of each record. A later backup compares the bucket with those hashes, and saves only what
+//! differs.
 //!
 //! A record's name in a file is its `RecordKey` without the bucket's id, so files are in the order of the ring.
 
@@ -19,6 +20,7 @@ use crate::save::destination::Destination;
 use crate::task::record_files::{RecordReader, RecordWriter};
 use crate::task::worker::{Worker, options};
 
+/// A hash's top bits, above this many, are the number of its range.
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
 const PAGE_RECORDS: u32 = 1_000;
 
@@ -27,6 +29,7 @@ struct Walk<'a> {
     bucket: &'a Bucket,
     range: u64,
     next: Option<Bytes>,
+    /// The name of the last record that was returned.
     last: Vec<u8>,
 }
 
@@ -108,7 +111,7 @@ impl Walk<'_> {
                 &item.sort,
             );
             let name = &key.as_bytes()[size_of::<u32>()..];
-            // The head record of a Redis hash is repeated on each page that has some of its fields. Save it once.
+            // The main record of a Redis hash is repeated on each page that has some of its fields. Save it once.
             if let Some(record) = item.record.filter(|_| is_inside(key.hash64()) && *name > *self.last) {
                 name.clone_into(&mut self.last);
                 records.push((name.to_vec(), codec::encode(&record)));

@@ -1,5 +1,6 @@
-//! Chooses the *base*, the backup that a new one builds on: the last good one that the cluster group knows. A cluster
-//! whose state was rolled back knows an earlier backup, and its feed continues that one.
+//! Chooses the *base*, the backup that a new one builds on, so that it saves only changes: the last good one according
+//! to the cluster's own state. If that state was rolled back, it names an earlier backup, which is the one that the
+//! buckets' *feeds* (their logs of writes) continue.
 
 use std::cmp::Reverse;
 
@@ -82,6 +83,7 @@ async fn check_readable(archive: &Archive, path: &str) -> Result<()> {
     })
 }
 
+/// Why a backup is unfit as a base: a file is missing, or the changes since the full backup have grown too large.
 fn flaw(base: &Manifest, listing: &Listing) -> Option<String> {
     let listed_bytes = |name: &str| Some(listing.files.get(&format!("{}/{name}", base.folder()))?.bytes);
     if let Some(file) = base.files().find(|file| listed_bytes(&file.name) != Some(file.bytes)) {

@@ -1,5 +1,6 @@
-//! Saves a consistent bucket. If its change feed still reaches back to the last backup, only that feed is saved.
-//! Otherwise all its records are saved too, as pages.
+//! Saves a consistent bucket. If its *change feed*, the log of its recent writes, still reaches back to the last
+//! backup, only that feed is saved. Otherwise all its records are saved too, as *pages*. The copy ends at a *mark*, a
+//! revision of the bucket with its time. `feed_ms` is how long the bucket is to keep its feed for the next backup.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::TABLES_BUCKET_ID;
@@ -31,9 +32,11 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     });
     let [mut pages, mut feed] = [(); 2].map(|()| RecordWriter::new(to.worker, to.folder, to.id));
     let mut saved = base.cloned().unwrap_or_default();
+    // In the bucket that holds DynamoDB's tables, follow which tables exist, since the manifest lists their names.
     let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
     loop {
         let replies;
+        // The request for the mark goes through `marks::take`, which also dates it by this node's clock.
         if copier.job() == (Call::Mark { kept_ms: feed_ms }).job() {
             (saved.last, replies) = marks::take(to.worker, bucket, copier.job()).await?;
         } else {
@@ -75,6 +78,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     Ok(saved)
 }
 
+/// Applies the writes in one record of the feed to the tables' schemas.
 fn follow(schemas: &mut Schemas, record: &Record) -> Result<()> {
     let mut loader = Loader::new(Mark::default(), None);
     loader.push_feed(record).map_err(refused)?;

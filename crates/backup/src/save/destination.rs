@@ -7,6 +7,8 @@ use crate::task::worker::Worker;
 pub(super) struct Destination<'a> {
     pub worker: &'a Worker,
     pub folder: &'a str,
+    /// The ID of the backup that is being written.
     pub id: &'a str,
+    /// The earlier backup that it builds on; `None` for a full backup.
     pub base: Option<&'a Manifest>,
 }

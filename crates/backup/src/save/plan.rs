@@ -14,10 +14,11 @@ pub struct BackupPlan {
     pub is_full: bool,
     /// The id of the key that encrypts all files of the backup.
     pub key: Option<String>,
+    /// A full backup is made once the last full one is this old.
     pub full_every_ms: u64,
     /// How long old backups are kept; 0 keeps them for ever.
     pub keep_ms: u64,
-    /// How long consistent buckets are to keep their feed.
+    /// How long consistent buckets are to keep their change feed, the log of writes that the next backup saves.
     pub feed_ms: u64,
     pub bytes_per_second: u64,
     /// The ids of the consistent buckets; `available` has those of the others.
@@ -25,11 +26,16 @@ pub struct BackupPlan {
     pub available: Vec<u32>,
 }
 
+/// What a task does. The tasks of one stage may run in parallel, and the stages run in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
+    /// Chooses the earlier backup to build on.
     Choose,
+    /// Copies the consistent bucket with this id.
     Group(u32),
+    /// Copies this range of key hashes of all available buckets.
     Range(usize),
+    /// Writes the manifest, which lists all files.
     Manifest,
     Verify,
 }

@@ -1,4 +1,6 @@
-//! Runs the tasks of a backup.
+//! Runs the tasks of a backup, which together are its *job*. The first chooses the *base*, the earlier backup to build
+//! on. The copying tasks (stage 1) each save a consistent bucket or a hash range of the available ones, and list their
+//! files in an *index*. The next task merges the indexes into the *manifest*, and the last one verifies the backup.
 
 use std::collections::BTreeMap;
 
@@ -175,6 +177,7 @@ impl BackupPlan {
         archive.put_manifest(&manifest).await
     }
 
+    /// Reads the backup back, marks it as verified unless it lacks a bucket, and deletes expired backups.
     async fn conclude(&self, to: &Destination<'_>, cluster: &Cluster, now_ms: u64) -> Result<()> {
         let (archive, stem) = (&to.worker.archive, format!("{}/{}", to.folder, to.id));
         let manifest = archive.manifest(&format!("{stem}.manifest"), false).await?;

@@ -1,5 +1,5 @@
-//! The client of a target: the same requests for a folder and for S3. Paths are relative to the target. Every request
-//! has a timeout, so it ends even if a mount hangs.
+//! The client of a *target*, the place where backups are kept: the same requests for a folder and for S3. Paths are
+//! relative to the target. Every request has a timeout, so it ends even if a mount hangs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +65,7 @@ impl TargetClient {
         }
     }
 
-    /// The files that probes have left. S3 returns only the first page of them.
+    /// The files that probes (tests of the access to the target) have left. S3 returns only the first page of them.
     pub(crate) async fn probes(&self) -> RequestResult<Vec<Entry>> {
         match &self.backend {
             Backend::Folder(folder) => self.in_folder(folder, "", |folder, _| folder.probes()).await,

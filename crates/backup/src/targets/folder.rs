@@ -1,4 +1,4 @@
-//! A folder as the target. All calls block.
+//! A local or mounted folder as the *target*, the place where backups are kept. All calls block.
 //!
 //! Writing a file never creates a folder: after an unmount, that would put the rest of a backup on the node's own disk.
 //! If the target folder is group-writable, its group gets access to everything created in it, whatever the umask, so

@@ -1,4 +1,4 @@
-//! What a request to a target returns, whatever kind of target it is.
+//! What a request to a *target* (the folder or S3 bucket that keeps backups) returns, whichever kind it is.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Takes a mark of a consistent bucket's change feed, and dates it.
+//! Takes a *mark* of a consistent bucket: its current revision and time, up to which a backup or a restore reads the
+//! bucket's log of writes. The mark's date is checked against this node's clock.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::Mark;
@@ -13,8 +14,9 @@ use crate::task::worker::{Worker, refused};
 /// waited for a leader.
 const CALL_MS_MAX: u64 = 1_000;
 
-/// Runs a job that asks for a mark. In a bucket that may be split, dates never go back, so they stay in the future
-/// after a clock was ahead. In that case this node's date is saved with the mark too.
+/// Sends `job`, a request for a mark, to the bucket's leader. In a bucket that may be split into several Raft groups,
+/// dates never go back, so they stay in the future after a clock was ahead. In that case this node's date is saved with
+/// the mark too.
 pub(crate) async fn take(worker: &Worker, bucket: BucketId, job: Job) -> Result<(SavedMark, Replies)> {
     let asked_ms = worker.clock.now_ms();
     let replies = worker.call_feed(bucket, job).await?;

@@ -12,7 +12,7 @@ use crate::task::worker::Worker;
 
 /// A file ends once it has this many bytes. A task holds a few files in memory.
 const FILE_BYTES: usize = 8 << 20;
-/// The most records in a file, since a name has at least 8 bytes. Without this bound a planted file could unpack to
+/// The most records in a file, since a name has at least 8 bytes. Without this bound a forged file could unpack to
 /// gigabytes of empty records.
 const RECORDS_MAX: u64 = FILE_BYTES as u64 / 8;
 const UPLOADS_MAX: usize = 2;

@@ -1,4 +1,6 @@
-//! What a task works with: the archive, a channel to its node, a rate limit and its progress.
+//! What a task of a backup, a verification or a restore works with: the archive of backups, a channel to its node, a
+//! rate limit and its progress. A *job* here is one request to a consistent bucket's leader. A *bulk* request yields to
+//! those of clients.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,8 +24,8 @@ const RECORD_BYTES: u64 = 100;
 const BURST: Duration = Duration::from_millis(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const TIMEOUT_MS: u32 = 10_000;
-/// A writing job of at least this size is taken to load records, and runs as a bulk request. The job for a mark writes
-/// too, but is short, and must not be throttled.
+/// A writing job of at least this size is taken to load records, and runs as a bulk request. The job that marks the end
+/// of a backup in a bucket's change feed (its log of writes) writes too, but is short, and must not be throttled.
 const LOAD_BYTES_MIN: usize = 1 << 10;
 
 /// A command for the node, and where its outcome goes.
@@ -38,6 +40,7 @@ pub struct Worker {
     node: mpsc::UnboundedSender<Ask>,
     /// 0 for no limit.
     bytes_per_second: u64,
+    /// The instant until which the work done so far has used up the rate limit.
     paid_until: Mutex<Instant>,
 }
 

@@ -1,4 +1,7 @@
-//! The cut: which records of a feed lie before the moment of `--until`.
+//! The *cut* of a point-in-time restore: which records of a consistent bucket's *feed*, the log of its writes, lie
+//! before the moment of `--until`. The loader stops by the records' dates, which wrong clocks may have written, so a
+//! cut corrects them (`mod.rs` says how). A *mark* is a point in the feed: a revision with its times. A bucket is
+//! *whole* if it is one Raft group, and *split* if it is several.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::{Call, Mark, Record};
@@ -36,6 +39,7 @@ impl Cut {
             last.clock_ms = Some(manifest.ended_ms);
         }
         let found = if source.is_split {
+            // The live bucket is not asked if the backup's last mark is after the moment, and not in the future.
             let is_enough = (until_ms..=worker.clock.now_ms() + SKEW_MS_MAX).contains(&last.date_ms());
             let live = match source.live().filter(|_| !is_enough) {
                 Some(bucket) => live_mark(worker, bucket).await.map(Some),
@@ -58,6 +62,7 @@ impl Cut {
                 records.iter().for_each(|record| timeline.on_record(record));
             }
             timeline.on_mark(&last);
+            // Read on in the live bucket. Its failure matters only if the moment can't be placed without it.
             if let Some(bucket) = source.live().filter(|_| !timeline.has_the_moment())
                 && let Err(error) = follow(&mut timeline, worker, saved, bucket).await
                 && timeline.cut(worker.clock.now_ms()).is_err()
@@ -84,6 +89,7 @@ impl Cut {
         }
     }
 
+    /// A mark with its date corrected in the same way.
     pub(in crate::restore) fn dated(&self, mark: &SavedMark) -> Mark {
         let wall_ms = match self {
             Self::Whole(cut) => cut.date_at(mark.revision, mark.time_ms),
@@ -93,6 +99,7 @@ impl Cut {
     }
 }
 
+/// Adds the live bucket's feed since the backup to the timeline, up to the present.
 async fn follow(timeline: &mut Timeline, worker: &Worker, saved: &SavedGroup, bucket: BucketId) -> Result<()> {
     let mut feed = LiveFeed::after(saved, bucket);
     while let Some(records) = feed.next(worker).await? {

@@ -1,10 +1,11 @@
-//! Finds the moment of `--until` in a split bucket. Its feed is not ordered by time, so each change is judged by its
-//! own date.
+//! Finds the moment of `--until` in a bucket of several Raft groups. Its *feed* (its log of writes) is not ordered by
+//! time, so each change is judged by its own *date*, the leader's wall clock. An *offset* is a date minus the group's
+//! own clock, which never steps. A *mark* is a point in the feed with both times.
 //!
-//! In a split bucket dates never go back: after a clock was ahead they stay in the future, and while one is behind they
-//! stand still. A mark before the moment and one after it bound each group's offset, and a date outside these bounds is
-//! replaced. Replaced dates may be out of order. So a change is also left out if an earlier one in its slots is, and
-//! the parts of a transaction stay together.
+//! Here dates never go back: after a clock was ahead they stay in the future, and while one is behind they stand still.
+//! A mark before the moment and one after it bound each group's offset, and a date outside these bounds is replaced.
+//! Replaced dates may be out of order. So a change is also left out if an earlier one in its hash slots is, and the
+//! parts of a transaction stay together.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +71,7 @@ impl SplitCut {
         Ok(cut)
     }
 
+    /// The mark's date, corrected if its offset lies outside the bounds.
     pub(super) fn date_of_mark(&self, mark: &SavedMark) -> u64 {
         let highest_ms = (self.ceiling.as_ref()).map_or(LATE, |end| date(mark.time_ms, offset_of(end)));
         if mark.date_ms() > highest_ms.saturating_add(SKEW_MS_MAX) {
@@ -92,6 +94,7 @@ impl SplitCut {
         }
     }
 
+    /// The date that a change gets: one up to the moment if it is to be loaded, and otherwise `LATE`.
     fn judge(&mut self, change: &[&mut Record]) -> u64 {
         let (revision, wall_ms) = (change[0].position.revision, change[0].wall_ms);
         if revision <= self.early_to {
@@ -138,6 +141,7 @@ impl SplitCut {
         self.raised(wall_ms, times().min().unwrap_or(0))
     }
 
+    /// The date, raised to the earliest that `floor` allows if it is clearly below that.
     fn raised(&self, date_ms: u64, time_ms: u64) -> u64 {
         let lowest_ms = self.floor.map_or(0, |floor| date(time_ms, floor));
         if lowest_ms > date_ms.saturating_add(JITTER_MS) {

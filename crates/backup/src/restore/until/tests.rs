@@ -1,5 +1,6 @@
-//! Tests with feeds that were written under wrong clocks. Times are in seconds, and a correct date is the group's time
-//! plus `RIGHT`.
+//! Tests of a restore to a moment (`--until`), with feeds (logs of writes) that were written under wrong clocks. A
+//! record has a *date* by the wall clock and a *time* by its Raft group's own clock, both in seconds here. A correct
+//! date is the time plus `RIGHT`. A *mark* is a point in the feed with both.
 
 use torc_txn::feed::{Position, Record, put_write};
 
@@ -22,7 +23,8 @@ fn mark(revision: u64, time: u64, date: u64) -> SavedMark {
     }
 }
 
-/// A mark whose date is held in the future.
+/// A mark whose date is stuck a day ahead, because dates never go back after a clock was ahead. It also has the right
+/// date of the node that saved it.
 fn held(revision: u64, time: u64) -> SavedMark {
     SavedMark {
         clock_ms: Some((RIGHT + time) * 1_000),

@@ -1,5 +1,6 @@
-//! Finds the moment of `--until` in a bucket of one group. Its feed is ordered by time, so a restore stops at one
-//! record.
+//! Finds the moment of `--until` in a bucket of one Raft group. Its *feed* (its log of writes) is ordered by time, so a
+//! restore stops at one record. A record's *date* is the leader's wall clock, and its *offset* is the date minus the
+//! group's own clock, which never steps. A *mark* is a point in the feed with both times.
 //!
 //! The feed is divided into *runs* of equal offset: a new run begins where the group was down, or a clock has stepped.
 //! The moment is looked up in the run whose dates span it. If there is none, the runs of wrong clocks borrow the offset
@@ -14,11 +15,13 @@ use crate::task::clock::SKEW_MS_MAX;
 /// Bounds the memory for runs. Beyond it, all later records join the last run.
 const RUNS_MAX: usize = 1 << 16;
 
+/// Collects the runs of a feed, from its records and marks in order.
 pub(super) struct Timeline {
     until_ms: u64,
     /// Never empty.
     runs: Vec<Run>,
-    /// The revision of the backup's first mark. The feed up to it only completes the pages, and is always loaded.
+    /// The revision of the backup's first mark. The feed up to it only completes the copy of the bucket's records, and
+    /// is always loaded.
     first_revision: u64,
     last_wall_ms: u64,
     /// How far the moment may lie after the last run.
@@ -138,6 +141,7 @@ impl Timeline {
         (0..self.runs.len()).any(|at| self.holds(at))
     }
 
+    /// Decides where the restore stops, or on which side of the feed the moment lies.
     pub(super) fn cut(&self, now_ms: u64) -> Result<WholeCut, Outside> {
         // A clock that has stepped back shows some dates twice. The latest clock is most likely the right one.
         let latest = self.runs[self.runs.len() - 1].offset();
@@ -164,6 +168,7 @@ impl Timeline {
         Ok(WholeCut { late_from, ..cut })
     }
 
+    /// True if the dates of the run with this index span the moment.
     fn holds(&self, at: usize) -> bool {
         let run = &self.runs[at];
         let has_begun = run.early.is_some() || (at > 0 && date(self.start_ms(at), run.offset()) <= self.until_ms);
@@ -184,6 +189,7 @@ impl Timeline {
         at.checked_sub(1).map_or(self.runs[0].first, |at| self.runs[at].last)
     }
 
+    /// A cut somewhere in the run with this index, whose records are dated with `offset`.
     fn cut_in(&self, at: usize, offset: i128) -> WholeCut {
         WholeCut {
             until_ms: self.until_ms,

@@ -1,4 +1,4 @@
-//! The requests of a target, as calls of `object_store`.
+//! Lists, reads, writes and deletes the files of backups in an S3 bucket, by calls of `object_store`.
 
 use std::time::Duration;
 

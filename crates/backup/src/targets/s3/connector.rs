@@ -26,6 +26,7 @@ use crate::targets::s3::silence::IdleTimeoutStream;
 
 /// The timeout for connecting to each of a host's addresses.
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
+/// The advice in errors about a certificate that is not trusted.
 const TRUST: &str = "put the certificate of its CA into `backup.ca_file`";
 
 #[derive(Clone, Debug)]
