@@ -4,6 +4,7 @@ use crate::protocol::error::Result;
 use crate::protocol::table_names::is_table_name;
 use crate::validation::messages::{self, Rule};
 
+/// The account id in all ARNs that Torc makes.
 pub(crate) const ACCOUNT: &str = "000000000000";
 
 pub(crate) fn of_table(region: &str, table: &str) -> String {

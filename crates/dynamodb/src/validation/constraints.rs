@@ -1,4 +1,6 @@
-//! Finds the constraints of the API model that a request violates. Its JSON types have been checked before.
+//! Finds the constraints (lengths, ranges, patterns, required members) of AWS's API model that a request violates. Its
+//! JSON types have been checked before. A *member* is a field of an object, and its *shape* is its type with its
+//! constraints.
 
 use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, TABLE_NAME_BYTES_MAX};
 use crate::protocol::json::Json;
@@ -18,8 +20,9 @@ pub(super) struct Violation {
     pub member: &'static str,
     /// The path as the request spells it: `KeySchema.1.member.KeyType`.
     pub path: String,
-    /// The path with lower-case initials: `keySchema.1.member.keyType`.
+    /// The path as AWS's Java classes spell it, with lower-case initials: `keySchema.1.member.keyType`.
     pub java_path: String,
+    /// The offending value, as the error quotes it.
     pub value: String,
 }
 

@@ -1,4 +1,5 @@
-//! Formats a value of the request for an error to quote. A long value is cut short, but keeps its closing brackets.
+//! Formats a value of the request for an error to quote. A long value is cut short, but keeps its closing brackets. AWS
+//! quotes most values as Java's `toString` prints them, and some as JSON.
 
 use crate::protocol::json::Json;
 use crate::protocol::messages::{QUOTE_BYTES_MAX, excerpt};

@@ -1,4 +1,8 @@
-//! The inputs of the operations on items.
+//! The *inputs* (request fields, with their types and constraints) of DynamoDB's operations on items. Members are in
+//! the order in which AWS lists their errors.
+//!
+//! Each input names the validator of AWS whose errors it imitates. `Plain` reports all violations together. `Read`,
+//! `Write` and `Update` report one kind of violation at a time, in slightly different words (`shapes.rs`).
 
 use crate::validation::shapes::Shape::{
     self, AttributeName, AttributeValue, Blob, Bool, Choice, Integer, List, Map, Name, NameOrArn, Structure, Tables,

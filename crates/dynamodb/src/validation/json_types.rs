@@ -1,5 +1,5 @@
 //! Checks that a request's JSON has the types of the API model. The first mistake in the order of the request is
-//! reported.
+//! reported, in the words of AWS's Java parser. A *shape* is the type that the model gives a value.
 
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
@@ -8,6 +8,7 @@ use crate::validation::messages;
 use crate::validation::shapes::{Member, Shape};
 use crate::value::messages::not_base64;
 
+/// The Java package of AWS's classes, which its errors name.
 const PACKAGE: &str = "com.amazonaws.dynamodb.v20120810";
 
 /// Whether a value is a member of a structure or an element of a collection. AWS words the error differently for each.

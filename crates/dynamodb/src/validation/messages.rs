@@ -84,6 +84,7 @@ pub(crate) fn violation_at(path: &str, rule: &Rule) -> String {
     format!("Value at '{path}' failed to satisfy constraint: {rule}")
 }
 
+/// AWS's text lists `UPDATE_NEW` for `UPDATED_NEW`, and in the next function `ALL` for `AND`.
 pub(crate) fn unknown_return_values() -> String {
     let rule = Rule::OneOf(&["ALL_OLD", "UPDATED_OLD", "ALL_NEW", "UPDATE_NEW", "NONE"]);
     format!("Failed to satisfy constraint: {rule}")

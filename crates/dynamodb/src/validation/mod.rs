@@ -1,5 +1,6 @@
-//! Validates a request against the API's model of its operation: first the types of the JSON, then the table's name,
-//! then the other constraints. Unknown and null members are ignored. Checking a valid request allocates nothing.
+//! Validates a request against the *model* of its operation, which is AWS's description of its members (fields), their
+//! types and their constraints: first the types of the JSON, then the table's name, then the other constraints. Unknown
+//! and null members are ignored. Checking a valid request allocates nothing.
 
 pub(crate) mod arn;
 mod constraints;

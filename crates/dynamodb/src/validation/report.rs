@@ -1,4 +1,6 @@
-//! Chooses which of a request's violations its error reports, and in which words.
+//! Chooses which of a request's violations of the API's constraints its error reports, and in which words, so that the
+//! error is AWS's. AWS has an older way of reporting (`Plain` and `Table`), which lists violations together, and a
+//! newer one for most operations on items (`Read`, `Write` and `Update`), which reports one kind at a time.
 
 use crate::protocol::error::{Error, Result};
 use crate::validation::constraints::Violation;
@@ -48,6 +50,7 @@ fn step(violation: &Violation) -> Step {
     }
 }
 
+/// The error of the newer validator. `first` is a violation of the earliest step that has any.
 fn newer(validator: Validator, first: &Violation, all: &[Violation]) -> Error {
     let of_its_step = all.iter().filter(|violation| step(violation) == step(first));
     let text = match step(first) {

@@ -1,4 +1,5 @@
-//! The types in which the API model is written: inputs, their members, and the shapes of those.
+//! The types in which AWS's model of the DynamoDB API is written down here. An operation's *input* is the JSON object
+//! of its request, a *member* is a field of an object, and a *shape* is a member's type with its constraints.
 
 pub(super) struct Input {
     pub operation: &'static str,

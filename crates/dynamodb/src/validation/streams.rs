@@ -1,4 +1,5 @@
-//! The inputs of the operations of DynamoDB Streams.
+//! The *inputs* (request fields, with their types and constraints) of the operations of DynamoDB Streams. `Plain` says
+//! that an error reports all violations together.
 
 use crate::validation::shapes::Shape::{self, Choice, Integer, Name, Structure, Text};
 use crate::validation::shapes::Validator::Plain;

@@ -1,5 +1,8 @@
-//! The inputs of the operations on tables and on the service. Replicas and vector indexes are refused whatever they
-//! hold, so their members are left out.
+//! The *inputs* (request fields, with their types and constraints) of DynamoDB's operations on tables and on the
+//! service. Replicas and vector indexes are refused whatever they hold, so their members are left out.
+//!
+//! Each input names the validator of AWS whose errors it imitates. `Plain` reports all violations together. `Table`
+//! does too, unless `TableName` is missing or invalid: then it reports only that.
 
 use crate::validation::shapes::Shape::{
     self, Bool, Choice, Hexadecimal, Integer, List, Long, Name, NameOrArn, Structure, Text, Time,

@@ -1,4 +1,4 @@
-//! The model's checks, with AWS's texts.
+//! Tests that invalid requests get exactly the error texts that AWS gives.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
