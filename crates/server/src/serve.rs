@@ -44,7 +44,8 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
         return Ok(report(&problems, &warnings, as_json));
     }
     let config = config?;
-    // Before the log is opened, which may lie in the directory. Plain `--rebuild` is for damage, and this is none.
+    // A directory in an old format is refused before the log is opened, which may lie in it. Only `--rebuild=always`
+    // overrides this: plain `--rebuild` is for damage, and an old format is none.
     if let Some(problem) = migration(&config).filter(|_| args.rebuild != Some(Rebuild::Always)) {
         anyhow::bail!("{problem}");
     }

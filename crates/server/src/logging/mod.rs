@@ -96,7 +96,7 @@ pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> 
         }
     };
     std::panic::set_hook(Box::new(|panic| {
-        // The store or the interpreter makes an error of it, and says so.
+        // The store and the script interpreter catch some panics and report them as errors. Those don't end the node.
         if torc_store::is_guarded() || torc_scripts::is_guarded() {
             return;
         }

@@ -7,8 +7,8 @@ use torc_core::available::hinted_handoff::HintLimits;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, HINTS_BYTES_MAX};
 use torc_host::config::{Config, LimitsConfig};
 
-/// The budget's part of the 150 MiB. The rest is for the program, its threads, the store's buffers, and what the
-/// allocator keeps.
+/// The part of the 150 MiB that is divided here. The rest is for the program, its threads, the store's buffers, and
+/// what the allocator keeps.
 const POOL_BYTES_MIN: usize = 96 << 20;
 /// Clients always get this much: enough for the largest value or batch.
 const CLIENTS_BYTES_MIN: usize = 20 << 20;
@@ -22,6 +22,7 @@ const CONNECTIONS_BYTES_MIN: usize = 64 << 20;
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     memory_max: usize,
+    /// The bytes that are divided: `POOL_BYTES_MIN`, and the eighth of `memory_max` that the store leaves.
     pool: usize,
     connection_bytes: usize,
     limits: LimitsConfig,

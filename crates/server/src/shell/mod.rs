@@ -1,6 +1,7 @@
-//! The shell: the IO around a node's core. The node's thread owns the peer sockets and drives the core; the store has
-//! threads of its own. Clients are served by the node's thread or by shards on their own threads. A socket's owner
-//! decodes all that has arrived and writes all of a turn's replies with one call. The core is stepped once per input.
+//! The shell: the IO around a node's core, which is a state machine without any. The *node's thread* (the main one)
+//! owns the peer sockets and steps the core, once per input; the store has threads of its own. Clients are served by
+//! *shards*: threads with a share of the connections each, of which the node's thread is the first. A *turn* is one run
+//! of a task between two waits: a socket's owner decodes all that has arrived, and writes all replies with one call.
 //!
 //! Start reading at `lifecycle/start.rs`, which wires the parts together. `Cargo.toml` lists their layers.
 

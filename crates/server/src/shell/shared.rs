@@ -1,5 +1,5 @@
-//! State shared by all threads of a node. It is immutable except for the ring, the topology, counters, the peers' time,
-//! the client list and the shutdown stage.
+//! State shared by all threads of a node. It is immutable except for the ring (the cluster's current state), the
+//! topology that Redis clients are told, counters, the peers' time, the client list and the shutdown stage.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -46,7 +46,7 @@ pub struct SharedState {
     pub id: NodeId,
     /// The configuration as it was read at start-up.
     pub config: Config,
-    /// The keys that seal contexts and cursors.
+    /// The keys that sign the contexts (version vectors) and cursors given to clients, so that forged ones are noticed.
     pub seals: Seals,
     pub security: Arc<Security>,
     pub clock: Clock,
@@ -58,7 +58,7 @@ pub struct SharedState {
     pub key_counts: KeyCounts,
     pub dynamodb: DynamoDbMeasures,
     pub slow: SlowRequests,
-    /// The node's host names, if only its own machine can reach it.
+    /// The node's host names, if only its own machine can reach it. HTTP requests for other hosts are then refused.
     pub local_names: Option<Vec<String>>,
     /// When the process began to serve.
     pub started: Instant,

@@ -1,8 +1,9 @@
 //! `torc rollout`: replaces the outdated pods of a StatefulSet whose update strategy is `OnDelete`.
 //!
-//! Kubernetes's own rolling update can't ask `may-stop`, and under the policy `Parallel` it stops a pod while another
-//! is down. This program runs in a pod of its own, so that it also upgrades nodes of earlier releases, and nodes that
-//! can't start. It stores nothing: each round begins with what the API server has.
+//! Kubernetes's own rolling update can't ask `torc cluster may-stop` whether the quorums can spare a node, and under
+//! the policy `Parallel` it stops a pod while another is down. This program runs in a pod of its own, so that it also
+//! upgrades nodes of earlier releases, and nodes that can't start. It stores nothing: each round begins with what the
+//! API server has.
 
 mod plan;
 mod probe;
@@ -29,7 +30,8 @@ use plan::{CONTAINER, Pod, Step};
 use report::{Reporter, RolloutState};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Each question starts a process in a pod, and leaves a line in the audit log of Kubernetes.
+/// The pause after `may-stop` has refused all pods. Each run of it starts a process in a pod, and leaves a line in the
+/// audit log of Kubernetes.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(5);
 /// The annotation of the StatefulSet that `--checksum` is compared with.
 const CHECKSUM: &str = "checksum/spec";

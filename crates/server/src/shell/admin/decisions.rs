@@ -1,4 +1,5 @@
-//! Proposals to the cluster group: proposes a command, and waits until it is decided and the other nodes know of it.
+//! Proposals to the cluster group, the Raft group that decides on members, buckets and users. A request proposes a
+//! command, and waits until it is decided and the other nodes know of it.
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
-//! Buckets listed in the configuration: creates them, and maintains `DIR/buckets`, the [`BucketHistory`] that says
-//! which of them are new. A node without a list maintains the file too, since it may be given one later.
+//! Buckets listed in the configuration: creates them, and maintains `DIR/buckets`. That file is the [`BucketHistory`],
+//! the names of all buckets that this node has seen, so that a listed bucket that an operator has dropped is not
+//! created again. A node without a list maintains the file too, since it may be given one later.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -20,6 +21,7 @@ const FILE: &str = "buckets";
 /// The retry interval: a proposal may get lost.
 const PROPOSE_EVERY: Duration = Duration::from_millis(250);
 
+/// The JSON in the file: the cluster's id, and the fields of [`BucketHistory`].
 #[derive(Serialize, Deserialize)]
 struct Stored {
     cluster: u64,

@@ -1,4 +1,5 @@
-//! Cluster administration: operators' orders, the planner on the leader, and the information that both need.
+//! Cluster administration: operators' requests to change members, buckets and users, and the planner, which decides
+//! where partitions move. All changes go through the cluster group, the Raft group that holds the cluster's state.
 
 pub mod decisions;
 mod listed_buckets;

@@ -1,5 +1,5 @@
-//! Operators' orders: each becomes a command against this node's view of the cluster, and is proposed to the cluster
-//! group.
+//! Operators' orders to change members, buckets or databases. Each becomes a command against this node's view of the
+//! cluster, and is proposed to the cluster group, the Raft group that decides such changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +24,7 @@ static PLANNER: Semaphore = Semaphore::const_new(1);
 /// Changes are proposed one at a time: each would make the others stale.
 static PROPOSER: Semaphore = Semaphore::const_new(1);
 
+/// Carries out an order and returns its HTTP reply. The `Plan` orders only show what would happen.
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
     let rate = shell.engine.borrow().node().move_bytes_per_second();

@@ -1,4 +1,5 @@
-//! Drives the core's planner while this node leads the cluster group. Plans are computed off the node's thread.
+//! Drives the core's planner, which decides how partitions move between nodes, while this node leads the cluster group
+//! (the Raft group that holds the cluster's state). Plans are slow to compute, so that happens on another thread.
 
 use std::rc::Rc;
 use std::time::Duration;

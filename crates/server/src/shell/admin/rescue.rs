@@ -1,4 +1,5 @@
-//! Rescue after the loss of a majority: first the cluster group, if it needs it, then the consistent buckets that do.
+//! Rescue: on an operator's order, a Raft group that has lost its majority for good is founded anew from the survivors.
+//! The cluster group (which decides on members and buckets) comes first, then the groups of consistent buckets.
 
 use std::fmt;
 use std::sync::Arc;
@@ -128,6 +129,7 @@ async fn stopped_groups(shell: &Shell) -> Vec<Stopped> {
         poll_replica_status(shell).await;
         let engine = shell.engine.borrow();
         let node = engine.node();
+        // A verdict may still change if a reachable replica has yet to report, or the group may yet elect a leader.
         let (verdicts, is_open) = (verdicts(node), |why: &NoRescue| match why {
             NoRescue::Unheard(id) => node.is_reachable(*id),
             NoRescue::NotNeeded => true,

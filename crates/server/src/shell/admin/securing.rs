@@ -1,5 +1,5 @@
-//! Securing a cluster: by `torc cluster secure`, or automatically at a node that is alone. Also a node's report of how
-//! it is protected.
+//! Securing a cluster, which gives it a certificate authority for clients and lets it have users: by `torc cluster
+//! secure`, or automatically at a node that is alone. Also a node's report of how it is protected.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -22,6 +22,7 @@ use crate::shell::state::Shell;
 /// cluster state.
 const TRY_EVERY: Duration = Duration::from_millis(20);
 
+/// Whether the link to a member uses TLS, and that member insists on it. For this node itself, its settings answer.
 fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
     let config = &shell.shared.config;
     if node == shell.shared.id {
@@ -31,6 +32,7 @@ fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
     shell.engine.borrow().links.security(node)
 }
 
+/// Lists the members, each with what keeps it from being secured, if anything does.
 pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
     let ring = shell.shared.ring();
     let cluster = ring.cluster();

@@ -73,6 +73,7 @@ fn access(shell: &Shell) -> Result<Arc<Access>, access::Refusal> {
     access.cloned().ok_or(access::Refusal::NotSecured)
 }
 
+/// Makes a change that adds a key: the given password, or else a random one, which only this reply ever shows.
 async fn with_new_key(
     shell: &Shell,
     name: &str,
@@ -138,6 +139,7 @@ pub async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem>
     Err(undecided("users were changed at another node at the same time"))
 }
 
+/// The names of the other members that are not known to have applied this revision of the users.
 fn unaware(shell: &Shell, revision: u64) -> Vec<String> {
     let engine = shell.engine.borrow();
     let node = engine.node();

@@ -1,4 +1,5 @@
-//! The autoscaler's executors: pass its order to whatever starts and stops machines.
+//! The autoscaler's executors: a shell command, a webhook or Kubernetes. They are given its order, which says how many
+//! nodes should run and which have been removed, and start or stop machines accordingly.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Seek};

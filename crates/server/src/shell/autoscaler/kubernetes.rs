@@ -52,6 +52,7 @@ impl StatefulSet {
     }
 
     /// Deletes a pod's volume claim. False, and nothing is deleted, while the pod is there or is about to come back.
+    /// True also if there is no such claim, or the name is not one of this StatefulSet's pods.
     pub async fn delete_claim(&self, pod: &str) -> anyhow::Result<bool> {
         let number = ordinal(pod).filter(|number| pod == format!("{}-{number}", self.name));
         let Some(number) = number else { return Ok(true) };

@@ -1,4 +1,6 @@
-//! The autoscaler's driver: runs it, and reports on it in the log, the status and the metrics.
+//! Runs the autoscaler, which decides from the load how many nodes the cluster should have, and reports on it in the
+//! log, the status and the metrics. Its decision is an *order*, which an *executor* (a command, a webhook or
+//! Kubernetes) carries out by starting or stopping machines.
 
 mod executor;
 mod kubernetes;

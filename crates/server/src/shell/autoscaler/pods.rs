@@ -1,6 +1,6 @@
-//! What the autoscaler does besides its orders when it owns a StatefulSet. Every founder and member gets a pod, a
-//! cluster above `scaling.max` drains down to it, and the volume of a node that has handed everything over is deleted.
-//! A node that was removed keeps its volume, which may hold the last copy of a record.
+//! The upkeep of a StatefulSet that the autoscaler owns. Every founding node and member gets a pod, a cluster above
+//! `scaling.max` drains down to it, and the volume of a node that has handed all its data over is deleted. A node that
+//! was removed without that keeps its volume, which may hold the last copy of a record.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

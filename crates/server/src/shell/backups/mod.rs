@@ -1,4 +1,6 @@
-//! A node's part in backups and restores: it begins those that are due, and does what `Job::duty` tells it.
+//! A node's part in backups, verifications and restores. Each is a *job* in the cluster's replicated state, one at a
+//! time, and consists of tasks that nodes claim and run. This module begins the backups that are due, and does what
+//! `Job::duty` tells this node to do next. The *target* is the folder or S3 bucket that holds the backups.
 
 mod requests;
 mod tasks;
@@ -60,6 +62,7 @@ pub async fn drive(shell: Rc<Shell>) {
 async fn follow(shell: &Shell, begun: &Job) {
     let settings = requests::fingerprint(shell).await.unwrap_or_else(|problem| {
         tracing::warn!(why = problem.message, "this node takes no part in the job");
+        // Any fingerprint but the job's own keeps this node from claiming its tasks.
         !begun.settings
     });
     let (mut rings, mut seen, mut seen_at) = (shell.shared.rings(), Vec::new(), Instant::now());
@@ -90,8 +93,8 @@ async fn follow(shell: &Shell, begun: &Job) {
     }
 }
 
-/// Cleans up after a failed restore. Its hidden buckets are dropped when the job ends, but its DynamoDB tables lie in
-/// the tables' bucket, so one node must delete them.
+/// Cleans up after a failed restore. The hidden buckets that it has loaded into are dropped when the job ends, but its
+/// DynamoDB tables lie in the bucket that all tables share, so one node must delete them.
 async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
     let has_tables = serde_json::from_slice::<restore::Plan>(&job.plan).is_ok_and(|plan| plan.has_tables());
     let has_failed =
@@ -133,6 +136,7 @@ fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
     cluster.backups().job.as_ref().filter(|job| job.number == number)
 }
 
+/// True if this node is the one to clean up after a failed job: the first reachable one that has worked on it.
 fn is_cleaner(shell: &Shell, ended: &Job) -> bool {
     let (engine, own) = (shell.engine.borrow(), shell.shared.id);
     ended.cleaner(|node| node != own && !engine.node().is_reachable(node)) == Some(own)

@@ -1,4 +1,5 @@
-//! Operators' requests about backups and restores.
+//! Operators' requests about backups and restores. Some only read the target, the folder or S3 bucket that holds the
+//! backups. The others begin or cancel a job: the one backup, verification or restore that a cluster runs at a time.
 
 use std::sync::Arc;
 
@@ -298,6 +299,7 @@ async fn shown(shell: &Shell, is_it: impl Fn(&BackupJob) -> bool) -> Result<Back
     found.ok_or_else(|| undecided("it was decided, but this node does not have the job now"))
 }
 
+/// A hash of this node's backup target and key. Only nodes whose hash equals a job's work on that job.
 pub(super) async fn fingerprint(shell: &Shell) -> Result<u64, Problem> {
     with_settings(shell, archive::fingerprint).await
 }

@@ -1,4 +1,5 @@
-//! Runs one task of a job, and tells the cluster group of its progress and its end.
+//! Runs one task of a job (a backup, a verification or a restore), and reports its progress and its end to the cluster
+//! group, the Raft group that keeps the job's state. A restore loads into hidden buckets and publishes them at the end.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -26,6 +27,7 @@ const REPORT_EVERY: Duration = Duration::from_secs(2);
 #[derive(Serialize, Deserialize)]
 pub(super) struct Verification {
     pub manifest: String,
+    /// Accept a backup that is not encrypted.
     pub takes_plain: bool,
     pub bytes_per_second: u64,
 }
@@ -33,6 +35,7 @@ pub(super) struct Verification {
 struct Task<'a> {
     shell: &'a Shell,
     job: &'a Job,
+    /// The task's index in the job.
     at: usize,
     progress: Arc<Mutex<TaskProgress>>,
 }
@@ -61,6 +64,8 @@ pub(super) async fn run(shell: &Shell, cluster: &Arc<Cluster>, number: u64, at: 
 }
 
 impl Task<'_> {
+    /// Does the work and proposes its result until `run` drops this future. The last task, or one that fails, ends the
+    /// job.
     async fn work_and_tell(&self, cluster: &Arc<Cluster>) {
         let (shell, number) = (self.shell, self.job.number);
         let reports = async {
@@ -79,6 +84,7 @@ impl Task<'_> {
             other => other.err(),
         };
         propose(shell, number, self.report(None));
+        // The next backup must not build on damaged files.
         if matches!(error, Some(Error::Damaged { .. })) {
             drop(self.decide(|_| JobChange::NeedFull).await);
         }
@@ -143,6 +149,7 @@ impl Task<'_> {
         Ok(Bytes::new())
     }
 
+    /// Creates the hidden buckets that a restore loads into, and the bucket of DynamoDB's tables if it needs that.
     async fn hide(&self, plan: &restore::Plan) -> Result<()> {
         for settings in plan.settings() {
             self.decide(move |cluster| restore::Plan::to_hide(cluster, settings.clone()))
@@ -170,6 +177,7 @@ impl Task<'_> {
         Ok(())
     }
 
+    /// Ends a restore: makes the hidden buckets and tables visible, then applies the remaining settings and the users.
     async fn publish(&self, plan: restore::Plan) -> Result<()> {
         let (shell, number, (path, takes_plain)) =
             (self.shell, self.job.number, (plan.manifest.clone(), plan.takes_plain));

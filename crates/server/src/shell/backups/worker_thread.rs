@@ -1,4 +1,5 @@
-//! Runs work on the backup target on a low-priority thread, and passes the work's commands to the core.
+//! Runs work on the backup target (a folder or S3) on a low-priority thread. The work's reads and writes of records
+//! come back to the node's thread, and are passed to the core like those of clients.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

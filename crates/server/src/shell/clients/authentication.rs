@@ -1,5 +1,6 @@
-//! Authentication of one client connection. It begins unauthenticated, with ten seconds to show a key. It then acts as
-//! that key's user for as long as the key and its grants last.
+//! Authentication of one client connection. It begins unauthenticated, with ten seconds to show a key (a user's
+//! secret). It then acts as that user until the key or one of the user's grants (rights such as `write:carts`) is
+//! revoked.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -17,6 +18,7 @@ use crate::shell::security::audit::Refusal;
 use crate::shell::security::insecure_clients::{Connected, Kind};
 
 const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(10);
+/// The most connections that may wait to show a key. A further one closes an older one.
 const UNAUTHENTICATED_MAX: usize = 1_024;
 
 /// The part of a [`Client`] that says who it is.

@@ -1,5 +1,5 @@
-//! A client connection, as its shard sees it: its state, the outcomes on their way to it, its share of the memory
-//! budget, and whether it must be closed.
+//! A client connection, as the thread that serves it (its shard) sees it: its state, the outcomes of its commands, its
+//! share of the memory budget, and whether it must be closed. Timeouts are counted in *rounds* of one second.
 //!
 //! ```text
 //!          first byte              whole request            answer               all is read
@@ -77,6 +77,7 @@ pub struct Client {
     address: SocketAddr,
     outcomes: RefCell<Vec<(Ticket, Outcome)>>,
     waker: RefCell<Option<Waker>>,
+    /// The task has ended its turn and waits, so news must wake it.
     sleeps: Cell<bool>,
     state: Cell<State>,
     /// Timeout rounds since the connection entered its state or last made progress.
@@ -152,7 +153,7 @@ impl Client {
         .await
     }
 
-    /// Runs one turn of the connection's task; outcomes and endings wake it for the next.
+    /// Runs one turn, which is one poll, of the connection's task. Outcomes and endings wake it for the next.
     pub fn turn<T>(&self, context: &mut Context<'_>, turn: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
         self.sleeps.set(false);
         let polled = turn(context);
@@ -292,7 +293,8 @@ impl Client {
         self.share.clients.max()
     }
 
-    /// Counts a round. If the connection has exceeded its state's timeout, ends it and returns that state.
+    /// Counts a round. If the connection has exceeded its state's timeout, ends it and returns that state. `is_short`
+    /// says that memory is short, which shortens the timeouts of connections that hold much.
     pub fn pass_round(&self, clients: &Clients, is_short: bool) -> Option<State> {
         let rounds = self.rounds.get() + 1;
         self.rounds.set(rounds);

@@ -1,5 +1,5 @@
-//! Client connections of all protocols: the connection limit, their assignment to shards, the client list, their memory
-//! budget and their timeouts. Nothing else bounds any of these.
+//! Client connections of all protocols: the connection limit, their assignment to shards (the threads that serve them),
+//! the client list, their memory budget and their timeouts. Nothing else bounds any of these.
 
 mod authentication;
 mod client;
@@ -44,7 +44,7 @@ pub struct Clients {
     pub channels: Arc<Channels>,
     /// The state that the RESP frontend shares between connections. It also has the request counts of all protocols.
     pub resp: Arc<Shared>,
-    /// By shard, the subscribers that are behind and wait for their turn.
+    /// For each shard, the line in which subscribers with many undelivered messages wait to write them.
     pub behind: Box<[Turns]>,
     /// How many clients wait in a blocking command.
     pub blocked: AtomicU64,

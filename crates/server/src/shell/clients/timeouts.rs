@@ -1,4 +1,4 @@
-//! Client timeouts: how long a connection may stay in each state. Time is counted in rounds, in each of which a shard
+//! Client timeouts: how long a connection may stay in each state. Time is counted in rounds, in each of which a thread
 //! checks all its connections. So a node that was itself stalled does not blame its clients, and a request costs no
 //! clock read.
 

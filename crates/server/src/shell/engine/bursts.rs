@@ -1,6 +1,6 @@
-//! Batching: inputs that follow one another without a pause form a burst. Their messages and commits go out together
-//! when it ends, with one write per peer and one sync. A lightly loaded node never waits for more input; a busy one
-//! spreads those costs over many clients.
+//! Batching: inputs to the core that follow one another without a pause form a burst. Their messages and commits go out
+//! together when it ends, with one write per peer and one sync. A lightly loaded node never waits for more input; a
+//! busy one spreads those costs over many clients.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -17,8 +17,7 @@ use crate::shell::system::clock::Clock;
 /// A burst ends after this many microseconds even if inputs keep coming.
 const BURST_US_MAX: u64 = 2_000;
 
-/// Inputs that a task of the node's thread hands to the core before other tasks have their turn: a few milliseconds'
-/// work.
+/// The most inputs that a task hands to the core before it yields to other tasks: a few milliseconds' work.
 pub const TURN_INPUTS_MAX: usize = 256;
 
 #[derive(Debug, Default)]

@@ -1,4 +1,5 @@
-//! The cluster group's decisions as they reach this node: wakes the requests that wait for them, and logs them.
+//! The decisions of the cluster group (the Raft group that decides on members, buckets and users) as they reach this
+//! node: wakes the requests that wait for them, and logs them.
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ pub struct Decisions {
 }
 
 impl Decisions {
+    /// Registers a wait for the group's verdict on a command. The caller proposes the command itself.
     pub fn expect(&mut self, command: Command) -> oneshot::Receiver<Verdict> {
         self.awaited.retain(|(_, sender)| !sender.is_closed());
         let (sender, receiver) = oneshot::channel();

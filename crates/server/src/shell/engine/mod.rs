@@ -1,5 +1,9 @@
-//! The engine: feeds inputs to the core and carries out its effects. Everything here runs on the node's thread, which
-//! is that of the first shard.
+//! The engine: feeds inputs to the core, the node's state machine without IO, and carries out its effects, such as
+//! messages, store operations and replies. Everything here runs on one thread, "the node's thread".
+//!
+//! A *turn* is one run of a task on that thread between two waits; its inputs share one reading of the clocks. A
+//! *burst* is a series of inputs without a pause, whose messages and commits go out together (`bursts.rs`). The *ring*
+//! is the cluster's current state: members, buckets, and which nodes hold each partition.
 
 pub mod bursts;
 pub mod completions;
@@ -66,17 +70,21 @@ pub struct Engine {
     /// Messages for this node's subscribers.
     pub pubsub: Rc<DeliveryQueue>,
     remote_clients: RemoteClients,
+    /// The core's effects that are not carried out yet.
     out: Outbox,
+    /// Replies that the store gave without waiting, to be fed back to the core.
     answered_at_once: VecDeque<(Token, StoreReply)>,
     /// Failures of messages that a full queue refused, to be fed back to the core.
     unsent: VecDeque<Input>,
     waiters: Slab<Waiting>,
     clock: Clock,
     now: Now,
+    /// Requests that take this long are logged; 0 logs none.
     slow_us: u64,
     /// The part of the clients' memory budget that reads have taken.
     share: MemoryShare,
     budget: Budget,
+    /// When the clients' memory budget is to be recomputed next.
     budget_at: Time,
     /// The inputs whose messages and commits have not left yet.
     pub burst: Rc<Burst>,
@@ -335,7 +343,7 @@ impl Engine {
         self.step(Input::Propose(Box::new(command)));
     }
 
-    /// Hands the core a newer snapshot that a dialled node has sent.
+    /// Hands the core a newer snapshot of the cluster's state, which a peer has sent in its handshake.
     pub fn snapshot(&mut self, snapshot: Box<Snapshot>) {
         self.begin_turn();
         self.step(Input::Snapshot(snapshot));
@@ -426,7 +434,8 @@ impl Engine {
         self.waiters.len()
     }
 
-    /// Stops the core. The clean-shutdown marker is written only if nothing was in flight.
+    /// Stops the core. Only if nothing was in flight is the clean-shutdown marker written, and returned. Without it the
+    /// next start is like one after a crash.
     ///
     /// # Errors
     /// If the store fails.
@@ -489,7 +498,9 @@ impl Engine {
         self.shared.set_ring(ring);
     }
 
-    /// Queues a message. If the queue is full, whoever waits for it is notified, here or at the peer.
+    /// Queues a message. If a peer's queue is full, whoever waits for the message is notified: the core is told that
+    /// its request is unsent or its reply lost, and a node that has forwarded a command is told that the outcome is
+    /// unknown.
     fn send(&mut self, to: &[NodeId], envelope: &Envelope) {
         for node in self.links.send_guarded(to, envelope, self.node.group().cluster()) {
             if let Message::ReadReply(reply) = &envelope.message {

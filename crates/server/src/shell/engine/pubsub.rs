@@ -1,11 +1,11 @@
-//! The pub/sub delivery queue: messages from jobs and other nodes, on their way to this node's subscribers. Pattern
-//! matching may be slow and must not block the node's thread, so what exceeds a turn's work waits here, in order. A
-//! message that has waited through too much matching skips it, so subscribers of its channel don't wait for patterns
-//! indefinitely.
+//! The pub/sub delivery queue: messages from scripts, transactions and other nodes, on their way to this node's
+//! subscribers. Pattern matching may be slow and must not block the core's thread, so one turn (a run between two
+//! yields) does a bounded number of steps, and the rest waits here, in order. A message that has waited through too
+//! much matching skips it, so subscribers of its channel don't wait for patterns indefinitely.
 //!
 //! Messages also wait here while subscribers catch up, like a client that publishes a lot. But their sources feel no
-//! backpressure, so a nearly full queue skips that wait: subscribers that can't keep up are closed, and the others lose
-//! nothing.
+//! backpressure, so a queue that is half full skips that wait: subscribers that can't keep up are closed, and the
+//! others lose nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -31,6 +31,7 @@ const WAITING_BYTES_MAX: usize = 64 << 20;
 
 pub struct DeliveryQueue {
     clients: Arc<Clients>,
+    /// The steps that this turn has taken so far.
     steps: Cell<usize>,
     /// Bytes delivered to lagging subscribers since the queue last waited for them.
     lead_bytes: Cell<usize>,
@@ -43,6 +44,7 @@ pub struct DeliveryQueue {
     waiting: RefCell<VecDeque<Waiting>>,
     waiting_bytes: Cell<usize>,
     wake: Notify,
+    /// Notified while the queue is more than half full, which ends a wait for subscribers.
     crowded: Notify,
 }
 

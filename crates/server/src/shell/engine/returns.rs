@@ -1,4 +1,5 @@
-//! The return path of outcomes from the node's thread to a shard on another thread.
+//! The return path of commands' outcomes from the core's thread to a shard, another thread that serves clients. A
+//! *slot* is the number under which the shard remembers who waits for an outcome.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ pub struct SlotOutcome {
 #[derive(Debug)]
 pub struct Returns {
     clients: Arc<Clients>,
+    /// The outcomes gathered since the last hand-over.
     turn: TurnBatch<SlotOutcome>,
     /// The engine's number for each slot whose command blocks.
     blocked: RefCell<BTreeMap<u32, u32>>,
@@ -52,7 +54,7 @@ impl Returns {
         self.turn.push(SlotOutcome { slot, outcome, share });
     }
 
-    /// Hands over the outcomes of each turn, for ever.
+    /// Moves the gathered outcomes to the shard's queue in batches, for ever.
     pub async fn hand_over(&self, to: &BatchQueue<SlotOutcome>) {
         self.turn.hand_over(to).await;
     }

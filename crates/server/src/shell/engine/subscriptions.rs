@@ -1,6 +1,6 @@
-//! Replication of the subscription registry: passes this node's subscriptions and connections to the core, and what the
-//! core learns about the other nodes' to all shards. It also keeps the topology that Sentinel and Cluster clients are
-//! told.
+//! Keeps the cluster-wide list of Redis subscriptions and connections (the roster) current: passes this node's changes
+//! to the core, which sends them to the peers, and applies the peers' changes. It also keeps the topology that Sentinel
+//! and Cluster clients are told.
 
 use std::cell::RefCell;
 use std::sync::Arc;

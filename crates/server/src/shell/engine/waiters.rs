@@ -20,9 +20,9 @@ use crate::shell::engine::returns::Returns;
 /// Where an outcome goes.
 #[derive(Debug)]
 pub enum Waiter {
-    /// To a client's connection on this thread, which may have ended.
+    /// To a client's connection on this thread, which may have ended. The ticket tells it which command is answered.
     Client(Rc<Client>, Ticket),
-    /// To the waiter in a slot of another shard.
+    /// To another thread that serves clients (a shard), which remembers the waiter under the number `slot`.
     Shard {
         returns: Rc<Returns>,
         slot: u32,
@@ -94,7 +94,7 @@ pub struct Subject {
     pub client_id: Option<ClientRequestId>,
     /// How many commands the request has.
     pub commands: usize,
-    /// The language of the request's job, in a consistent bucket.
+    /// For a call to a consistent bucket, whose commands it carries: Redis's or DynamoDB's.
     pub language: Option<LanguageId>,
 }
 

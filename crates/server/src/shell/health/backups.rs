@@ -1,4 +1,5 @@
-//! Findings about backups: this node's settings, the schedule, and the last jobs.
+//! Findings (problems shown to operators, with remedies) about backups: this node's settings, the target that holds the
+//! backups, the schedule, and the last backup and verification.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Findings about members, groups and changes, as this node sees them.
+//! Findings (problems shown to operators, with remedies) about members, Raft groups and changes of membership, as this
+//! node sees them.
 
 use torc_core::cluster::Phase;
 use torc_core::gossip::liveness::Liveness;
@@ -112,6 +113,7 @@ fn check_group(group: &BucketGroupView, report: &mut Report) {
     report.add_worded(warning, finding.about("bucket", &group.bucket));
 }
 
+/// Reports a node that is alone although `join` names others, and a cluster with fewer nodes than replicas.
 fn check_size(shell: &Shell, report: &mut Report) {
     let ring = shell.shared.ring();
     let is_alone = ring.members().len() == 1;

@@ -1,5 +1,5 @@
-//! The task that reads the node's counters every second, for the findings that follow from how they rise: failing
-//! requests, shed load, damage, dropped log lines.
+//! The task that reads the node's counters every second. From how they rise follow some findings (problems shown to
+//! operators): failing requests, shed load, damage, dropped log lines.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use crate::shell::measures::trends::Reading;
 use crate::shell::state::Shell;
 
 const READ_EVERY: Duration = Duration::from_secs(1);
+/// A request that takes longer counts as slow.
 const SLOW_US: u64 = 100_000;
 /// The operations that count for the finding about slow requests. The duration of the others grows with their data.
 const TIMED: [Operation; 6] = [

@@ -1,4 +1,5 @@
-//! Findings about this node's disk, its records and the background work on them.
+//! Findings (problems shown to operators, with remedies) about this node's disk, its records and the background work on
+//! them, such as the scrub, which reads and verifies everything on disk.
 
 use torc_core::access::{Need, Rights, allows};
 use torc_core::base::limits::CONTEXT_ENTRIES_MAX;
@@ -59,6 +60,7 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
     }
 }
 
+/// Reports a key whose context, the version vector of its writes, has outgrown its bound.
 fn check_contexts(shell: &Shell, rights: &Rights, report: &mut Report) {
     let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
     let Some(long) = engine.node().long_context() else {

@@ -1,6 +1,6 @@
-//! The findings about a disk that is full, nearly full or slow.
+//! The findings (problems shown to operators, with remedies) about a disk that is full, nearly full or slow.
 //!
-//! The shell does not refuse writes itself. The store compares the free space with `free_space_min`, and reports a
+//! The server does not refuse writes itself. The store compares the free space with `free_space_min`, and reports a
 //! [`DiskSpace`]. `Engine::store_health` logs the change and passes it to the core. While space is scarce, the core
 //! refuses clients' values but lets deletes and repair pass; once it is gone, nothing is written.
 
@@ -25,6 +25,7 @@ pub fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
         DiskSpace::Gone => "nothing is written",
     };
     let full = |lacking: &str| table::DISK_FULL.found(format!("{lacking}: {still_passes}"));
+    // The disk lacks space, or the store can't write for another reason, or memory buckets have outgrown their share.
     report.add(if free < needed {
         let (free, needed) = (free >> 20, needed >> 20);
         full(&format!("{free} MiB are free on the disk, and {needed} MiB are needed"))

@@ -1,4 +1,6 @@
-//! A node's findings: what is wrong with it and its cluster now. Their kinds are in `torc_frontends::findings`.
+//! A node's findings. A *finding* is something that is wrong with the node or its cluster now, with its cause and its
+//! remedy. `/v1/status`, the metrics and `torc doctor` show them. `torc_frontends::findings` has the table of all
+//! kinds.
 //!
 //! Most findings are derived from the node's state when somebody asks. Those about counters and the backup target come
 //! from periodic tasks.

@@ -1,4 +1,6 @@
-//! Findings about the groups of split buckets. Only a group's leader knows that it is too large, or not reconciled.
+//! Findings (problems shown to operators) about split buckets: consistent buckets whose 16,384 slots, or classes of
+//! keys, are shared out among several Raft groups. Only a group's leader knows that it is too large, or that after a
+//! forced recovery it waits to be reconciled: to agree with the other groups on their shared records.
 
 use indicatif::HumanBytes;
 use torc_core::base::id::NodeId;
@@ -27,6 +29,7 @@ pub(super) fn findings(node: &Node) -> Vec<Finding> {
     node.groups().iter().filter_map(found).collect()
 }
 
+/// Why a group serves no client, can't split, or can't finish being split off; `None` if all is well.
 fn obstacle(group: &GroupView, liveness: &LivenessView, ring: &Ring) -> Option<(&'static Kind, String)> {
     if group.awaits_reconciling {
         let why = "serves no client until it has been reconciled with the other groups";
@@ -52,6 +55,7 @@ fn obstacle(group: &GroupView, liveness: &LivenessView, ring: &Ring) -> Option<(
             let why = format!("has {size}, and can't split: a cluster may have {GROUPS_MAX} groups");
             Some((&table::SPLIT_BLOCKED, why))
         }
+        // The remaining cases concern a new group that is still getting its records from the one that splits.
         None if !group.is_filling => None,
         None if !group.is_founded && !away.is_empty() => {
             Some((&table::SPLIT_BLOCKED, format!("can't be split off without {away}")))

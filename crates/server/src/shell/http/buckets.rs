@@ -1,5 +1,6 @@
-//! `GET /v1/buckets`, and `GET /v1/buckets/ddb.NAME`. Buckets come from the catalog. DynamoDB's tables are listed by a
-//! call to the tables' bucket.
+//! `GET /v1/buckets`, and `GET /v1/buckets/ddb.NAME`. Buckets come from the catalog in the cluster's state. DynamoDB's
+//! tables are not in it: they all lie in one consistent bucket, the *tables' bucket* (`pool` in the API), which must be
+//! asked for them.
 
 use std::rc::Rc;
 
@@ -21,6 +22,7 @@ use crate::shell::shards::Shard;
 /// How long a listing waits for the tables' bucket. It is short, because operators list buckets when something is down.
 const TABLES_WAIT_MS: u32 = 2_000;
 
+/// The JSON with which the tables' bucket lists its tables and indexes.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Inventory {

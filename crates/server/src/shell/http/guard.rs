@@ -1,4 +1,5 @@
-//! What a secured node does with an HTTP request before it reads the body: it asks for TLS, a key and a grant.
+//! What a secured node does with an HTTP request before it reads the body: it asks for TLS, for a user's key, and for
+//! the grant (a right such as `write:carts`) that the route needs.
 
 use http::Method;
 use http::request::Parts;
@@ -33,6 +34,8 @@ pub fn action(head: &Parts) -> String {
     }
 }
 
+/// Decides from a request's head who sends it, and whether it may go on.
+///
 /// # Errors
 /// 401 or 403. The refusal is in the audit log.
 pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) -> Result<Passed, Problem> {

@@ -197,6 +197,7 @@ async fn answer_guarded(shard: &Shard, client: &Rc<Client>, head: &Parts, body: 
     response
 }
 
+/// Reads the body of a request that has passed the access checks, and answers it.
 async fn answer_own(
     shard: &Shard,
     client: &Rc<Client>,

@@ -1,5 +1,8 @@
-//! Serves a watch. A watcher that is up to date gets its events from its shard's hub, which reads the feed once for
-//! all. One that is behind, or reads too slowly, leaves the hub and reads the feed at its own pace. So no queue grows.
+//! Serves a watch: a stream of server-sent events with the changes of a consistent bucket. They come from the bucket's
+//! *feed*, its log of changes, which is ordered by revision and written only while somebody keeps it on.
+//!
+//! A watcher that is up to date gets its events from its thread's *hub*, which reads the feed once for all. One that is
+//! behind, or reads too slowly, leaves the hub and reads the feed at its own pace. So no queue grows.
 
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -77,6 +80,8 @@ async fn beginning(calls: &Calls, opening: Opening, start: Start) -> Result<u64,
         }
         Start::Event(revision) => Ok(revision),
         Start::Revision(revision) => {
+            // If the bucket has several Raft groups, a change made after the client's read may have a lower revision
+            // than that read showed. A checkpoint says how far back to start so as to miss none.
             if let Some(from) = opening.checkpoint.start_for(revision) {
                 return Ok(from);
             }

@@ -58,7 +58,8 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     allocator::tune(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
     let security = Security::start(&config)?;
-    // Bind before opening the store: a start that fails for a port in use must not cost an actor epoch.
+    // Bind before opening the store. A start that fails after that counts as a crash, and the node must then write
+    // under a new identity (an actor epoch), which adds an entry to the version vectors of the keys that it writes.
     let mut ports = Ports::bind(&config)?;
     let completions = Arc::new(Completions::default());
     let mut opened = open_store::open(&config, &completions, rebuild)?;

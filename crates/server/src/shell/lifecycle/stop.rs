@@ -48,6 +48,7 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     let clients = &shell.shared.clients;
     shell.shared.enter(Stage::Draining);
     let began = Instant::now();
+    // The deadlines of the steps: the peers know of the stop, clients are done, commits are done, links are closed.
     let [others_know, clients_go, commits_end, connections_end] =
         [2, 6, 8, 10].map(|tenths| began + time_max * tenths / 10);
     let engine = || shell.engine.borrow_mut();

@@ -1,4 +1,6 @@
-//! Peer links: which peers are connected, their send queues with backpressure, and injected network faults.
+//! Links, this node's one connection to each peer: which peers are connected, their send queues with backpressure, and
+//! injected network faults. While a peer's queue is long, its reads are *postponed*, since their replies would add to
+//! it.
 
 pub mod outgoing;
 
@@ -22,13 +24,13 @@ use outgoing::Outgoing;
 const LONG_ANSWER_BYTES: usize = 16 << 10;
 /// The most reads of one peer that may be postponed, which is as many as it ever has in flight.
 const POSTPONED_MAX: usize = 16_384;
-/// How long a read may be postponed. Its coordinator has moved on to other replicas by then, and an envelope this old
-/// still carries a session token that its sender accepts (`SESSION_ROTATION_MS` is a minute).
+/// How long a read may be postponed. Its coordinator has moved on to other replicas by then. It is also far below the
+/// minute after which the sender renews the session token that the read carries (`SESSION_ROTATION_MS`).
 const POSTPONED_MS_MAX: u64 = 1_000;
 /// Outcomes of forwarded commands up to this size are always queued, like acknowledgements.
 const SHORT_OUTCOME_BYTES: usize = 1 << 10;
 
-/// A consistent bucket's message counts as large from this size.
+/// A consistent bucket's message counts as large from this size. One such message may wait beyond a queue's limit.
 const LARGE_FRAME_BYTES: usize = 4 << 20;
 
 /// The longest buffer that is kept for encoding the next message.
@@ -224,7 +226,8 @@ impl Links {
         self.links.values().any(|link| link.outgoing.is_some())
     }
 
-    /// The same as [`Self::send`], but a message with secrets of the cluster is dropped where a link is not fit for it.
+    /// Like [`Self::send`], but a message with secrets of the cluster goes only over TLS, to peers that take nothing
+    /// else. For other peers it is dropped.
     #[must_use]
     pub fn send_guarded(&mut self, to: &[NodeId], envelope: &Envelope, cluster: &Cluster) -> SmallVec<[NodeId; 3]> {
         if !envelope.message.has_secrets(cluster) {

@@ -20,7 +20,7 @@ struct Lane {
     bytes: usize,
 }
 
-/// How far a connection has come in ending.
+/// Whether the connection is ending, and how.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum End {
     #[default]
@@ -31,7 +31,7 @@ enum End {
     GivenUp,
 }
 
-/// A burst's messages accumulate here and go out in one write, the urgent ones first.
+/// The frames that wait to be sent to one peer. They accumulate here and go out in one write, the urgent ones first.
 #[derive(Debug, Default)]
 pub struct Outgoing {
     lanes: RefCell<[Lane; Urgency::COUNT]>,

@@ -59,7 +59,8 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
     }
 }
 
-/// Opens the DynamoDB and memcached ports, and returns their addresses. A port that stays closed becomes a finding.
+/// Opens the DynamoDB and memcached ports, and returns their addresses. A port that stays closed is reported in the
+/// node's status.
 pub fn open_later_ports(shell: &Shell, listeners: &mut Listeners) -> [Option<String>; 2] {
     let closed_ports = &mut shell.health.borrow_mut().closed_ports;
     listeners.open_later_ports(&shell.shared.config, shell.shared.ring().cluster(), closed_ports)
@@ -81,6 +82,8 @@ async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
     }
 }
 
+/// Waits until this node has handed over all its data and is about to be removed. If that is so already, as after a
+/// removal that did not come, it must first cease to be so.
 async fn becomes_dismissible(shell: &Shell) {
     let id = shell.shared.id;
     let is_dismissible = || {

@@ -1,4 +1,5 @@
-//! Metrics of DynamoDB's operations. Clients' threads count them, since only they know a job's operation and tables.
+//! Metrics of DynamoDB's operations. The threads that serve clients count them, since the core sees only a compiled
+//! call, and knows neither its operation nor its tables.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -41,6 +42,8 @@ impl DynamoDbMeasures {
         self.counts().operation(name, response);
     }
 
+    /// Counts a request for its operation and for each table in `needs`. A table gets a series only once a response
+    /// proves that it exists, and loses it when it is gone.
     pub fn answered(&self, operation: &'static str, needs: &[Need], response: &Response, began: Time, now: Time) {
         let mut counts = self.counts();
         let took_us = now.0.saturating_sub(began.0);

@@ -99,7 +99,7 @@ impl RequestMeasures {
     }
 }
 
-/// The name of [`Notice::Diverged`], from whose count a finding follows.
+/// The name under which [`Notice::Diverged`] is counted. The health checks look its count up.
 pub const DIVERGED: &str = "diverged";
 
 fn notice_name(notice: &Notice) -> &'static str {

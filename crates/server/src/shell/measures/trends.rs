@@ -1,4 +1,5 @@
-//! Turns readings of the counters, one a second, into findings such as failing requests or shed load.
+//! Turns readings of the counters, one a second, into findings: problems that are shown to operators, such as failing
+//! requests or shed load. `table` has the kinds of findings, each with its severity and its remedy.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,15 +21,20 @@ const REFUSED_HANDSHAKES_MIN: u64 = 3;
 pub struct Reading {
     pub requests: u64,
     pub failed: u64,
+    /// Requests of the kinds that should always be fast, such as the read or write of one key.
     pub timed: u64,
+    /// Those of `timed` that took over 100 ms.
     pub slow: u64,
+    /// Requests turned away for overload.
     pub shed: u64,
     pub connections_refused: u64,
     pub access_refused: u64,
     pub disk_errors: u64,
     pub damaged: u64,
+    /// How often members of a Raft group were found to disagree on what is committed.
     pub diverged: u64,
     pub context_entries_pruned: u64,
+    /// Records of change feeds and streams that were dropped for lack of disk space.
     pub changes_dropped: u64,
     pub log_lines_dropped: u64,
     /// Clients that have refused the certificate since the last successful TLS handshake.

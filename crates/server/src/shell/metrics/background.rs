@@ -1,4 +1,9 @@
 //! Metrics of the background work that keeps replicas complete and in sync, one function for each kind.
+//!
+//! A *hint* is a write that this node keeps for a replica that it can't reach. A node *stamps* a write when it gives it
+//! its version; as a fallback, one that holds no replica of the key does so. The *scrub* reads and verifies everything
+//! on disk, and the *sweep* deletes expired keys of consistent buckets. Metric names are stable, so some use other
+//! words than the code: `signed` is stamped, `mended` is repaired, and `reaped` is collected by tombstone GC.
 
 use torc_core::base::time::Time;
 use torc_core::node::Node;
@@ -221,6 +226,7 @@ fn rebuilds(node: &Node, exposition: &mut Exposition) {
     );
 }
 
+/// The rate limit of each kind of work, and whether it is paused.
 fn paces(node: &Node, exposition: &mut Exposition) {
     let works = |value: fn(&Pace) -> f64| {
         let of = move |work: Work| {
@@ -248,6 +254,7 @@ fn paces(node: &Node, exposition: &mut Exposition) {
     );
 }
 
+/// Whether background work slows down for the sake of clients, and the delays that make it do so.
 fn feedback(node: &Node, now: Time, exposition: &mut Exposition) {
     let controller = &node.background().controller;
     exposition.gauge(

@@ -1,4 +1,5 @@
-//! Metrics of the cluster group and of partitions that move.
+//! Metrics of the cluster group (the Raft group that decides on members and buckets) and of partitions that move
+//! between nodes.
 
 use torc_core::cluster::Phase;
 use torc_core::node::Node;

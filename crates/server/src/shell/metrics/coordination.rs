@@ -1,4 +1,8 @@
 //! Metrics of the requests that the core coordinates, and of the node as a whole.
+//!
+//! To *stamp* a write is to give it its version; the metric calls a second stamping a `remint`. A *context* is a key's
+//! version vector. Its entries name a node and an *actor epoch*, the identity under which that node writes between two
+//! crashes.
 
 use torc_core::node::Node;
 

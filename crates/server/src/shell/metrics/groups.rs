@@ -1,10 +1,12 @@
-//! Metrics of the consistent buckets' Raft groups, by bucket, at the nodes that hold a replica.
+//! Metrics of the consistent buckets' Raft groups, by bucket, at the nodes that hold a replica. A *split* bucket has
+//! several groups, each with a range of slots (classes of keys), which the label `first_slot` tells apart.
 
 use torc_core::cluster::group_view::{GroupView, MemberView};
 use torc_core::node::Node;
 
 use crate::shell::measures::exposition::Exposition;
 
+/// Reads one value from a group and from this node's replica of it (`copy`).
 type Measure = fn(&GroupView, MemberView, &Node) -> u64;
 
 #[rustfmt::skip]

@@ -1,4 +1,5 @@
-//! Metrics of queues, load shedding and each peer's replies.
+//! Metrics of queues, load shedding and each peer's replies. A peer's *circuit* is a circuit breaker for reads: while
+//! it is open, reads avoid that peer.
 
 use torc_core::gossip::liveness::Liveness;
 use torc_core::site::admission::ShedReason;

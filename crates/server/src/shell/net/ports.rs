@@ -1,4 +1,5 @@
-//! Where a node listens: the peer port, the table of client ports, and the admin socket.
+//! Where a node listens: the peer port, the client ports, and the admin socket, a Unix socket at which root and the
+//! node's own account need no key. Each port lies at a fixed offset from the configured base port.
 
 use std::cell::Cell;
 use std::fs::Permissions;
@@ -40,7 +41,7 @@ pub enum Protocol {
 const CLIENT_PORTS: [(u16, Protocol); 2] = [(HTTP_PORT, Protocol::Http), (RESP_PORT, Protocol::Resp)];
 
 pub struct Ports {
-    /// `None` at a node that has only a password.
+    /// `None` at a node that is secured only by a password: that can't protect links, so the node stays alone.
     pub peers: Option<TcpListener>,
     pub clients: Listeners,
 }

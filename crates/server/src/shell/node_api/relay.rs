@@ -1,4 +1,5 @@
-//! `?node=NAME`: a GET about one node travels to it over the link, with the rights of the client that has asked.
+//! `?node=NAME`: a GET about one node, such as its status, can be sent to any member. That member relays it over the
+//! connection between the two nodes, with the rights of the client that has asked, and relays the answer back.
 
 use std::rc::Rc;
 use std::time::Duration;

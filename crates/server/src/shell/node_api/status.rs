@@ -234,6 +234,7 @@ pub fn status(shell: &Shell, rights: &Rights) -> StatusView {
     }
 }
 
+/// The peers for which the rebuild of this node's replica of a bucket waits, each with the reason.
 fn waits_for(shell: &Shell, node: &Node, bucket: BucketId) -> Vec<WaitView> {
     let lacking = node.rebuild_waits_for(bucket).into_iter();
     let views = lacking.map(|(peer, lack)| WaitView {

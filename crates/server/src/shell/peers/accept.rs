@@ -1,4 +1,5 @@
-//! The peer port's accept loop: a member answers the handshakes of other members and of joining nodes.
+//! The peer port's accept loop: a member answers the handshakes of other members and of joining nodes. The core's join
+//! gate judges each caller's hello (its description of itself), and gives a [`JoinDecision`].
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -32,6 +33,7 @@ pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
     }
 }
 
+/// Makes one caller's handshake. If the connection becomes the link to a member, runs it until it ends.
 async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket: TcpStream) -> anyhow::Result<()> {
     let (caller, call) = inbound.hello(socket, &membership.policy()).await?;
     let (shell, origin) = (&membership.shell, inbound.origin());
@@ -55,6 +57,7 @@ async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket:
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
     }
     membership.meet(&caller);
+    // The caller knows a newer state of the cluster, so `dial::seek` is to call it back.
     if verdict == JoinDecision::Ahead {
         let ring = caller.standing.map(|standing| standing.ring);
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
@@ -81,6 +84,7 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     drop(timeout(DECISION_TIME_MAX, decided).await);
 }
 
+/// The reply for a verdict. A caller that an injected fault cuts off is told no news.
 fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello, link: LinkSecurity) -> Reply {
     let engine = membership.shell.engine.borrow();
     let (node, own) = (engine.node(), membership.hello(None));

@@ -1,5 +1,6 @@
 //! Bootstrap, before there is a core: a node whose store knows no cluster founds or joins one, and saves its first
-//! snapshot.
+//! snapshot of the cluster's state. It calls all known addresses in rounds, and [`Bootstrap`] decides from their
+//! replies.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -155,6 +156,7 @@ async fn find_cluster(
     let (began, mut told, mut told_at) = (Instant::now(), String::new(), Instant::now());
     let mut pause = ROUND_PAUSE_MIN;
     loop {
+        // A member that has called in search of a peer is asked too: this node may be that peer, without its disk.
         let seeker = bootstrap.borrow().seeker().and_then(peer_address);
         let mut addresses = listed.clone();
         addresses.extend(seeker.filter(|address| !listed.contains(address)));

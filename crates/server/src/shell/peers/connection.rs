@@ -78,6 +78,7 @@ async fn read(
         while hand_over(shell, node, &decoder, &mut buffer)? {
             yield_now().await;
         }
+        // A long message may take a while to arrive, so the core is told that the peer is sending.
         if heard.get() >= reported + Duration::from_millis(ARRIVING_MS) {
             reported = heard.get();
             let mut engine = shell.engine.borrow_mut();

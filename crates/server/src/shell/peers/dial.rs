@@ -1,4 +1,5 @@
-//! Dialling: a member calls each peer to which it has no link, and any node that may know where a missing peer is.
+//! Dialling: a member calls each peer to which it has no link (a lasting connection), and any node that may know where
+//! a missing peer is. A reply may bring a newer ring, which is the cluster's state with the members' addresses.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,8 +28,8 @@ const SEEK_EVERY: Duration = Duration::from_secs(1);
 enum Source {
     /// From the ring or the configuration.
     Trusted,
-    /// Claimed by a caller that knows the cluster's id. That caller has addressed this node as a member, so news of
-    /// this node's removal from it is ignored. Other snapshots are taken: such a caller is trusted like any peer.
+    /// Given by a caller that knows the cluster's id. Snapshots from such an address are taken, as from any peer. Only
+    /// news of this node's removal is ignored, since that caller has just addressed this node as a member.
     Claimed,
 }
 

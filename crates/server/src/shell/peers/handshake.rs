@@ -1,4 +1,6 @@
-//! The peer handshake's IO, on either side. Every step has a timeout, and pending inbound connections are limited.
+//! The IO of the handshake between nodes, on either side: the caller sends a *hello* that describes it, and gets one
+//! reply. Every step has a timeout, and pending inbound connections are limited. A TLS *realm* is one source of trust
+//! between nodes: the cluster's token, or the operator's own certificate authority.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,5 +1,9 @@
 //! Membership: how this node joins a cluster, finds the others, and learns that it was removed.
 //! `torc_core::cluster::handshake` decides; this module has the sockets, the timers and two small files.
+//!
+//! Nodes exchange a *hello* in each handshake: a description of the sender, with its *standing* (cluster id, node id
+//! and version of the ring) if it is a member. The *ring* is the cluster's current state. A connection that two members
+//! keep is their *link*.
 
 mod accept;
 mod bootstrap;
@@ -39,8 +43,10 @@ const DESCRIBE_EVERY: Duration = Duration::from_millis(300);
 /// What the tasks of this module share.
 pub struct Membership {
     shell: Rc<Shell>,
+    /// This node's hello, without a standing.
     own: Hello,
-    /// The seals of the configuration, which the handshake compares. A joining node can't know those of the cluster.
+    /// The keys, derived from the configured `secret`, that sign the contexts and cursors given to clients. The
+    /// handshake compares these, since a joining node can't know a secret that the cluster has drawn itself.
     seals: Seals,
     /// The addresses that members have announced, where the ring has others. The cluster group may need links to them
     /// in order to record the change.
@@ -165,6 +171,7 @@ impl Membership {
         self.departed.notify_one();
     }
 
+    /// The core's rules for judging other nodes' hellos and replies, applied to this ring.
     fn join_gate<'a>(&'a self, ring: &'a Ring) -> JoinGate<'a> {
         JoinGate {
             id: self.shell.shared.id,

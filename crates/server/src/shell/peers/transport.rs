@@ -1,4 +1,5 @@
-//! What a connection between nodes runs on: mutual TLS, or plain text where both nodes take that.
+//! What a connection between nodes runs on: mutual TLS, or plain text where both nodes take that. A TLS *realm* is one
+//! source of trust: the cluster's token (a secret that all nodes share), or the operator's own certificate authority.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use crate::shell::peers::Membership;
 const PEEK_EVERY: Duration = Duration::from_millis(10);
 /// How long a plain caller that is refused may go on sending.
 const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
-/// Links are renewed at the beginning of slots of this length: far longer than it takes to make one.
+/// After a change of certificates, a node's links reconnect one after another, each in a time slot of this length: far
+/// longer than it takes to connect.
 const RENEWAL_SLOT_MS: u64 = 400;
 
 /// Which peer connections this node makes and accepts at the moment.
@@ -152,6 +154,8 @@ impl Membership {
         std::future::pending().await
     }
 
+    /// Waits until a link must be made anew, and returns why: at once if the peer is no longer trusted, or in the
+    /// link's time slot if this node has a new certificate.
     async fn until_outdated(&self, peer: NodeId, proof: &PeerCertificates) -> &'static str {
         let mut trusts = self.shell.shared.security.peer_trusts();
         loop {

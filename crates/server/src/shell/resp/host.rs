@@ -1,4 +1,5 @@
-//! The host of a Redis connection: its access to its shard and its node.
+//! The [`Host`] of a Redis connection: the interface through which the protocol's state machine, which does no IO,
+//! reaches the node. It submits commands, reads the clock and the cluster's state, and checks keys.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,10 +24,10 @@ use crate::shell::resp::background_commands;
 use crate::shell::security::audit::{self, Refusal};
 use crate::shell::shards::Shard;
 
-/// The shell's implementation of [`Host`]. It lives for one turn of a connection.
+/// The server's implementation of [`Host`]. It lives for one batch of a connection's commands or outcomes.
 pub struct RespHost<'a> {
     shard: &'a Rc<Shard>,
-    /// All commands of a turn see the same ring.
+    /// The cluster's state, which all commands of the batch share.
     ring: Arc<Ring>,
     client: &'a Rc<Client>,
     id: u64,
@@ -170,6 +171,7 @@ impl Host for RespHost<'_> {
         let is_known = known.is_some();
         match known {
             Some(identity) => self.identify(identity),
+            // A client that has tried a wrong key does not go on with the rights of anonymous clients.
             None if self.identity.rights == Rights::Anonymous => {
                 self.identify(Identity::keyless(Rights::Unauthenticated))
             }

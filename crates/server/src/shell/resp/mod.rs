@@ -1,4 +1,7 @@
 //! Connections of Redis and memcached: one task each moves bytes between the socket and the protocol's state machine.
+//!
+//! A *turn* is one poll of that task. For fairness, a connection with a long pipeline or many pub/sub messages first
+//! waits in a *line* that its thread (its shard) keeps; see `clients/turns.rs`.
 
 mod background_commands;
 mod host;
@@ -146,6 +149,7 @@ struct RespSession {
     input: BytesMut,
     /// Bytes that follow `input`, and were read while the client took no replies.
     ahead: ReadAhead,
+    /// How many bytes the next read asks for.
     read_bytes: usize,
     /// How large a buffer has grown, if that is more than a silent connection may keep.
     kept_bytes: usize,

@@ -1,5 +1,5 @@
-//! `CLIENT TRACKING`: makes the calls by which a node learns which keys have changed, so that its clients stop caching
-//! them.
+//! `CLIENT TRACKING`: Redis clients cache keys, and must be told when those change. The tracker decides what to ask
+//! each Raft group of a consistent bucket about its changed keys; this module runs those calls.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;

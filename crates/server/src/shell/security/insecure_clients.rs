@@ -1,5 +1,5 @@
-//! The clients that are served without a key or without TLS. They must change before an operator can remove the
-//! exception from `allow`.
+//! The list of clients that a secured node serves without a key or without TLS, as the setting `allow` may permit. It
+//! shows an operator which clients must change before that exception can be removed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,6 +22,7 @@ pub struct Kind {
     pub is_tls: bool,
 }
 
+/// For each kind of client, when one of its connections last ended.
 #[derive(Debug, Default)]
 pub struct InsecureClients(Mutex<BTreeMap<Kind, Arc<Mutex<Instant>>>>);
 

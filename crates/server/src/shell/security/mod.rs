@@ -25,6 +25,8 @@ use handshakes::Handshakes;
 use insecure_clients::InsecureClients;
 use unauthenticated::UnauthenticatedClients;
 
+/// What a node knows of keys, certificates and refusals. A *key* is the secret by which a user authenticates, and the
+/// *keyring* maps the keys in force to their users.
 #[derive(Debug)]
 pub struct Security {
     /// Who a client is until it shows a key.

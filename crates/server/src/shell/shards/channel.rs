@@ -1,4 +1,6 @@
-//! The channel between a shard and the node's thread: commands one way and outcomes the other, in one batch per turn.
+//! The channel between a shard (a thread that serves clients) and the node's thread, which runs the core. Commands go
+//! one way and outcomes the other, in one batch per turn, that is, for all tasks that were ready together. A *slot* is
+//! the number under which the shard remembers who waits for a command.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;

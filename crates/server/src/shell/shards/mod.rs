@@ -1,4 +1,6 @@
-//! A shard: the state that one thread's client connections share, and their route to the core.
+//! A shard is a thread that serves some of the node's client connections. This is the state that those connections
+//! share, and their route to the core, which runs on the first shard's thread ("the node's thread"). A *turn* is one
+//! run of a task between two waits, and the *ring* is the cluster's current state.
 
 pub mod channel;
 pub mod watch_hub;
@@ -55,6 +57,7 @@ pub struct Shard {
     pub pipelines: Turns,
     /// The shard's subscribers that wait for their turn and are not behind.
     pub deliveries: Turns,
+    /// The readers of change feeds that the shard's watchers share.
     pub hubs: Hubs,
     /// The shard's index. Shard 0 runs on the node's thread.
     pub number: usize,
@@ -218,6 +221,7 @@ impl Shard {
         }
     }
 
+    /// Registers a new connection. If the node has ceased to serve, the connection is told to end at once.
     pub fn add(&self, id: u64, address: SocketAddr) -> Rc<Client> {
         let client = Rc::new(Client::new(Arc::clone(&self.shared.clients), address));
         if !self.shared.is_serving() {

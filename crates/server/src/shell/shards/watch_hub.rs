@@ -1,5 +1,6 @@
-//! A hub reads one bucket's feed for the watchers of one shard that are up to date, and keeps the feed on. It ends with
-//! its last watcher.
+//! Hubs: one reader of a consistent bucket's *feed*, its log of changes, for all up-to-date watchers on one thread (a
+//! shard). A watcher is a client that streams those changes. The feed is written only for a limited time after a
+//! request to keep it on, so the hub repeats that request. It ends with its last watcher.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -23,6 +24,7 @@ use crate::shell::engine::waiters::Waiter;
 use crate::shell::shards::Shard;
 use crate::shell::shards::watch_openings::Openings;
 
+/// How often idle watchers get an event that tells the current revision.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// How long a call is retried while the bucket has no leader: longer than a few elections. The watchers then get the
 /// error, and can try another node.
@@ -64,11 +66,12 @@ pub struct Member {
     change: Notify,
 }
 
-/// Calls of one bucket's feed, one at a time.
+/// Makes calls to one bucket about its feed, one at a time.
 pub struct Calls {
     pub shard: Rc<Shard>,
     pub client: Rc<Client>,
     pub bucket: BucketId,
+    /// The bucket consists of several Raft groups.
     pub is_split: bool,
 }
 
@@ -185,6 +188,7 @@ impl Hub {
         Ok(())
     }
 
+    /// Queues each member's part of these changes. A member that can't take its part leaves the hub, to catch up alone.
     fn share(&self, bucket: BucketId, commits: &[Commit]) {
         let mut behind = Vec::new();
         self.members.borrow().share(bucket, commits, |member, selection| {
@@ -267,7 +271,8 @@ impl Calls {
         self.once(self.opening_job(kept_ms), 0, read).await
     }
 
-    /// The job that turns the feed on. A split bucket needs `Open`, because `Mark` would lock all its slots.
+    /// The job that keeps the feed on for `kept_ms`, and returns the current revision. `Mark` does that in one Raft
+    /// group. A bucket of several needs `Open`, because `Mark` would lock all of them.
     fn opening_job(&self, kept_ms: u64) -> Job {
         match self.is_split {
             true => Call::Open { kept_ms }.job(),

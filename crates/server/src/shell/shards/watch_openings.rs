@@ -1,5 +1,6 @@
-//! Watchers that open a bucket's feed at the same time share one call. So many watchers cost the bucket little, even
-//! while it can't answer and they all retry.
+//! A watch begins with a call that opens the bucket's feed (its log of changes) and returns the current revision.
+//! Watchers that begin at the same time share one such call. So many watchers cost the bucket little, even while it
+//! can't answer and they all retry.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

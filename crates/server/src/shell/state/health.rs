@@ -1,4 +1,5 @@
-//! The results of the background health checks, kept until somebody asks for the findings.
+//! The results of the background health checks. They are kept until somebody asks for the node's findings: the problems
+//! that are shown to operators.
 
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
@@ -26,6 +27,7 @@ pub struct BackupTargetHealth {
     pub why_unusable: Option<String>,
     /// Why the last request to the target has failed.
     pub why_unreadable: Option<String>,
+    /// Why old files of backups can't be deleted from the target.
     pub why_undeleted: Option<String>,
     /// The ID of the last good backup, and why this node could not restore it.
     pub lost: Option<(Arc<str>, String)>,

@@ -1,4 +1,5 @@
-//! The state that the tasks of the node's thread share. What other threads see too is in `shared.rs`.
+//! The state that the tasks of the node's thread, the one that runs the core, share. What other threads see too is in
+//! `shared.rs`.
 
 mod autoscaler;
 pub mod health;
@@ -23,8 +24,10 @@ const TURNED_AWAY_MS: u64 = 10_000;
 pub struct Shell {
     pub shared: Arc<SharedState>,
     pub engine: RefCell<Engine>,
+    /// The faults that a test has injected.
     pub faults: RefCell<FaultSet>,
     pub health: RefCell<health::Health>,
+    /// The recent request counts, second by second.
     pub history: RefCell<history::History>,
     pub scaling: RefCell<autoscaler::Scaling>,
     /// The warning that `join` is ignored, if it names other nodes and this one was alone at its start.

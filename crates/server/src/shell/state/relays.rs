@@ -10,6 +10,7 @@ use torc_frontends::http::HttpReply;
 /// The requests that this node has relayed. Each belongs to a client's connection, which bounds them.
 #[derive(Debug, Default)]
 pub struct Relays {
+    /// The id of the last request.
     pub last: Cell<u64>,
     pub waiting: RefCell<BTreeMap<(NodeId, u64), oneshot::Sender<HttpReply>>>,
 }

@@ -1,4 +1,4 @@
-//! A node's monotonic and wall clocks, read once per turn.
+//! A node's monotonic and wall clocks. A task reads them once when it wakes, not for each request.
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
@@ -26,7 +26,7 @@ impl Clock {
         let wall_ms = (since_epoch.as_millis() as u64).saturating_add_signed(self.offset_ms);
         Now {
             time: self.time(),
-            // An Hlc has 48 bits of milliseconds.
+            // A hybrid logical clock's timestamp (`Hlc`) has only 48 bits for the milliseconds.
             wall: Wall(wall_ms.min((1 << 48) - 1)),
         }
     }

@@ -1,5 +1,5 @@
-//! Batching queues between a node's threads. Items are handed over once per turn, with one lock and at most one wake-up
-//! however many there are.
+//! Batching queues between a node's threads. Items are handed over once per *turn*, that is, after all tasks that were
+//! ready together have run. That takes one lock and at most one wake-up, however many items there are.
 
 use std::cell::RefCell;
 use std::sync::{Mutex, PoisonError};

@@ -1,6 +1,7 @@
 //! Random seeds from the operating system.
 
-/// A new random number at each call: it seeds ids, actor epochs and back-offs.
+/// A new random number at each call, for ids and for seeding generators. If the system has no randomness, it is made of
+/// the process id and the time.
 pub fn seed() -> u64 {
     let mut bytes = [0_u8; 8];
     getrandom::fill(&mut bytes).map_or_else(

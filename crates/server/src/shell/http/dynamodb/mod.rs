@@ -30,6 +30,8 @@ struct Answer {
     ending: Option<Ending>,
 }
 
+/// Why the connection ends with a response: the request's body was left unread, or it was read and its signature is
+/// wrong.
 enum Ending {
     Unread { rest: Incoming, is_begun: bool },
     Read,

@@ -1,5 +1,8 @@
 //! One DynamoDB operation of a known caller, from its body to its response. It comes from the DynamoDB port, or from
 //! `POST /v1/dynamodb/{operation}` at the HTTP port.
+//!
+//! A request is compiled into one *call* to the tables' bucket, the consistent bucket that holds all tables. If that
+//! bucket is *split*, it consists of several Raft groups.
 
 use std::rc::Rc;
 
