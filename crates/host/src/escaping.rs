@@ -34,6 +34,7 @@ pub fn shell_word(word: &str) -> String {
     quoted + "'"
 }
 
+/// The text with its control characters, except those in `kept`, and its invalid UTF-8 written as escapes.
 pub fn escaped(bytes: &[u8], kept: &[char]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -49,7 +50,8 @@ pub fn escaped(bytes: &[u8], kept: &[char]) -> String {
     text
 }
 
-/// C0, DEL and C1; the separators of lines and paragraphs; and the controls of Unicode's bidirectional algorithm.
+/// True for a character that a terminal acts on: C0, DEL and C1; the separators of lines and paragraphs; and the
+/// controls of Unicode's bidirectional algorithm.
 fn is_active(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

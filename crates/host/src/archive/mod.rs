@@ -1,5 +1,6 @@
-//! The target of backups as the settings name it, for a node and for commands that need no cluster. Its files of
-//! secrets are read for each job, so they can change while a node runs.
+//! The target of backups (the folder or S3 bucket that holds them) as the settings name it, for a node and for commands
+//! that need no cluster. Its files of secrets are read for each backup or restore, so they can change while a node
+//! runs.
 
 mod credentials;
 
@@ -181,6 +182,8 @@ pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
     Ok(BackupsView { backups })
 }
 
+/// Summarises a backup's manifest for operators. DynamoDB's tables are listed singly, not as the bucket that holds
+/// them.
 pub fn content(manifest: &Manifest) -> BackupContent {
     let mut buckets = Vec::new();
     for bucket in &manifest.buckets {

@@ -1,4 +1,5 @@
-//! The checks of the data directory and of the disk below it.
+//! The checks of the data directory and of the disk below it. Each problem is returned as a finding: its kind, from
+//! `table`, with its cause and its remedy.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;

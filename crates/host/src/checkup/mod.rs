@@ -1,5 +1,8 @@
 //! The checks of a machine for a node's configuration: files, disk, memory, ports, clock and the target of backups.
 //! They change nothing that lasts, so a node may run meanwhile. They judge by the rights of the calling thread.
+//!
+//! Each problem is returned as a *finding*: its kind, from `table`, with its cause and its remedy. `torc doctor` prints
+//! them.
 
 pub mod account;
 mod directory;

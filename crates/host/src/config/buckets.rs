@@ -1,4 +1,5 @@
-//! `[[buckets]]`: buckets that the cluster is to create, each once.
+//! `[[buckets]]`: buckets that the cluster is to create, each once. The *initial* buckets are those that every new
+//! cluster has anyway; an entry with the name of one changes its settings.
 
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::BucketId;
@@ -14,7 +15,7 @@ const FIRST_ID: u32 = 16;
 /// Later buckets are numbered on from the highest id, so founding with a higher one would leave too few.
 const FOUNDING_ID_MAX: u32 = 1 << 30;
 
-/// One entry; `fields.rs` says what each field is for.
+/// One entry; `listed_fields.rs` says what each field is for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[allow(missing_docs)]

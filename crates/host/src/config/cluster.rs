@@ -42,7 +42,8 @@ impl Config {
         }
     }
 
-    /// This process's hello while it has no cluster.
+    /// The hello, this node's description of itself in handshakes, for as long as it has no cluster. `process` is a
+    /// random number that tells two processes of the same name apart.
     pub fn hello(&self, process: u64) -> Hello {
         Hello {
             cluster: self.cluster.clone(),

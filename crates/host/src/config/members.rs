@@ -9,7 +9,7 @@ use super::layers::Origin;
 use super::problem::Problem;
 use super::{Config, PEER_PORT, join_host};
 
-/// One entry; `fields.rs` says what each field is for.
+/// One entry; `listed_fields.rs` says what each field is for.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[allow(missing_docs)]

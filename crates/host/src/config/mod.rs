@@ -264,7 +264,7 @@ impl Config {
         }
     }
 
-    /// The keys that seal contexts and cursors.
+    /// The keys that sign the contexts (version vectors) and cursors given to clients, so that forged ones are noticed.
     #[must_use]
     pub fn seals(&self) -> Seals {
         Seals::new(&self.secret, &self.secret_other)

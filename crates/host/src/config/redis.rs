@@ -32,6 +32,7 @@ impl RedisMode {
     /// What becomes of one of the buckets that every new cluster has.
     pub(super) fn applied_to(self, bucket: Bucket) -> Bucket {
         match (self, &*bucket.name) {
+            // These two buckets are Redis's databases 0 and 1.
             (Self::Consistent, "redis" | "strong") => Bucket {
                 value_bytes_max: VALUE_BYTES_MAX_MAX,
                 ..Bucket::consistent(bucket.id, &bucket.name)

@@ -1,4 +1,5 @@
-//! The settings that secure a node, and whether they fit together. Their files are read by the shell.
+//! The settings that secure a node, and whether they fit together. The *token* is a secret that all nodes share, from
+//! which their certificates for one another are derived. `security/files.rs` reads the files that these settings name.
 
 use std::path::{Path, PathBuf};
 

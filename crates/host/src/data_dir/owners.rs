@@ -12,6 +12,7 @@ use crate::config::{Config, LogTarget, PEERS_FILE, Problem};
 use crate::escaping::shell_word;
 use crate::files::permissions::{Account, FOLDER, WRITTEN, rights_of};
 
+/// The file that says which node and cluster the directory belongs to. Its owner counts as the owner of the data.
 const IDENTITY: &str = "identity";
 const STORE: &str = "store";
 /// The small files that a node reads, and replaces by renaming. Other files of the directory may be the operator's.

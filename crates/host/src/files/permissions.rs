@@ -27,7 +27,8 @@ impl Account {
         Self { uid, gid }
     }
 
-    /// The system knows the rights of this process. Those of another account are read from the file's mode.
+    /// True if the account has this access to the file. For this process's account the system is asked. For another,
+    /// the file's mode decides.
     pub fn may(self, access: Access, path: &Path, file: &Metadata) -> bool {
         if self.uid == geteuid().as_raw() {
             return rustix::fs::access(path, access) != Err(rustix::io::Errno::ACCESS);
@@ -55,7 +56,9 @@ impl Account {
     }
 }
 
+/// The access that a node needs to a file that it changes.
 pub const WRITTEN: Access = Access::READ_OK.union(Access::WRITE_OK);
+/// The access that a node needs to a folder in which it creates files.
 pub const FOLDER: Access = WRITTEN.union(Access::EXEC_OK);
 
 /// Says who owns a file that this process may not read, and what to do; `None` if its folder is inaccessible too.

@@ -42,6 +42,7 @@ pub fn now_seconds() -> u64 {
 }
 
 impl ClientCertificate {
+    /// Wraps the operator's own certificate, that of `tls.cert_file`.
     pub fn own(key: CertifiedKey) -> anyhow::Result<Self> {
         Ok(Self {
             expires: key.cert.first().and_then(tls::expiry),
@@ -61,7 +62,8 @@ impl ClientCertificate {
         })
     }
 
-    /// What clients will find wrong with it at this time, in seconds since 1970. `names` are the node's.
+    /// What clients will find wrong with it at this time, in seconds since 1970, as findings: problems for the
+    /// operator, each with its remedy. `names` are the node's.
     pub fn findings(&self, names: &[String], now: u64) -> Vec<Finding> {
         let subjects = match self.is_own() {
             true => [

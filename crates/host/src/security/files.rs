@@ -1,6 +1,10 @@
 //! Reading the files that secure a node: tokens, passwords, certificates and keys. Each is read independently, so that
 //! one broken file does not block a change of another. A running node reloads them in the server's
 //! `shell/security/reload.rs`.
+//!
+//! A *token* is a secret that all nodes share, from which their certificates for one another are derived. A *realm* is
+//! one source of trust between nodes: the tokens, or the operator's own authority. A *finding* is a problem for the
+//! operator, with its remedy.
 
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
-//! Mutual TLS 1.3 between nodes. A node has up to two realms: its tokens, and the operator's own authority. Each has
-//! its own roots and its own name, and a caller chooses one by that name (SNI), so neither can vouch for the other.
+//! Mutual TLS 1.3 between nodes. A *realm* is one source of trust, and a node has up to two: its tokens (secrets that
+//! all nodes share, from which an authority is derived), and the operator's own authority. Each has its own roots and
+//! its own name, and a caller chooses one by that name (SNI), so neither can vouch for the other.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The cluster's token, and the certificate authority that follows from it. Every node derives the same authority and
-//! issues its own certificate, so the token never travels and nothing expires.
+//! The cluster's token, a secret that all nodes share, and the certificate authority that follows from it. Every node
+//! derives the same authority and issues its own certificate, so the token never travels and nothing expires.
 
 use std::path::Path;
 
