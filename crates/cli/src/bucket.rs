@@ -230,6 +230,7 @@ fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<
     }
 }
 
+/// Creates or changes a bucket. `condition` is the header, `if-none-match` or `if-match`, that chooses which.
 fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<(), Failure> {
     let (target, headers) = (bucket_path(&settings.name), [(condition, "*")]);
     let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings.body()))?;
@@ -272,7 +273,8 @@ fn table(all: &BucketsView) -> String {
     table.trim_fmt()
 }
 
-/// Tables and their indexes are split with the tables' bucket.
+/// The cell that says whether a bucket is split, that is, spread over several Raft groups. DynamoDB's tables and
+/// indexes all lie in one bucket (`pool`), and are split if that is.
 fn split(bucket: &BucketView, all: &BucketsView) -> &'static str {
     let groups = match bucket.mode {
         BucketMode::Consistent => bucket.groups,

@@ -1,5 +1,5 @@
 //! `torc doctor`: checks this machine with the rights of the node's account, and has every node of its cluster check
-//! its own.
+//! its own. Each problem is a *finding*: its kind, from `table`, with its cause and its remedy.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Follows a job to its end. Its progress goes to stderr: a spinner on a terminal, else a line every few seconds.
+//! Follows a backup, verification or restore (a *job*) to its end. Its progress goes to stderr: a spinner on a
+//! terminal, else a line every few seconds.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! What `torc backup` does without a cluster.
+//! What `torc backup` does without a cluster: it lists and verifies the backups at the target (a folder or S3) that a
+//! configuration file names, and makes encryption keys.
 
 use std::io::ErrorKind;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Address resolution: chooses the node that the commands talk to.
+//! Address resolution: chooses the node that the commands talk to. If none is named, it looks for one on this machine.
+//! A secured node also has an *admin socket*, a Unix socket at which root and the node's account need no key.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -27,7 +28,8 @@ const CONNECT_TIME_MAX: Duration = Duration::from_millis(500);
 /// The default of `--base-port`.
 pub const BASE_PORT: u16 = 7000;
 
-/// Whether an admin socket may be chosen. Whoever brings a profile means to act as its user.
+/// Whether an admin socket may be chosen. It is not if a profile (a file with a user's key) is given, since the command
+/// is then meant to act as that user.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Sockets {
     Tried,

@@ -1,4 +1,5 @@
-//! What to do when TLS, a key or a permission is in the way, in the words of the command line.
+//! Turns errors of TLS, a missing key or a missing permission into messages that say what to do. A *profile* is the
+//! file that gives the command line a cluster's addresses, its CA and a user's key.
 
 use std::io::ErrorKind;
 

@@ -141,6 +141,7 @@ impl Nodes {
         })
     }
 
+    /// Makes all of the command's connections go on with the node after the one at index `at`.
     fn pass_over(&self, at: usize, why: &str) {
         let List { addresses, current, .. } = &*self.list;
         let next = (at + 1) % addresses.len();

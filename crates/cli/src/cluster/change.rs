@@ -1,4 +1,5 @@
-//! Membership changes: shows the plan, asks for confirmation, and starts the change.
+//! Membership changes: shows the plan, asks for confirmation, and starts the change. Also `torc cluster abort`,
+//! `set-database`, and `rescue`, which founds Raft groups anew that have lost their majority for good.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -44,6 +44,7 @@ impl<'a> Reports<'a> {
         self.of(&node.name).is_some_and(|report| report.is_unreachable)
     }
 
+    /// The problems that the members report, without those that merely follow from a member's being down.
     pub(super) fn findings(&self) -> Findings {
         let mut findings = Findings::default();
         for report in &self.all {
@@ -88,6 +89,8 @@ impl<'a> Reports<'a> {
         lines
     }
 
+    /// What blocks a change at one node. A node *takes* and *gives* partitions, and *clears* those that it has given
+    /// away. What it *keeps* for a peer are hints: writes that it has yet to deliver there.
     fn blocks_at(&self, report: &Report<'_>) -> Vec<String> {
         let Report { node, status, .. } = report;
         let name = &node.name;

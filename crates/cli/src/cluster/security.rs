@@ -1,4 +1,7 @@
 //! The security of a whole cluster: `torc cluster secure`, and what the other commands say about a secured one.
+//!
+//! A secured cluster has three kinds of secrets: the *token*, by which nodes trust one another, the CA by which clients
+//! trust the nodes, and the users' keys. An *exception* is an entry of a node's `allow`, such as `plain_clients`.
 
 use std::collections::BTreeMap;
 

@@ -74,7 +74,8 @@ pub(super) fn group_line(group: &BucketGroupView) -> String {
     format!("Bucket {}{} is {}", group.bucket, group.part(), group.message)
 }
 
-/// A split bucket has one line for all its groups that serve, and one for those that are degraded.
+/// The lines about the Raft groups of consistent buckets. A bucket that is split into several groups has one line for
+/// all that serve, and one for those that are degraded.
 fn group_lines(groups: &[BucketGroupView]) -> Vec<String> {
     const SUMMED: [GroupState; 2] = [GroupState::Serving, GroupState::Degraded];
     let mut lines = Vec::new();

@@ -1,4 +1,5 @@
-//! Commands that wait: until the cluster is settled, until nodes have left, until a node may stop.
+//! Commands that wait: until the cluster is settled (no partition moves, and all writes that were kept for absent
+//! replicas, the *hints*, are delivered), until nodes have left, or until a node may stop.
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -163,8 +164,9 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     Ok(())
 }
 
-/// A node that leaves takes its admin socket with it, and no other member knows the caller. But its directory says how
-/// it has ended. So do those of the machine's further nodes, to which `torc setup` gives the suffixes of their names.
+/// True if the data directories on this machine say that these nodes have left. It is for a command that came by the
+/// admin socket: that goes with its node, and no other member would let the caller in. The directory of a machine's
+/// further node is the first one's plus the suffix of its name, as `torc setup` makes them.
 fn have_left_here(names: &[String], session: &Session) -> bool {
     let (Endpoint::Unix(socket), Some(first)) = (session.nodes.endpoint(), names.iter().min()) else {
         return false;
@@ -288,6 +290,7 @@ fn copies_left(cluster: &ClusterView) -> u64 {
     copies.sum()
 }
 
+/// Asks each member what keeps the cluster from being settled: its readiness, its Raft groups and its hints.
 fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> Left {
     let (mut left, mut unheard) = (Left::default(), None);
     for node in listed(cluster) {

@@ -17,7 +17,8 @@ use super::process::last_words;
 use super::{DevArgs, plan, ready};
 use crate::client::address::socket_name;
 
-/// Short, because the supervisor watches no node during an exchange.
+/// The timeout for reading a request, and for writing its answer. It is short, because the supervisor watches no node
+/// meanwhile.
 const TURN_TIME_MAX: Duration = Duration::from_secs(2);
 const CHANGE_REQUEST_BYTES_MAX: u64 = 64;
 

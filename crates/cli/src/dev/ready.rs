@@ -1,5 +1,6 @@
 //! Readiness of a development cluster: each node serves, knows where the others are, and knows that the cluster group
-//! has its voters. From then on one node of three may be killed, and the cluster still decides.
+//! (the Raft group that decides on members and buckets) has its voters. From then on one node of three may be killed,
+//! and the cluster still decides.
 
 use std::time::{Duration, Instant};
 

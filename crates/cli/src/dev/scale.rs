@@ -1,4 +1,4 @@
-//! `torc dev --scale MIN..MAX`: the nodes' autoscaler, with `torc dev --add` as its executor.
+//! `torc dev --scale MIN..MAX`: turns on the nodes' autoscaler, and has it start nodes by running `torc dev --add`.
 
 use std::str::FromStr;
 
@@ -14,6 +14,7 @@ const SECONDS: [(&str, i64); 3] = [
 ];
 /// The threshold is low, because the nodes share one machine's processors with one another and with the load.
 const BUSY_PERCENT_MAX: i64 = 30;
+/// The part of `scaling.command` by which a later run knows that `--scale` has set it.
 const ADD: &str = "dev --add";
 
 /// Fewest and most nodes.

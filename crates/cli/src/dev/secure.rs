@@ -1,4 +1,5 @@
-//! `torc dev --secure`: the cluster's token, its first user, and the files with which clients connect.
+//! `torc dev --secure`: the cluster's token (the secret by which its nodes trust one another), its first user, and the
+//! files with which clients connect.
 
 use std::fs;
 use std::path::{Path, PathBuf};

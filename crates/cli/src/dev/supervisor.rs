@@ -28,6 +28,7 @@ pub struct Supervisor {
     plan: ClusterPlan,
     restart: bool,
     processes: Vec<Process>,
+    /// A node has failed at some time, so a temporary directory is kept for inspection.
     crashed: bool,
     lab: Option<(Arc<Lab>, Orders)>,
 }

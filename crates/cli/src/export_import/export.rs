@@ -1,5 +1,6 @@
-//! `torc export`: the records of buckets as JSON lines, each whole, so that dots, contexts and expiry survive an
-//! import.
+//! `torc export`: writes the records of buckets as JSON lines. Each record is in its stored form, so that its version
+//! history and its expiry survive an import. A large key of a consistent bucket takes several lines, its *pieces*. Each
+//! line also carries a link of a hash chain, the *proof* that the export is complete (`proof.rs`).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -186,17 +187,19 @@ fn write_bucket(
         output.write(&text).map_err(unwritable)
     })?;
     let (last_line, sum) = prover.finish();
+    // An empty export gets a line that says so. With `--all`, the manifest does that.
     let needs_mark = sum.records == 0 && args.all.is_none();
     let written = output.write(if needs_mark { NO_RECORDS.as_bytes() } else { &last_line });
     written.and_then(|()| output.finish()).map(|()| sum).map_err(unwritable)
 }
 
-/// A backup of all buckets. Its lists always say which files are new, so a backup that fails or is killed never looks
-/// complete.
+/// A backup of all buckets. Its two lists, the manifest and the file `INCOMPLETE`, always say which files are new, so a
+/// backup that fails or is killed never looks complete.
 struct Directory<'a> {
     path: &'a Path,
     settings: Settings,
-    /// Why the tables are unknown. Their bucket's name then stands for them in the lists, and never gets a file.
+    /// Why DynamoDB's tables could not be listed. The name of the bucket that holds them all then stands for them in
+    /// the lists, and never gets a file.
     unlisted: Option<Failure>,
 }
 
@@ -285,7 +288,8 @@ fn copy(
                     }
                 }
             } else {
-                // A hash's head is repeated on each page that has fields of it.
+                // A hash's head, the record with an empty sort key that stands for the hash itself, comes again on each
+                // page that has fields of it. Only the first is kept.
                 items.retain(|item| {
                     std::mem::replace(&mut last_key, item.key.clone()) != item.key || !item.sort.is_empty()
                 });

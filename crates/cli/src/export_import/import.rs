@@ -1,4 +1,8 @@
 //! `torc import`: merges what an export wrote into a bucket. Run again, it changes nothing.
+//!
+//! Lines go out in concurrent batches, sorted so that each batch touches few Raft groups or partitions: by *slot* (a
+//! key's hash class, as in Redis Cluster), or in an available bucket by position on the ring. A large key of a
+//! consistent bucket spans several lines, its *pieces*, which are sent one by one.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -110,7 +114,7 @@ struct Import {
     pool: WorkerPool<(Target, Vec<Entry>), Merged>,
     progress: ProgressMeter,
     doubts: Doubts,
-    /// The next job for a connection, and its bytes.
+    /// The lines that are gathered for the next request. `batch_bytes` is their size.
     batch: Vec<Entry>,
     batch_bytes: usize,
     skipped: u64,
@@ -276,8 +280,8 @@ fn slot_in(entry: &Entry) -> u16 {
     percent_decode(&entry.key).map_or(0, |key| slot_of(&key))
 }
 
-/// The sort key that brings the records of a partition together, so that they share reads and writes. An export has
-/// that order already only if it goes into a bucket of the same name.
+/// The number to sort by that brings the records of a partition together, so that they share reads and writes. An
+/// export has that order already only if it goes into a bucket of the same name.
 fn ring_position_of(entry: &Entry, bucket: &str) -> u16 {
     percent_decode(&entry.key).map_or(0, |key| (placement_hash(bucket, &key) >> 48) as u16)
 }

@@ -1,5 +1,8 @@
 //! The export format: writes and reads its JSON lines. `record` is what an import sends. The other fields show it to
 //! people and programs, and a line in which they disagree with it is refused.
+//!
+//! A large key of a consistent bucket takes several lines, its *pieces*. `line`, `check` and `end` form a hash chain,
+//! the *proof* that no line is lost or changed (`proof.rs`).
 
 use std::borrow::Cow;
 use std::io::{BufRead, ErrorKind, Read};
@@ -133,6 +136,7 @@ pub struct Reader<R> {
     origin: String,
     /// The kind of the bucket that is imported into: `siblings`, `lww` or `consistent`.
     bucket_kind: String,
+    /// `--partial`: an incomplete export is noted in `gap`, and is no error.
     allows_part: bool,
     number: u64,
     /// The proof so far.
@@ -154,7 +158,7 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// The next record; `None` at an end that is the export's.
+    /// The next record; `None` at the end of the input. An end that is not the export's own counts as a gap.
     pub fn next(&mut self) -> Result<Option<Entry>, Failure> {
         let mut bytes = Vec::new();
         loop {
@@ -205,6 +209,7 @@ impl<R: Read> Reader<R> {
     }
 
     fn entry(&mut self, line: Line<'_>) -> Result<Option<Entry>, Failure> {
+        // The export of an empty bucket is one line without a record.
         if line.line == Some(0) && line.key.is_none() && line.record.is_none() {
             return self.verify(&line, None).map(|()| None);
         }
@@ -299,6 +304,7 @@ pub fn misshapen(line: &[u8]) -> Option<&'static str> {
     }
 }
 
+/// Why a line that can't be parsed is no line of an export, with advice for the likely mistakes.
 fn foreign(line: &[u8], error: &serde_json::Error) -> String {
     if let Some(why) = misshapen(line) {
         return why.into();

@@ -1,4 +1,5 @@
-//! A backup's manifest: each bucket's settings, the buckets of the Redis databases, and the list of the backup's files.
+//! The manifest of a backup, which here is a directory that `torc export --all` has written: each bucket's settings,
+//! the buckets of the Redis databases, and the list of the backup's files.
 
 use std::collections::BTreeMap;
 use std::fs::File;

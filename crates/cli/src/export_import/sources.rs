@@ -1,4 +1,6 @@
-//! An import's sources. Each file, and a directory as a whole, is checked before anything is imported.
+//! An import's sources. Each file, and a directory as a whole, is checked before anything is imported. A file's *proof*
+//! is the hash chain over its lines (`proof.rs`). A *gap* is any sign that an export is incomplete: an error, unless
+//! `--partial` is given. `then` are the settings in the export, and `now` those of the cluster.
 
 use std::fs::File;
 use std::io::{self, Read, Seek};
@@ -45,6 +47,7 @@ pub struct Source {
 pub struct Doubts {
     allows_part: bool,
     gaps: Vec<String>,
+    /// The buckets whose exports have no proof, because an older release wrote them.
     unproven: Vec<String>,
 }
 
@@ -57,6 +60,7 @@ impl Doubts {
         }
     }
 
+    /// Fails, unless `--partial` is given: the gap is then kept for a warning.
     pub fn found_gap(&mut self, why: String) -> Result<(), Failure> {
         if !self.allows_part {
             return Err(not_whole("incomplete", &why));
@@ -206,6 +210,7 @@ pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> R
     Ok(sources)
 }
 
+/// Checks a directory against its settings, and reads each of its files once.
 fn checked(
     dir: &Path,
     then: Option<&Settings>,
@@ -260,6 +265,8 @@ fn checked(
         sources.push(source);
     }
     let is_empty = sources.iter().all(|source| source.records == Some(0));
+    // Releases that write proofs also write settings with a list of files, so here that list is lost. Without settings,
+    // nothing tells empty files from lost ones either.
     if then.is_none() && (has_proof || is_empty) || has_proof && then.is_some_and(|then| then.files.is_none()) {
         let file = dir.join(settings::FILE);
         doubts.found_gap(format!(

@@ -1,14 +1,15 @@
-//! Sorts a stream of records by slot, as far as a bounded window allows. A split bucket takes a commit for each group
-//! that a batch touches, so sorted batches load as fast as into a whole one. For an available bucket, a position
-//! on the ring serves as the slot.
+//! Sorts a stream of records by slot, a key's hash class as in Redis Cluster, as far as a bounded window allows. A
+//! *split* bucket has a Raft group for each range of slots, and takes a commit for each group that a batch touches. So
+//! sorted batches load as fast as into a bucket of one group. For an available bucket, a position on the hash ring
+//! serves as the slot.
 //!
 //! This is replacement selection, also known as the elevator: a full window gives up the record with the next slot, and
 //! begins again after the last. Records of one slot, and so of one key, keep their order.
 
 use std::collections::BTreeMap;
 
-/// One pass over the slots gives about twice as many records. All batches in flight then lie within a thirtieth of
-/// the slots.
+/// The most records in the window. One pass over the slots gives about twice as many, so all batches in flight lie
+/// within a thirtieth of the slots.
 const RECORDS_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 32 << 20;
 

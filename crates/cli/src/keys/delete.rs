@@ -1,4 +1,5 @@
-//! `torc delete`: deletes what a key holds.
+//! `torc delete`: deletes what a key holds. Unless a flag says otherwise, it first reads the key's *context*, the token
+//! that names the versions now there, and deletes exactly those.
 
 use bytes::Bytes;
 use clap::{ArgGroup, Args};

@@ -1,4 +1,4 @@
-//! `torc get`: the raw value of a key.
+//! `torc get`: prints the raw value of a key. Concurrent writes may have left several values, its *siblings*.
 
 use bytes::Bytes;
 use clap::Args;

@@ -1,4 +1,5 @@
-//! `torc inspect`: what each replica holds for a key, or what is inside a context.
+//! `torc inspect`: what each replica holds for a key, or what is inside a context, the token that says which versions
+//! of a key a client has seen.
 
 use clap::Args;
 use serde_json::Value;

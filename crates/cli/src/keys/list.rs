@@ -1,4 +1,5 @@
-//! `torc list`: the keys of a bucket in ring order, or the sort keys of one key in byte order.
+//! `torc list`: the keys of a bucket in the order of their hashes, or the sort keys (the second part of a record's
+//! name) under one key in byte order.
 
 use std::io::IsTerminal;
 

@@ -1,4 +1,5 @@
-//! `torc put`: writes a value over what is there.
+//! `torc put`: writes a value over what is there. Unless a flag says otherwise, it first reads the key's *context*, the
+//! token that names the versions now there, so that the new value replaces them and does not become their sibling.
 
 use std::io::{IsTerminal, Read};
 

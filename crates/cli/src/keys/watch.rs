@@ -40,6 +40,7 @@ pub struct WatchArgs {
 
 /// How far a watch has come.
 struct WatchPosition {
+    /// The id of the last whole event, after which a new connection resumes; empty before the first.
     last_id: String,
     commits_left: u64,
     /// When a node last stopped serving it, until one does again.
@@ -99,6 +100,7 @@ fn follow(args: &WatchArgs, session: &mut Session, progress: &mut WatchPosition)
                     note(&format!("Watching from revision {revision}."));
                 }
             }
+            // An event without a name is a commit.
             "" => {
                 match session.json {
                     true => print_line(&data.to_string()),

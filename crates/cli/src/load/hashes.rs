@@ -64,7 +64,8 @@ fn redis_port(session: &Session) -> Option<Endpoint> {
     http.at(other_port(http.address()?, HTTP_PORT, RESP_PORT)?)
 }
 
-/// No row is sent until the other side has accepted commands that only Torc knows.
+/// Connects, and selects the write quorum and the bucket. Only Torc knows those commands, so no row goes to another
+/// server by mistake.
 fn open(endpoint: &Endpoint, credentials: &Credentials, bucket: &Bucket) -> anyhow::Result<Connection> {
     let address = endpoint.address().unwrap_or_default();
     let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());

@@ -173,8 +173,10 @@ impl LoadArgs {
 #[derive(Clone)]
 struct Bucket {
     name: String,
+    /// The bucket keeps concurrent writes side by side, so a row must name the versions that it replaces.
     has_siblings: bool,
     is_consistent: bool,
+    /// The bucket consists of several Raft groups, so rows are sorted to touch few of them in a batch.
     is_split: bool,
     value_bytes_max: usize,
     w: Option<String>,
@@ -378,6 +380,7 @@ impl<'a> Input<'a> {
         })
     }
 
+    /// Reads the file again, and fails with the line numbers of these two rows, which have one key.
     fn name_conflict(&self, earlier: u64, later: u64) -> Result<(), Failure> {
         let mut earlier_line = 0;
         let read = self.read(|number, Row { line, key, .. }| {

@@ -40,6 +40,8 @@ pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Res
         write_one(&rows[at], bucket, session)?;
         rows.remove(at);
     }
+    // Where concurrent writes are kept as siblings, a put replaces only the versions that its context names. So the
+    // keys are read first.
     let mut contexts = vec![None; rows.len()];
     if bucket.has_siblings && !rows.is_empty() {
         let mut body = String::new();

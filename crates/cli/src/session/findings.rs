@@ -1,4 +1,5 @@
-//! The findings of several nodes as one list, and how it is printed.
+//! The findings of several nodes as one list, and how it is printed. A *finding* is a problem that a node reports, with
+//! its severity, cause and remedy; `table` has all kinds.
 
 use std::io::IsTerminal;
 
@@ -11,7 +12,8 @@ use super::members::{Members, alive};
 use crate::failure::Failure;
 use crate::terminal::{note, print_line};
 
-/// A split bucket may have thousands of groups that are down.
+/// The most causes of one kind, or names of nodes, that are printed. A bucket may have thousands of Raft groups that
+/// are down.
 const CAUSES_SHOWN_MAX: usize = 8;
 
 /// A finding, with the nodes that have it.
@@ -39,6 +41,7 @@ impl Findings {
     /// Adds the findings in a node's status, or the finding that the status could not be read.
     pub fn add_status(&mut self, node: &str, status: Result<&StatusView, &Failure>) {
         match status {
+            // A node of an older release reports only warnings.
             Ok(status) if status.findings.is_empty() => {
                 self.extend(
                     Some(node),

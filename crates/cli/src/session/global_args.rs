@@ -1,4 +1,5 @@
-//! The flags that every command takes, and the nodes and the profile that follow from them.
+//! The flags that every command takes, and what follows from them: the nodes to ask, and the profile, a file with a
+//! cluster's addresses, its CA and a user's key.
 
 use std::path::PathBuf;
 

@@ -29,7 +29,8 @@ const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 /// A command's view of the node.
 pub struct Session {
     pub nodes: Nodes,
-    /// Present while no node was named and none has answered. A command never turns to another cluster after that.
+    /// How to look for a node on this machine again. It is kept only while no node was named and none has answered, so
+    /// that a command never turns to another cluster midway.
     pub search: Option<Search>,
     /// Answer in JSON.
     pub json: bool,
@@ -55,7 +56,8 @@ impl Session {
         expected: &[u16],
     ) -> Result<Answer, Failure> {
         let answer = self.nodes.call(intent, &method, target, headers, &body, expected);
-        // A secured node opens its port before its socket, where no key is needed.
+        // A secured node opens its port before its admin socket, where no key is needed. So after a demand for a key
+        // the search goes on, and may find that socket.
         let wants_key = answer
             .as_ref()
             .is_err_and(|why| why.error["error"] == "unauthenticated");

@@ -77,7 +77,8 @@ struct Planned {
 }
 
 impl Planned {
-    /// A node reads the files of its backups for each job, but its settings and its unit only when it starts.
+    /// True if a running node needs a restart. It reads the files of its backups for each backup, but its settings and
+    /// its unit only when it starts.
     fn has_changed(&self, has_backup_flags: bool) -> bool {
         match self.settings.file {
             ConfigFile::New => false,

@@ -52,6 +52,7 @@ pub fn further(first: &mut Settings, wanted: Option<u16>, layout: &Layout) -> an
     Ok(nodes)
 }
 
+/// The settings of a further node that is there already, with the first one's backups and its share of the machine.
 fn keep(first: &Settings, share: Option<Share>, layout: &Layout) -> anyhow::Result<Settings> {
     let path = layout.config();
     let held = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;

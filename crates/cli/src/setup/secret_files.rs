@@ -1,4 +1,5 @@
-//! The node's token and password: found in place, copied, drawn or typed. A token is shown only on a terminal.
+//! The node's token (the secret that all nodes of a cluster share) and its password: found in place, copied, drawn at
+//! random or typed. A token is shown only on a terminal.
 
 use std::io::{BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
@@ -22,7 +23,7 @@ const LINE_BYTES_MAX: u64 = 4_096;
 pub struct SecretFiles {
     /// The files of secrets, each with its content if it has yet to be created.
     files: Vec<(PathBuf, Option<Secret>)>,
-    /// The one that issues.
+    /// The first token of the file, from which the node's certificate is issued.
     token: Option<Token>,
     /// The other nodes get the token from this one.
     is_source: bool,

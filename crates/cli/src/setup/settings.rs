@@ -138,7 +138,7 @@ pub fn text(path: &Path) -> Value {
     path.display().to_string().into()
 }
 
-/// Lets a setting name the copy of its file, and gives the original.
+/// Makes a setting name the place to which its file will be copied, and returns the path that was given.
 fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option<PathBuf>> {
     let Some(given) = flags.get_mut(name) else {
         return Ok(None);

@@ -12,9 +12,11 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 
 /// How much is done.
 pub struct ProgressMeter {
+    /// The verb in the message, such as `loaded`.
     what: &'static str,
     bar: Option<ProgressBar>,
     records: u64,
+    /// How much of `whole` is done. Its unit need not be records.
     done: u64,
     whole: Option<u64>,
     started: Instant,

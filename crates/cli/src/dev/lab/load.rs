@@ -1,5 +1,5 @@
-//! The lab's load: a steady trickle of reads and writes, spread over the nodes that answer. It is for watching, not for
-//! measuring.
+//! The load that the lab (`torc dev --lab`) can run: a steady trickle of reads and writes, spread over the nodes that
+//! answer. It is for watching, not for measuring.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! `torc dev --lab`: the console with routes that break the development cluster. Only `torc dev` has them, behind a
-//! gateway's key, and it signals only its own children. What concerns a process is an order to the supervisor. Faults
-//! of the network and the disk are set at the node, by `POST /v1/faults`.
+//! `torc dev --lab`: the web console, with routes that kill, pause, cut off and wipe nodes of the development cluster.
+//! Only `torc dev` has them. They lie behind a gateway, a local web server whose URL holds a secret, and signal only
+//! the children of `torc dev`. What concerns a process is an *order* to the supervisor, which owns the processes.
+//! Faults of the network and the disk are set at the node, by `POST /v1/faults`.
 
 mod load;
 mod orders;

@@ -1,4 +1,4 @@
-//! What the lab has the supervisor do to a node's process.
+//! What the lab (`torc dev --lab`, a console for breaking nodes) has the supervisor do to a node's process.
 
 use std::fs;
 

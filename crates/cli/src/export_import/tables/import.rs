@@ -124,6 +124,7 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
     Ok(())
 }
 
+/// Writes a batch as one transaction, which is repeated without the items whose keys exist.
 fn merge(
     session: &mut Session,
     Batch {
@@ -174,6 +175,8 @@ fn add(target: &Target, item: &Item, session: &mut Session) -> Result<bool, Fail
     }
 }
 
+/// A request to put an item unless its key exists. `torc:restore` lets in an item that does not fit the key of a global
+/// index, as one may that is older than the index.
 fn put(target: &Target, item: &Item) -> String {
     let (table, key, item) = (json!(target.name), json!(target.keys.first()), &item.json);
     let condition =

@@ -178,7 +178,8 @@ impl Schema {
         all.iter().filter(is_used).cloned().collect()
     }
 
-    /// The settings that only a lenient node stores: what each is called, its operation and its request.
+    /// The settings that have no effect in Torc, and that a node stores only with `dynamodb.lenient`: what each is
+    /// called, its operation and its request.
     pub fn lenient_settings(&self, name: &str) -> Vec<(&'static str, &'static str, Value)> {
         let mut all = Vec::new();
         if let Some(key) = self.member("SSEDescription")["KMSMasterKeyArn"].as_str() {

@@ -1,4 +1,6 @@
 //! What an import puts into one table: its files and its schema. Every item is checked before anything is imported.
+//!
+//! A *gap* is a sign that the export is incomplete. [`Doubts`] makes it an error, unless `--partial` is given.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -46,6 +48,7 @@ enum Content {
     Pipe(Rereadable),
 }
 
+/// What a file should hold: the count and hash from Torc's schema file, the count from AWS's manifest, or unknown.
 #[derive(Clone, Copy)]
 enum Expected {
     Sum(Sum),
@@ -187,6 +190,7 @@ impl Source {
         session: &mut Session,
     ) -> Result<Self, Failure> {
         let existing = Schema::of_table(&name, session)?;
+        // Items must fit the table that exists, or else the one that is to be created.
         let Some(binding) = existing.as_ref().or(schema.as_ref()) else {
             let text = format!(
                 "there is no table '{name}', and the items have no schema; create it, or give --table FILE with what \

@@ -44,6 +44,7 @@ impl<'a> Trial<'a> {
         }
     }
 
+    /// Tries one item. With `is_restored` it need not fit the keys of global indexes.
     fn put_as(&mut self, item: &str, is_restored: bool) -> Result<(), String> {
         let members = format!(r#""TableName":"{TABLE}","torc:restore":{is_restored},"Item":{item}"#);
         if !self.has_local_indexes {

@@ -1,4 +1,4 @@
-//! Applies a server's writes after its snapshot, and says when it is safe to switch.
+//! `--follow`: applies a Redis server's writes after its snapshot, and says when it is safe to switch clients to Torc.
 //!
 //! Each batch is one transaction, which also writes the batch's number into a marker key and watches that key. So a
 //! batch whose outcome is unknown is sent again, and runs once.
@@ -21,6 +21,7 @@ use crate::failure::{FAILED, Failure};
 /// A batch ends after so much, but not within one of the server's transactions.
 const BATCH_COMMANDS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
+/// How long to wait for the server's next write while no batch is begun.
 const WAIT: Duration = Duration::from_millis(100);
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 const SAY_EVERY: Duration = Duration::from_secs(5);
@@ -40,6 +41,7 @@ struct Following<'a> {
     written_at: Instant,
 }
 
+/// How the copy stands: it lags, it keeps up with the server's writes, or it has all and the server is quiet.
 #[derive(Clone, Copy, PartialEq)]
 enum State {
     Behind,
@@ -178,7 +180,7 @@ impl Following<'_> {
         options.any(|option| option[0].eq_ignore_ascii_case(b"db") && option[1] != own)
     }
 
-    /// For a command that concerns a whole server.
+    /// Queues a command that concerns a whole server once for each of these databases.
     fn push_to(&mut self, databases: Vec<u64>, words: &Command) -> Result<(), Failure> {
         let before = self.database;
         for database in databases {

@@ -1,4 +1,5 @@
-//! Loads the keys of an RDB snapshot, in pipelines of `TORC.IMPORT`. Such a pipeline may be sent twice.
+//! Loads the keys of an RDB snapshot, in pipelines of `TORC.IMPORT`. That command takes a *piece*: a whole key in
+//! Torc's encoding, or one part of a large key. Such a pipeline may be sent twice.
 
 use std::io::Read;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -24,8 +25,8 @@ struct Loading<'a> {
     progress: ProgressMeter,
     /// The database that the keys in `window` and `batch` belong to.
     database: u64,
-    /// Sorts the keys that have a single piece by slot. It always does, because the Redis port does not tell whether a
-    /// bucket is split.
+    /// Sorts the keys that have a single piece by slot, so that a pipeline touches few Raft groups. It always does,
+    /// because the Redis port does not tell whether a bucket has several.
     window: SlotOrder<Encoded>,
     /// Each command, and whether it completes a key.
     batch: Vec<(Command, bool)>,
@@ -57,7 +58,7 @@ pub fn damaged(name: &str, damage: &Damage) -> Failure {
     Failure::local("damaged", format!("{name} can't be read {damage}"))
 }
 
-/// Returns the database in which the writes begin that follow the snapshot.
+/// Loads a snapshot. Returns the database that is selected at the start of the writes that follow it.
 pub fn load(
     source: impl Read,
     name: &str,
@@ -205,6 +206,8 @@ impl Loading<'_> {
         Ok(())
     }
 
+    /// Counts the reply to one piece. `is_repeated`: the pipeline was sent again, so a key that exists counts as
+    /// loaded.
     fn count(&mut self, key: &Bytes, is_last: bool, reply: Reply, is_repeated: bool) -> Result<(), Failure> {
         match error_in(&reply) {
             Some(error) if ["DISKFULL", "OOM", "NOPERM"].iter().any(|code| error.starts_with(code)) => {

@@ -20,7 +20,7 @@ use crate::failure::Failure;
 const DEFAULT_PORT: u16 = 6379;
 /// A server drops a replica that does not say how far it is.
 const ACKNOWLEDGE_EVERY: Duration = Duration::from_secs(1);
-/// A snapshot whose length is not known ends with the mark that has announced it.
+/// A snapshot whose length is not known begins with `$EOF:` and a random mark of this length, and ends with that mark.
 const MARK_BYTES: usize = 40;
 
 pub struct Source {

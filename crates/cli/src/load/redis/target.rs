@@ -21,16 +21,19 @@ use crate::session::Session;
 /// How long work is tried again, at one node after another.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// While a server is followed, nothing expires in the buckets. If this program dies, that ends after so long.
+/// While a server is followed, expiry is put on hold in the buckets, since the server may still extend a key's time.
+/// The hold is renewed every `RENEW_AFTER`, and ends after this long if this program dies.
 const HOLD: Duration = Duration::from_secs(120);
 const RENEW_AFTER: Duration = Duration::from_secs(5);
 
 pub struct Target {
+    /// `--follow`: the server's writes are applied after its snapshot.
     pub follows: bool,
     endpoints: Vec<Endpoint>,
     credentials: Credentials,
     /// The bucket that takes the one database.
     bucket: Option<String>,
+    /// `--database`: the one database that is loaded.
     only: Option<u64>,
     /// The connection, and the database that it has selected.
     connection: Option<(Connection, Option<u64>)>,
@@ -178,6 +181,8 @@ impl Target {
         self.attempts(database, work)
     }
 
+    /// Prepares a database's bucket for its first write: checks it, holds its expiry if a server is followed, and loads
+    /// the libraries.
     fn begin(&mut self, database: u64, report: &mut Report) -> Result<(), Failure> {
         let all = match self.bucket {
             Some(_) => self.used.iter().copied().chain([database]).collect(),
@@ -234,6 +239,7 @@ impl Target {
         })
     }
 
+    /// Runs `work` in a database's bucket, and after an error tries again at the next node.
     fn attempts<T>(
         &mut self,
         database: u64,

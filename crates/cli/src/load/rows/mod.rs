@@ -44,7 +44,7 @@ pub struct Layout {
     pub trims: Option<bool>,
 }
 
-/// What a key gets.
+/// Which part of a row becomes its key's value.
 #[derive(Clone, Debug, Default)]
 pub enum Shape {
     /// The cell of this column.

@@ -33,7 +33,8 @@ pub struct Files {
 }
 
 impl Files {
-    /// `held` are the settings so far. It adds those that name its files to `wanted`.
+    /// Checks the files that the flags name, and decides where each goes. `held` are the backup settings so far. The
+    /// settings that name the files are added to `wanted`.
     ///
     /// # Errors
     /// A file can't be used, or a key would be lost.
@@ -90,6 +91,7 @@ impl Files {
         }
         let given = source.exists().then(|| secrets::read_keys(source)).transpose()?;
         let has_all = |keys: &[Secret], others: &[Secret]| others.iter().all(|key| keys.contains(key));
+        // The given keys count, unless they are only some of those in place. Without any, a new key is drawn.
         let keys = match (given, held.first()) {
             (Some(given), Some((_, held))) if has_all(held, &given) && !has_all(&given, held) => held.clone(),
             (Some(given), _) => given,
