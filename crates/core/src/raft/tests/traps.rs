@@ -318,7 +318,7 @@ fn a_member_that_is_alone_leads_at_once() {
 }
 
 #[test]
-fn an_successor_leads_once_it_has_the_whole_log() {
+fn a_successor_leads_once_it_has_the_whole_log() {
     let mut world = settled();
     world.propose(0, "on its way").expect("it leads");
     let on_its_way = std::mem::take(&mut world.sent);
