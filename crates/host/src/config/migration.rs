@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::Config;
 use super::problem::Problem;
+use crate::escaping::shell_word;
 
 /// True if the directory must be converted before a node can use it.
 pub fn needs_migration(dir: &Path) -> bool {
@@ -37,15 +38,6 @@ impl Config {
             "it must be converted, and was left as it is",
             format!("stop all nodes of the cluster, and run `{command}`{place} (docs/operations/upgrades.md)"),
         ))
-    }
-}
-
-/// The text quoted as one shell word.
-fn shell_word(text: &str) -> String {
-    if text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 
