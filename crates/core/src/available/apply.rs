@@ -232,6 +232,9 @@ fn put_sibling(
         };
         return repeated(start, current, Stamped::Repeat(answer));
     }
+    if put.request.is_some() && !site.can_date_request_ids() {
+        return clock_disputed();
+    }
     let bucket = site.catalog.bucket(key.bucket());
     let bytes_max = bucket.map_or(SIBLINGS_BYTES_MAX, |bucket| bucket.siblings_bytes_max());
     if let Err(cause) = check_growth(&record, &context, &put.payload, siblings_max, bytes_max) {
@@ -347,6 +350,9 @@ fn put_lww(
         };
         return repeated(start, current, Stamped::Timestamp(timestamp));
     }
+    if put.request.is_some() && !site.can_date_request_ids() {
+        return clock_disputed();
+    }
     let (floor, is_head, looked_up) = match put.kind {
         PutKind::Lww {
             floor,
@@ -397,6 +403,14 @@ fn with_dot(mut context: Context, dot: Dot) -> Context {
     }
     context.insert(dot);
     context
+}
+
+fn clock_disputed() -> Changed {
+    Changed::Refused(Failure::refused(Cause::Unavailable(
+        "the clocks of the nodes that can be reached are over a minute apart, so a request id can't be dated; set the \
+         clocks right or bring the other nodes back"
+            .into(),
+    )))
 }
 
 fn mismatch() -> Changed {

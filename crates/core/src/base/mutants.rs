@@ -458,11 +458,13 @@ pub enum Mutant {
     CollectedForEver,
     /// The answer to one batch of hints confirms all batches for that replica.
     HintsConfirmedTogether,
+    /// The slower of two clocks dates request ids while absent members may still outvote it.
+    DisputedClockDatesRequests,
 }
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 163] = [
+    pub const ALL: [Self; 164] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -626,6 +628,7 @@ impl Mutant {
         Self::CollectedRepaired,
         Self::CollectedForEver,
         Self::HintsConfirmedTogether,
+        Self::DisputedClockDatesRequests,
     ];
 
     /// The planted bugs of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

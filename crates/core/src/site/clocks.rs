@@ -85,6 +85,13 @@ impl Site {
         self.clock_healthy
     }
 
+    /// True if this node may date a request id. An id that a slow clock has dated looks expired to the other replicas
+    /// as soon as they outvote that clock, and they would apply a retry again.
+    #[must_use]
+    pub(crate) fn can_date_request_ids(&self) -> bool {
+        !self.peers.may_clock_be_outvoted(self.now) || active(Mutant::DisputedClockDatesRequests)
+    }
+
     /// The time by which expiry is judged: nothing expires while this node's clock is unhealthy.
     #[must_use]
     pub(crate) fn expiry_wall(&self) -> Wall {

@@ -15,6 +15,8 @@ use crate::site::lag::LinkProgress;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
+/// A peer whose clock is more than this many milliseconds later would forget request ids noticeably early.
+const DISPUTED_FROM_MS: i64 = 60_000;
 /// Wall clocks are clamped to this: the year 10889, as wrong as a clock can be and small enough for arithmetic.
 const WALL_MS_MAX: u64 = 1 << 48;
 
@@ -323,6 +325,25 @@ impl Peers {
         Some(skews[(skews.len() - 1) / 2])
             .filter(|skew| !is_near(*skew))
             .unwrap_or(0)
+    }
+
+    /// True if absent members may yet show this node's clock to be slow: at least as many clocks are later as agree
+    /// with it, and those that are not later are less than half of the members. Only a peer that is up vouches for it,
+    /// since the sample of another may be older than a step of either clock.
+    #[must_use]
+    pub(crate) fn may_clock_be_outvoted(&self, now: Now) -> bool {
+        let (mut later, mut not_later, mut agreeing) = (0, 1, 1);
+        for peer in self.peers.values() {
+            match peer.offset.estimate().map(|offset| ahead_of(offset, now)) {
+                Some(skew_ms) if skew_ms < -DISPUTED_FROM_MS => later += 1,
+                Some(skew_ms) if peer.is_up() => {
+                    not_later += 1;
+                    agreeing += usize::from(skew_ms <= DISPUTED_FROM_MS);
+                }
+                Some(_) | None => {}
+            }
+        }
+        later >= agreeing && 2 * not_later < self.peers.len() + 1
     }
 
     /// By how much our clock is ahead of each, itself included, in order.

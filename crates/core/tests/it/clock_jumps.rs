@@ -199,6 +199,54 @@ fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
     }
 }
 
+/// Nobody is left to break the tie, or a second clock confirms the first.
+#[test]
+fn request_ids_are_taken_beside_a_fast_clock_that_absent_members_cannot_confirm() {
+    for (nodes, absent) in [(2, 0), (4, 0), (3, 0), (7, 4)] {
+        let mut cluster = Cluster::new(nodes);
+        let replicas = cluster.preference_list(DEFAULT, "k").0;
+        let others = Vec::from_iter(cluster.names.iter().copied().filter(|node| !replicas.contains(node)));
+        others[..absent].iter().for_each(|node| cluster.cut(*node));
+        cluster.run_for_ms(60_000);
+        cluster.clocks_off.insert(replicas[1], HOUR_MS);
+        cluster.run_for_ms(5_000);
+        let outcome = cluster.ask(replicas[0], put_with_id(DEFAULT));
+        assert!(matches!(outcome, Outcome::Written(_)), "{nodes} nodes: {outcome:?}");
+    }
+}
+
+/// The slow clocks win the tie, and the node that is away will outvote them.
+#[test]
+fn two_slow_clocks_of_five_date_no_request_id_while_a_node_is_away() {
+    let mut cluster = Cluster::new(5);
+    let (replicas, others) = cluster.preference_list(DEFAULT, "k");
+    cluster.cut(others[0]);
+    cluster.run_for_ms(60_000);
+    cluster
+        .clocks_off
+        .extend([(replicas[0], -HOUR_MS), (replicas[1], -HOUR_MS)]);
+    cluster.run_for_ms(5_000);
+    assert_is_refused_for_its_clock(&mut cluster, replicas[0]);
+}
+
+/// The node that is away had an even slower clock, which makes this one the median.
+#[test]
+fn the_old_sample_of_an_absent_node_does_not_let_a_slow_clock_date_request_ids() {
+    let mut cluster = Cluster::new(3);
+    let replicas = cluster.preference_list(DEFAULT, "k").0;
+    cluster.clocks_off.insert(replicas[2], -2 * HOUR_MS);
+    cluster.run_for_ms(60_000);
+    cluster.cut(replicas[2]);
+    cluster.clocks_off.insert(replicas[0], -HOUR_MS);
+    cluster.run_for_ms(60_000);
+    assert_is_refused_for_its_clock(&mut cluster, replicas[0]);
+}
+
+fn assert_is_refused_for_its_clock(cluster: &mut Cluster, node: NodeId) {
+    let outcome = cluster.ask(node, put_with_id(DEFAULT));
+    assert!(format!("{outcome:?}").contains("can't be dated"), "{outcome:?}");
+}
+
 /// If the sound node forgot its dead peer's clock it would lose the tie, while the slow one remembers being outvoted.
 /// Then nobody would stamp.
 #[test]

@@ -4,6 +4,7 @@
 
 mod bulk;
 mod clock_steps;
+mod clock_ties;
 mod copies;
 mod fences;
 mod fixture;
@@ -232,6 +233,10 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (
         Mutant::ClockMarkOnlyWithCommits,
         clock_steps::all_nodes_crash_after_a_write_to_one,
+    ),
+    (
+        Mutant::DisputedClockDatesRequests,
+        clock_ties::a_slow_clock_wins_a_tie_and_is_outvoted,
     ),
 ];
 

@@ -485,3 +485,10 @@ fn an_upgrade_after_the_restore_of_a_lone_node_counts() {
     is_clean(200_000_346);
     is_clean(200_000_870);
 }
+
+/// Two nodes heard only each other, with clocks 34 minutes apart. The slower one dated a request id, which looked
+/// expired once a third node was back, and the retry was applied again after a delete.
+#[test]
+fn a_slow_clock_that_wins_a_tie_dates_no_request_id() {
+    is_clean(1_000_004_418);
+}
