@@ -42,8 +42,29 @@ impl AvailableRun {
         Ok(all)
     }
 
+    /// Compares listings with what reads have shown. If they differ and a shown value has expired since it was read,
+    /// the keys are read and listed again.
+    pub(super) fn check_listings(&mut self, mut shown: Vec<Shown>) -> Result<(), Violation> {
+        loop {
+            match self.list_everything(&shown) {
+                Err(_) if self.has_any_expired(&shown) => shown = self.read_everything()?,
+                verdict => return verdict,
+            }
+        }
+    }
+
+    /// True if one of the values has expired by the clock of some member.
+    fn has_any_expired(&self, shown: &[Shown]) -> bool {
+        let members = self.world.standing(Standing::Wanted);
+        let latest = members
+            .map(|host| self.world.hosts[host].clock.now(self.world.now_us).wall)
+            .max();
+        let mut expiries = shown.iter().flat_map(|key| key.expiries.iter().flatten());
+        expiries.any(|at| Some(*at) <= latest)
+    }
+
     /// Lists the bucket with siblings in small pages, as a whole and key by key.
-    pub(super) fn list_everything(&mut self, shown: &[Shown]) -> Result<(), Violation> {
+    fn list_everything(&mut self, shown: &[Shown]) -> Result<(), Violation> {
         let bucket = self.world.setup.buckets[0].id;
         let options = Options {
             read: Some(QuorumSize::All),

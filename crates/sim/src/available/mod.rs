@@ -127,7 +127,7 @@ impl AvailableRun {
         self.scrub_everything()?;
         let shown = self.read_everything()?;
         self.judge(&shown)?;
-        self.list_everything(&shown)
+        self.check_listings(shown)
     }
 
     /// Leaves the cluster alone for minutes, so that a deleted value that would come back by itself has the time to.

@@ -6,19 +6,29 @@
 
 use std::collections::BTreeSet;
 
+use torc_core::cluster::ring::Ring;
+
 use crate::checkers::Violation;
 use crate::history::History;
 use crate::history::puts::PutId;
 use crate::world::World;
 use crate::world::data_centres::{self, QuorumShare};
 
-/// Checks a put that the host `asked` has just acknowledged. If it was a part of a batch, `part_n` is the n that its
-/// answer names.
+/// A put in a batch. A batch is answered when its last part ends, so the ring may have changed since this one did.
+#[derive(Clone, Copy)]
+pub(crate) struct BatchPart<'a> {
+    /// The n that the put's answer names.
+    pub n: u8,
+    /// The ring on which the asked host acted when the batch came.
+    pub first_ring: &'a Ring,
+}
+
+/// Checks a put that the host `asked` has just acknowledged.
 pub(crate) fn check(
     history: &History,
     id: PutId,
     asked: usize,
-    part_n: Option<u8>,
+    part: Option<BatchPart<'_>>,
     world: &World,
 ) -> Result<(), Violation> {
     let put = &history.puts[id];
@@ -39,13 +49,17 @@ pub(crate) fn check(
     // Any replica that took part would have refused an old ring. If only fallbacks did, nobody could tell the node that
     // the key has more replicas now.
     let is_without_replicas = !put.strict && !key.replicas.iter().any(|replica| held(*replica));
-    let known = key
-        .replicas_known_to(asked, world)
+    let known_first = part.and_then(|part| {
+        let replicas = key.replicas_in(part.first_ring, world)?;
+        (replicas.len() == usize::from(part.n)).then_some(replicas)
+    });
+    let known = known_first
+        .or_else(|| key.replicas_in(world.hosts[asked].node.as_ref()?.ring(), world))
         .filter(|known| is_without_replicas && known.len() < key.replicas.len());
-    // A batch is answered when its last part ends. This part may have ended before the key got more replicas.
+    // A part of a batch may have ended before the key got more replicas.
     let mut grown = key.grown.iter().filter(|grown| grown.at_us >= put.started_us);
     let then = grown
-        .find(|grown| Some(grown.replicas_before.len() as u8) == part_n)
+        .find(|grown| Some(grown.replicas_before.len() as u8) == part.map(|part| part.n))
         .map(|grown| &grown.replicas_before);
     let asks = data_centres::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.replicas), asked, dcs);
     if asks.is_empty() {

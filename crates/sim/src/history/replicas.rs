@@ -1,5 +1,6 @@
 //! Which hosts are a key's replicas over time: the history follows the newest ring that any node has applied.
 
+use torc_core::cluster::ring::Ring;
 use torc_core::model::quorum::QuorumSize;
 
 use crate::history::History;
@@ -22,10 +23,9 @@ impl KeyHistory {
         }
     }
 
-    /// Its replicas by the ring on which a host acts.
+    /// Its replicas by a ring, which need not be the newest.
     #[must_use]
-    pub(crate) fn replicas_known_to(&self, host: usize, world: &World) -> Option<Vec<usize>> {
-        let ring = world.hosts[host].node.as_ref()?.ring();
+    pub(crate) fn replicas_in(&self, ring: &Ring, world: &World) -> Option<Vec<usize>> {
         let part = ring.part(ring.partitions().place_of(&self.name))?;
         Some(part.readers().iter().map(|node| world.index_of(*node)).collect())
     }

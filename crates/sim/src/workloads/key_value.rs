@@ -3,9 +3,11 @@
 //! silent. Some puts *read first*: they bring no context, and replace what a quorum read finds.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, RequestId};
+use torc_core::cluster::ring::Ring;
 use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
     self, Batch, Command, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
@@ -13,6 +15,7 @@ use torc_core::model::command::{
 use torc_core::model::outcome::{Certainty, Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
 
+use crate::checkers::acknowledged::BatchPart;
 use crate::checkers::quorums::{self, StrictRead};
 use crate::checkers::{
     Violation, acknowledged, bounds, clearing, durable_reads, expiry, outcomes, reading_first, request_ids,
@@ -71,6 +74,8 @@ struct InFlight {
     sent_us: u64,
     timeout_ms: u64,
     is_batch: bool,
+    /// The ring on which the host acted when the request came.
+    ring: Arc<Ring>,
     parts: Vec<Part>,
 }
 
@@ -191,8 +196,11 @@ impl KeyValueClients {
                 }
                 (Part::Put(id), Outcome::Written(written)) => {
                     history.end(*id, WriteFate::Acknowledged, Some(written.context.clone()), world);
-                    let part_n = in_flight.is_batch.then_some(written.answered.n);
-                    acknowledged::check(history, *id, in_flight.host, part_n, world)?;
+                    let part = in_flight.is_batch.then_some(BatchPart {
+                        n: written.answered.n,
+                        first_ring: &in_flight.ring,
+                    });
+                    acknowledged::check(history, *id, in_flight.host, part, world)?;
                     request_ids::check_answers(history, *id)?;
                     reading_first::check_answered(history, *id)?;
                     let put = &history.puts[*id];
@@ -319,10 +327,11 @@ impl KeyValueClients {
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
         let host = self.rng.index(world.hosts.len());
-        if world.hosts[host].node.is_none() || world.hosts[host].is_closed {
+        let Some(node) = world.hosts[host].node.as_ref().filter(|_| !world.hosts[host].is_closed) else {
             self.rest(client, world);
             return;
-        }
+        };
+        let ring = Arc::clone(node.ring());
         let timeout_ms = self.rng.pick(&[300_u64, 1_000, 3_000]);
         let (command, parts) = if let Some(id) = self.clients[client].retry.take() {
             let options = self.put_options(id, timeout_ms, history);
@@ -351,6 +360,7 @@ impl KeyValueClients {
             sent_us,
             timeout_ms,
             is_batch,
+            ring,
             parts,
         };
         self.closed_loop.note_sent(client, Some(request), in_flight);

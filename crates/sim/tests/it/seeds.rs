@@ -492,3 +492,16 @@ fn an_upgrade_after_the_restore_of_a_lone_node_counts() {
 fn a_slow_clock_that_wins_a_tie_dates_no_request_id() {
     is_clean(1_000_004_418);
 }
+
+/// A value expired between the last read of its key and the listing, which was right to leave it out.
+#[test]
+fn a_listing_is_compared_with_reads_that_are_still_true() {
+    is_clean(1_300_000_251);
+}
+
+/// A fallback acknowledged a part of a batch by an old ring with one replica. The host had learnt of more replicas by
+/// the time that the batch was answered, and the checker judged the part by those.
+#[test]
+fn a_part_of_a_batch_is_judged_by_the_ring_that_its_host_knew() {
+    is_clean(1_300_000_868);
+}
