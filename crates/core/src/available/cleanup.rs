@@ -10,13 +10,14 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
+use crate::available::full_disk;
 use crate::available::tombstone_gc::Copies;
 use crate::base::id::{Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::hashes::HashRange;
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskSpace, Range, ScanPage, StoreError, StoreReply};
+use crate::model::storage::{Range, ScanPage, StoreError, StoreReply};
 use crate::site::Site;
 use crate::site::background::density::{Density, share_between};
 use crate::site::background::{REMOVAL_PARTS, TRANSFERS_FLOOR, microseconds_at, page_at};
@@ -116,7 +117,7 @@ impl Cleanup {
         self.removing.retain(is_busy_with);
         // A scan from the beginning would find again what is being removed.
         let removing_max = if self.next.is_some() { REMOVING_MAX } else { 1 };
-        let is_stuck = site.out_of_service || site.health.space == DiskSpace::Gone;
+        let is_stuck = site.out_of_service || full_disk::refuses_removals(site);
         if is_stuck || self.removing.len() >= removing_max {
             self.due = site.now.time.plus_ms(if is_stuck { RETRY_MS } else { AGAIN_MS });
             return;

@@ -2,11 +2,11 @@
 //! coordinator *stamps* the write: gives it its dot or timestamp. It can't with a full disk, a failed store, a skewed
 //! clock, a damaged copy of the record, or a restored disk that is still being checked.
 
+use crate::available::full_disk;
 use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::model::command::{Command, PutAction};
 use crate::model::quorum::Replica;
-use crate::model::storage::Space;
 use crate::protocol::message::Refusal;
 use crate::site::Site;
 use crate::site::local::Origin;
@@ -70,8 +70,7 @@ pub(crate) fn is_merely_slow(command: &Command, site: &Site) -> bool {
 /// True if this node may stamp what the command writes, be its syncs slow or not.
 #[must_use]
 pub(crate) fn is_able_to_stamp(command: &Command, site: &Site) -> bool {
-    let has_space = site.health.space.takes(Space::of_write(command.frees_space()));
-    has_space
+    !full_disk::refuses_command(command, site)
         && !site.out_of_service
         && !site.is_unsettled
         && site.is_clock_healthy()

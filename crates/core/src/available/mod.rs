@@ -6,6 +6,7 @@ mod apply;
 pub(crate) mod cleanup;
 pub(crate) mod coordinator;
 pub(crate) mod eligibility;
+pub(crate) mod full_disk;
 pub mod hinted_handoff;
 pub(crate) mod operations;
 pub(crate) mod replica;

@@ -4,7 +4,7 @@
 //!
 //! Changes are numbered. A peer that has missed one, or has just become reachable, copies the table page by page. Later
 //! changes apply meanwhile: each holds the whole value of its key. Nothing is stored, and an unreachable node counts as
-//! having no clients.
+//! having no clients. Published messages do not pass through here: see `consistent::pubsub`.
 
 mod leaders;
 mod primary;

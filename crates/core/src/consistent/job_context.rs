@@ -8,9 +8,9 @@ use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};
 use crate::base::features;
 use crate::base::id::BucketId;
 use crate::base::mutants::{Mutant, active};
+use crate::consistent::full_disk;
 use crate::consistent::raft_log::RaftLog;
 use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
-use crate::model::storage::DiskSpace;
 use crate::site::Site;
 use crate::site::background::page_at;
 
@@ -62,7 +62,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         value_bytes_max: bucket.value_bytes_max,
         limits,
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
-        is_full: site.health.space != DiskSpace::Enough,
+        is_full: full_disk::refuses_new_data(site),
         majority_has_room: true,
         has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
         lacks_feed: !cluster.has_feature(features::FEED),

@@ -9,12 +9,14 @@
 
 mod budget;
 mod calls;
+mod full_disk;
 mod group;
+mod group_messages;
 mod job_context;
 mod leader;
 mod multi_raft;
 mod placement;
-mod pubsub_and_group_messages;
+mod pubsub;
 mod raft_log;
 mod reads;
 pub mod records;
@@ -26,5 +28,5 @@ pub use crate::consistent::group::status_poll::{NoRescue, Rescue};
 pub use crate::consistent::multi_raft::Groups;
 pub use crate::consistent::multi_raft::stored_logs::{applied_in, can_read};
 pub use crate::consistent::placement::places_of;
-pub use crate::consistent::pubsub_and_group_messages::publish;
+pub use crate::consistent::pubsub::publish;
 pub use crate::consistent::settings::Settings;

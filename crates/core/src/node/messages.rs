@@ -6,13 +6,13 @@ use super::Node;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{forward, put};
 use crate::available::eligibility::{can_be_fallback, can_stamp};
+use crate::available::full_disk;
 use crate::available::replica::Asker;
 use crate::base::id::{CLUSTER_GROUP, Epoch, NodeId, OpId};
 use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
-use crate::model::storage::DiskSpace;
 use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
@@ -295,8 +295,7 @@ impl Node {
         match (is_in_place, can_run) {
             (false, _) => Some(Refusal::NotReplica),
             (true, true) => None,
-            (true, false) if site.health.space != DiskSpace::Enough => Some(Refusal::DiskFull),
-            (true, false) => Some(Refusal::CannotStamp),
+            (true, false) => Some(full_disk::refusal_to_stamp(site)),
         }
     }
 }

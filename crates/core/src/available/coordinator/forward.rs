@@ -17,12 +17,12 @@ use crate::available::coordinator::put::{self, may_be_stamped_by_fallback};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::eligibility::{can_be_fallback, can_stamp_promptly, drawback_of, is_merely_slow};
+use crate::available::full_disk;
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::{Command, Put, PutAction, UpdateKey};
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome};
 use crate::model::quorum::Replica;
-use crate::model::storage::DiskSpace;
 use crate::protocol::message::{self, Message, Refusal};
 use crate::site::Site;
 use crate::site::event::Event;
@@ -79,11 +79,7 @@ impl Forwarding {
         let epoch = plan.as_ref().map_or_else(Epoch::default, |plan| plan.replicas.epoch);
         let needed = plan.map_or(1, |plan| needed(&command, &plan, site));
         let n = replicas.len() as u8;
-        let refusal = if site.health.space != DiskSpace::Enough {
-            Refusal::DiskFull
-        } else {
-            Refusal::CannotStamp
-        };
+        let refusal = full_disk::refusal_to_stamp(site);
         let is_replica = replicas.iter().any(|replica| replica.node == site.id);
         let own_refusal = (is_replica && !can_stamp_promptly(&command, site)).then_some(refusal);
         let may_run_here = is_replica && is_merely_slow(&command, site);

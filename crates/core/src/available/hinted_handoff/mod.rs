@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
+use crate::available::full_disk;
 use crate::base::id::{Epoch, NodeId, OpId, Place, Token};
 use crate::base::limits::{HINT_AGE_MS_MAX, HINTS_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
@@ -296,7 +297,7 @@ impl Hints {
         let bytes: usize = records.iter().map(|(key, record)| weight(key, record)).sum();
         let result = if site.out_of_service {
             Some(WriteResult::Failed)
-        } else if !site.health.space.takes(space) {
+        } else if full_disk::refuses_write(space, site) {
             Some(WriteResult::DiskFull)
         } else if (self.bytes + bytes) as u64 > self.limits.bytes_max {
             site.stats.hints_refused += 1;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::{Hints, Keeping, answer, merged, store, weight};
 use crate::available::apply;
+use crate::available::full_disk;
 use crate::base::id::{NodeId, OpId};
 use crate::base::mutants::{Mutant, active};
-use crate::model::causality::{Dot, Payload, Record};
+use crate::model::causality::{Dot, Record};
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure};
-use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::actor::Lineage;
@@ -120,11 +120,7 @@ impl Hints {
 fn reason_not_to_stamp(put: &PutToStamp, site: &Site) -> Option<WriteResult> {
     if site.out_of_service || site.is_unsettled {
         Some(WriteResult::Failed)
-    } else if !site
-        .health
-        .space
-        .takes(Space::of_write(matches!(put.payload, Payload::Tombstone)))
-    {
+    } else if full_disk::refuses_fallback_put(put, site) {
         Some(WriteResult::DiskFull)
     } else {
         None

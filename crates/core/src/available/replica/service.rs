@@ -9,6 +9,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::available::apply;
+use crate::available::full_disk;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::clears::{Cleared, above_clear};
@@ -212,7 +213,7 @@ impl LocalReplica {
             return self.drop_stray(purpose, changes, site);
         }
         let is_closed = site.out_of_service || is_cleared_out(purpose, changes, site);
-        if is_closed || !site.health.space.takes(job.space) {
+        if is_closed || full_disk::refuses_write(job.space, site) {
             let full = !is_closed;
             let result = if full {
                 WriteResult::DiskFull

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::available::apply;
+use crate::available::full_disk;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::held::{Current, JobId};
@@ -154,7 +155,7 @@ impl LocalReplica {
     pub(crate) fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
         let Some((first, _)) = records.first() else { return };
         let (place, class) = (site.routing.place_of(first), site.class_of(first.bucket()));
-        let is_writable = !site.out_of_service && site.health.space.takes(Space::NotNeeded);
+        let is_writable = !site.out_of_service && !full_disk::refuses_removals(site);
         let is_still =
             site.replica_states.clearing().contains(&place) && !records.iter().any(|(key, _)| self.is_busy_with(key));
         if !is_writable || !is_still || (has_siblings(first, site) && !active(Mutant::ClearedDotsForgotten)) {

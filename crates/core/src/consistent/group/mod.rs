@@ -27,15 +27,15 @@ use crate::consistent::group::index_entry::IndexEntry;
 use crate::consistent::group::member::GroupMember;
 use crate::consistent::group::replica_removal::ReplicaRemoval;
 use crate::consistent::group::status_poll::{StatusPoll, holders};
+use crate::consistent::group_messages::send_about_group;
 use crate::consistent::leader::service::Service;
 use crate::consistent::placement::{bucket_of, part_of};
-use crate::consistent::pubsub_and_group_messages::{publish, send_about_group};
+use crate::consistent::pubsub::publish_from_job;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::settings::Settings;
 use crate::model::outcome::Answered;
 use crate::model::storage::{AtHand, DiskSpace, GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
-use crate::protocol::effect::Effect;
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
 
@@ -328,8 +328,7 @@ impl BucketGroup {
         while let Some(round) = service.take_round(raft_log) {
             self.jobs.extend(round.jobs);
             for (channel, message) in round.published {
-                publish(channel.clone(), message.clone(), site);
-                site.out.push(Effect::Published { channel, message });
+                publish_from_job(channel, message, site);
             }
             let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
             for (node, call, answer) in round.answers {

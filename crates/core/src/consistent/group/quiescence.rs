@@ -9,7 +9,7 @@ use crate::base::id::NodeId;
 use crate::base::time::Time;
 use crate::cluster::role::Role;
 use crate::consistent::group::BucketGroup;
-use crate::consistent::pubsub_and_group_messages::send_about_group;
+use crate::consistent::group_messages::send_about_group;
 use crate::consistent::raft_log::QUIESCENT_NOTE_TIME_MS;
 use crate::protocol::consistent::GroupMessage;
 use crate::raft::{HEARTBEAT_MS, Position};

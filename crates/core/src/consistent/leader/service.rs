@@ -19,8 +19,9 @@ use crate::base::time::Time;
 use crate::consistent::budget::{Held, Share};
 use crate::consistent::job_context::job_context;
 use crate::consistent::leader::disk_shortage::DiskShortage;
+use crate::consistent::leader::job_queue::Queue;
 use crate::consistent::leader::overlay::Overlay;
-use crate::consistent::leader::ready_and_blocked_jobs::{Queue, QueuedCall};
+use crate::consistent::leader::queued_call::QueuedCall;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
 use crate::consistent::records;
@@ -444,9 +445,9 @@ impl Service {
             .sum::<usize>();
         self.gathering.published.extend(done.published);
         self.gathering.jobs.extend(done.jobs);
-        self.queue.signal(done.signals);
+        self.queue.blocked.signal(done.signals);
         if done.wakes_all {
-            self.queue.signal_all();
+            self.queue.blocked.signal_all();
         }
         let Some(queued) = queued else {
             (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
@@ -473,7 +474,7 @@ impl Service {
         };
         if let Answer::Done(replies) | Answer::TimedOut(replies) = &answer {
             if replies.0.is_empty() {
-                self.queue.on_no_room(&queued, now);
+                self.queue.blocked.on_no_room(&queued, now);
             }
             round.bytes += replies.0.len();
         }
@@ -572,7 +573,7 @@ impl Service {
         } else if self.has_round(raft_log) {
             now.max(self.next_entry_at)
         } else if may_run_job {
-            self.queue.due()
+            self.queue.blocked.due()
         } else {
             Time::NEVER
         }

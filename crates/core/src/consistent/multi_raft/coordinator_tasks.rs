@@ -19,10 +19,9 @@ use crate::consistent::calls::{self, Request};
 use crate::consistent::job_context::bucket_context;
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::{has_majority, part_of};
-use crate::consistent::pubsub_and_group_messages::publish;
+use crate::consistent::pubsub::publish_from_job;
 use crate::model::bucket::language_of;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
-use crate::protocol::effect::Effect;
 use crate::site::Site;
 use crate::site::local::Origin;
 
@@ -341,10 +340,7 @@ impl Groups {
                 };
                 self.tasks.answer(id, Outcome::Replies(replies, answered), site);
             }
-            (Report::Published(channel, message), _) => {
-                publish(channel.clone(), message.clone(), site);
-                site.out.push(Effect::Published { channel, message });
-            }
+            (Report::Published(channel, message), _) => publish_from_job(channel, message, site),
             (Report::Median(first), Some(&BackgroundTask::Measure(group))) => {
                 self.splits.on_median(group);
                 self.proposals.push(cluster::Command::Split { group, first });

@@ -39,11 +39,11 @@ use crate::consistent::multi_raft::router::Router;
 use crate::consistent::multi_raft::splits::Splits;
 use crate::consistent::multi_raft::stored_logs::of_buckets;
 use crate::consistent::placement::{bucket_of, part_of};
+use crate::consistent::pubsub;
 use crate::consistent::records;
 use crate::consistent::settings::Settings;
 use crate::model::storage::{AtHand, GroupLog, StoreReply};
 use crate::protocol::consistent::ConsistentMessage;
-use crate::protocol::effect::Effect;
 use crate::site::Site;
 
 /// The consistent buckets that this node replicates or calls.
@@ -222,7 +222,7 @@ impl Groups {
             }
             ConsistentMessage::Group(..) | ConsistentMessage::Lagging => {}
             ConsistentMessage::Quiescent(groups) => self.on_quiescent(from, groups, site.now.time),
-            ConsistentMessage::Published(channel, message) => site.out.push(Effect::Published { channel, message }),
+            ConsistentMessage::Published(channel, message) => pubsub::deliver_locally(channel, message, site),
         }
     }
 

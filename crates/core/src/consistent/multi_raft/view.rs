@@ -85,7 +85,7 @@ impl Groups {
             voters: voters.iter().map(|member_id| member_id.node).collect(),
             copy: member.map(member_view),
             calls: group.map_or(0, |group| group.calls.len()),
-            waiters: service.map_or(0, |service| service.queue.waiters()),
+            waiters: service.map_or(0, |service| service.queue.blocked.waiters()),
             proposals: service.map_or(0, |service| service.proposals),
             bytes,
             oversize: bytes.and_then(|bytes| self.oversize(id, bytes, site)),

@@ -23,11 +23,12 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{self, Packed, structs};
 use crate::base::time::Time;
 use crate::consistent::budget::Share;
+use crate::consistent::full_disk;
+use crate::consistent::group_messages::send_about_group;
 use crate::consistent::placement::bucket_of;
-use crate::consistent::pubsub_and_group_messages::send_about_group;
 use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::lack::Lack;
-use crate::model::storage::{DiskSpace, GroupLog, LogChange, StoreOp};
+use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
 use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
 use crate::site::Site;
@@ -348,7 +349,7 @@ impl RaftLog {
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
             is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
-            is_full: site.health.space == DiskSpace::Gone || self.reported_over_budget,
+            is_full: full_disk::refuses_replication(site) || self.reported_over_budget,
         }
     }
 

@@ -18,11 +18,12 @@ use crate::base::id::{NodeId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::consistent::pubsub_and_group_messages::send_about_group;
+use crate::consistent::full_disk;
+use crate::consistent::group_messages::send_about_group;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
 use crate::model::key::RecordKey;
-use crate::model::storage::{DiskSpace, ScanPage, StoreReply};
+use crate::model::storage::{ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
 use crate::raft::Lag;
@@ -215,7 +216,7 @@ impl SnapshotTransfer {
         let (own, own_end) = own.map(|page| (records::of_page(&page), page.next)).unwrap_or_default();
         let voters = raft_log.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
-        let can_pull = !sources.is_empty() && site.health.space != DiskSpace::Gone;
+        let can_pull = !sources.is_empty() && !full_disk::refuses_replication(site);
         let Some(lack) = raft_log.lack.as_ref().filter(|_| can_pull) else {
             return self.retry(raft_log, site);
         };

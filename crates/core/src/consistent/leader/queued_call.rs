@@ -1,0 +1,69 @@
+//! A call as the leader holds it, from its arrival to its answer. A *call* asks a group to run a *job*, a batch of
+//! commands.
+
+use bytes::Bytes;
+use torc_txn::{Asker, Blocking, CallId, Job};
+
+use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+
+/// The memory that a job takes beyond its bytes, and that each signal takes for which it waits.
+const OVERHEAD_BYTES: usize = 256;
+
+/// A call at the leader.
+#[derive(Debug)]
+pub(crate) struct QueuedCall {
+    pub from: NodeId,
+    pub call: CallId,
+    pub job: Job,
+    /// A blocking job waits for an element until then.
+    pub wait_ends: Time,
+    /// The caller has given up by then, so the job must not begin later.
+    pub(super) deadline: Time,
+    pub(super) rank: Rank,
+    /// The bytes that the call counts against the queue's budget until it first runs.
+    pub(super) ready_bytes: usize,
+    /// The call was woken by the signal at the front of `BlockedJobs::signals`.
+    pub(super) is_woken: bool,
+    pub(super) blocking: Blocking,
+    pub(super) since_wall_ms: u64,
+}
+
+impl QueuedCall {
+    pub(crate) fn asker(&self) -> Asker {
+        Asker {
+            node: self.from.0,
+            since_us: if active(Mutant::ClaimsUnranked) {
+                0
+            } else {
+                self.rank.since_us
+            },
+            since_wall_ms: self.since_wall_ms,
+            blocking: self.blocking,
+        }
+    }
+}
+
+/// The order in which blocked calls are woken: the longest wait first, then by arrival.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Rank {
+    /// Since when the client has waited, in microseconds of this node's clock. It is negative if the wait began before
+    /// that clock started.
+    pub(super) since_us: i64,
+    /// Counts the calls that have arrived at this queue.
+    pub(super) arrival: u64,
+}
+
+impl Rank {
+    /// No call ranks before this.
+    pub(super) const FIRST: Self = Self {
+        since_us: i64::MIN,
+        arrival: 0,
+    };
+}
+
+/// The memory in bytes that a job counts for while it waits for these signals.
+pub(super) fn weight(job: &Job, signals: &[Bytes]) -> usize {
+    job.as_bytes().len() + OVERHEAD_BYTES * (1 + signals.len())
+}
