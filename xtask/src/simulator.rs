@@ -1,7 +1,8 @@
 //! `cargo xtask sweep`, `repro` and `mutants`: the simulator's program, built optimised and with checks on.
 //!
 //! The simulator is a program of its own crate, so that a broken core never keeps `cargo xtask tidy` from building.
-//! Planted bugs are compiled in for `mutants` alone.
+//! Sweeps share the slow build of `mutants`, which has the planted bugs compiled in. A sweep turns none of them on, so
+//! each costs it only a look at a thread-local variable.
 
 use std::path::Path;
 use std::process::Command;
@@ -35,24 +36,16 @@ pub fn kinds(root: &Path, time_max: Duration) -> anyhow::Result<String> {
 
 fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
     let mut command = children::cargo(root);
-    command.args([
-        "run",
-        "--quiet",
-        "--locked",
-        "--profile",
-        // One seed is run again after every edit, and `fast` takes minutes to build.
-        if job == Job::Repro { "dev" } else { "fast" },
-        "--package",
-        "torc-sim",
-    ]);
+    command.args(["run", "--quiet", "--locked", "--package", "torc-sim"]);
+    // One seed is run again after every edit, and `fast` takes minutes to build.
+    if job != Job::Repro {
+        command.args(["--profile", "fast", "--features", "mutants"]);
+    }
     let name = match job {
         Job::Sweep => "sweep",
         Job::Repro => "repro",
         Job::Kinds => "kinds",
-        Job::Mutants => {
-            command.args(["--features", "mutants"]);
-            "mutants"
-        }
+        Job::Mutants => "mutants",
     };
     command.args(["--", name]).args(arguments);
     command
@@ -63,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn planted_bugs_are_compiled_in_for_mutants_alone() {
+    fn all_jobs_but_repro_share_the_build_with_planted_bugs() {
         let words = |job| {
             let command = command(Path::new("."), job, &["--seeds".to_owned(), "3".to_owned()]);
             command
@@ -72,8 +65,10 @@ mod tests {
                 .collect::<Vec<_>>()
                 .join(" ")
         };
-        assert!(words(Job::Mutants).contains("--features mutants -- mutants --seeds 3"));
-        assert!(words(Job::Sweep).ends_with("torc-sim -- sweep --seeds 3"));
+        for (job, name) in [(Job::Mutants, "mutants"), (Job::Sweep, "sweep"), (Job::Kinds, "kinds")] {
+            let end = format!("torc-sim --profile fast --features mutants -- {name} --seeds 3");
+            assert!(words(job).ends_with(&end), "{name}");
+        }
         assert!(!words(Job::Repro).contains("--features"));
     }
 }
