@@ -1,35 +1,52 @@
-//! The outcomes of steps on one tree, kept between runs in `target/ci/outcomes/TREE.jsonl`.
+//! The outcomes of steps, kept between runs in `target/ci/outcomes/HASH.jsonl`. The hash is that of the step's inputs.
 //!
 //! A line is appended as soon as a step ends, so an interrupted run keeps what it has done. The last line of a step
-//! counts. Once the tree has changed under a run, nothing more is stored: it is unknown which tree those steps saw.
+//! counts. Once a step's inputs have changed under a run, its outcomes are not stored: it is unknown what it saw.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::bail;
 
+use super::inputs::{Inputs, simulator_sources};
 use super::outcome::Record;
-use super::tree::Tree;
+use super::tree::{Tree, hash_of};
+use crate::children;
 
 pub struct History {
     root: PathBuf,
     /// The tree as it was when the run began.
     tree: Tree,
+    /// The compiler's version when the run began.
+    compiler: String,
+    /// `None` if they can't be told, as with a broken manifest. The whole tree then stands in for them.
+    simulator_sources: Option<Vec<PathBuf>>,
+    /// The first change that was seen in each set of inputs. It counts even if it is undone later.
+    changes: BTreeMap<Inputs, String>,
 }
 
 impl History {
     pub fn open(root: &Path) -> anyhow::Result<Self> {
+        let tree = Tree::read(root)?;
         Ok(Self {
             root: root.to_owned(),
-            tree: Tree::read(root)?,
+            compiler: compiler_version(root)?,
+            simulator_sources: simulator_sources(root, &tree).ok(),
+            tree,
+            changes: BTreeMap::new(),
         })
     }
 
-    /// The records of earlier runs, oldest first. A line that a crash has torn is left out.
+    /// The records of earlier runs on the same inputs, each step's oldest first. A line that a crash has torn is left
+    /// out.
     pub fn read(&self) -> Vec<Record> {
-        let text = std::fs::read_to_string(self.file()).unwrap_or_default();
-        let records = text.lines().filter_map(|line| serde_json::from_str(line).ok());
+        let texts = Inputs::ALL.map(|inputs| std::fs::read_to_string(self.file(inputs)).unwrap_or_default());
+        let lines = texts.iter().flat_map(|text| text.lines());
+        let records = lines.filter_map(|line| serde_json::from_str(line).ok());
         records
             .map(|record| Record {
                 is_earlier: true,
@@ -38,26 +55,63 @@ impl History {
             .collect()
     }
 
-    /// Fails, and stores nothing, if the tree has changed.
-    pub fn append(&self, record: &Record) -> anyhow::Result<()> {
-        self.ensure_unchanged()?;
+    /// Stores nothing if these inputs have changed.
+    pub fn append(&mut self, inputs: Inputs, record: &Record) -> anyhow::Result<()> {
+        self.look_for_changes()?;
+        if self.changes.contains_key(&inputs) {
+            return Ok(());
+        }
         std::fs::create_dir_all(self.folder())?;
-        let mut file = File::options().create(true).append(true).open(self.file())?;
+        let mut file = File::options().create(true).append(true).open(self.file(inputs))?;
         // One write, since another run may append too. The leading newline ends a torn line.
         Ok(file.write_all(format!("\n{}", serde_json::to_string(record)?).as_bytes())?)
     }
 
-    pub fn ensure_unchanged(&self) -> anyhow::Result<()> {
-        if let Some(path) = self.tree.difference(&Tree::read(&self.root)?) {
-            bail!("{path} has changed during the run");
+    pub fn ensure_unchanged(&mut self, wanted: &[Inputs]) -> anyhow::Result<()> {
+        self.look_for_changes()?;
+        if let Some(what) = wanted.iter().find_map(|inputs| self.changes.get(inputs)) {
+            bail!("{what} has changed during the run");
         }
         Ok(())
     }
 
+    /// Forgets every outcome that counts for this tree.
     pub fn forget(&self) -> std::io::Result<()> {
-        match std::fs::remove_file(self.file()) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            removed => removed,
+        for inputs in Inputs::ALL {
+            match std::fs::remove_file(self.file(inputs)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                removed => removed?,
+            }
+        }
+        Ok(())
+    }
+
+    fn look_for_changes(&mut self) -> anyhow::Result<()> {
+        let tree = Tree::read(&self.root)?;
+        let compiler = compiler_version(&self.root)?;
+        for inputs in Inputs::ALL {
+            let (then, now) = (self.select(inputs, &self.tree), self.select(inputs, &tree));
+            let change = if compiler == self.compiler {
+                then.difference(&now).cloned()
+            } else {
+                Some("the compiler".to_owned())
+            };
+            if let Some(what) = change
+                && let Entry::Vacant(entry) = self.changes.entry(inputs)
+            {
+                let words = inputs.in_words();
+                println!("== {what} has changed: steps that depend on {words} are no longer remembered");
+                entry.insert(what);
+            }
+        }
+        Ok(())
+    }
+
+    /// The files of `tree` that are among these inputs.
+    fn select(&self, inputs: Inputs, tree: &Tree) -> Tree {
+        match (inputs, &self.simulator_sources) {
+            (Inputs::Simulator, Some(paths)) => tree.within(paths),
+            (Inputs::Simulator, None) | (Inputs::Tree, _) => tree.clone(),
         }
     }
 
@@ -65,7 +119,13 @@ impl History {
         self.root.join("target/ci/outcomes")
     }
 
-    fn file(&self) -> PathBuf {
-        self.folder().join(self.tree.id()).with_extension("jsonl")
+    fn file(&self, inputs: Inputs) -> PathBuf {
+        let hash = hash_of(&(inputs, &self.compiler, self.select(inputs, &self.tree)));
+        self.folder().join(format!("{hash:016x}.jsonl"))
     }
+}
+
+fn compiler_version(root: &Path) -> anyhow::Result<String> {
+    let mut rustc = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+    children::said(rustc.current_dir(root).args(["--version", "--verbose"]))
 }

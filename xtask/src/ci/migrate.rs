@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::steps::STEP_TIME_MAX;
+use super::aside::STEP_TIME_MAX;
 use super::test_count::TestCount;
 use crate::children::{self, cargo};
 

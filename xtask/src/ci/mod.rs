@@ -1,12 +1,14 @@
 //! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long checks,
-//! which must pass before a capability is called done. They take hours, so it runs only what has not yet passed on
-//! this tree.
+//! which must pass before a capability is called done. They take hours, so it runs only the steps that have not yet
+//! passed on their present inputs.
 //!
 //! Everything is built once. Process tests mostly wait, so all other steps run beside them. A failed step does not
 //! hide the others, unless they need what it makes. At the end no process that a step started may be alive.
 
+mod aside;
 mod clients;
 mod history;
+mod inputs;
 mod migrate;
 mod outcome;
 mod plan;
@@ -14,7 +16,7 @@ mod programs;
 mod recipe;
 mod run;
 mod scripts;
-mod search;
+mod simulation;
 mod steps;
 mod table;
 mod test_count;
@@ -38,12 +40,12 @@ use crate::children;
 #[derive(clap::Args)]
 pub struct Options {
     /// Steps to run, one after another, with those that they need; all but the long checks if none is named.
-    /// `search:KIND` is one kind of seeds, and `search` every kind that has not yet passed on this tree.
+    /// `search:KIND` is one kind of seeds, and `search` every kind that has not yet passed on these sources.
     steps: Vec<String>,
-    /// The long checks too. Steps that have passed on exactly this tree are not run again.
+    /// The long checks too. A step that has passed is not run again until its inputs change.
     #[arg(long, conflicts_with = "steps")]
     all: bool,
-    /// First forget what has passed on this tree.
+    /// First forget every outcome that counts for this tree, the simulator's too.
     #[arg(long)]
     fresh: bool,
     /// Run nothing: print the table of --all for this tree, and fail unless every step has passed.
@@ -82,9 +84,9 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         in_rounds(&run, &plan::find(PLAN, &Vec::from_iter(left.map(|step| step.name)))?);
     }
     let verdict = sum_up(&run, &steps, is_all);
-    let one_tree = run.ensure_one_tree();
+    let one_tree = run.ensure_one_tree(&steps);
     let tree = match (&one_tree, tree::clean_commit(root)) {
-        (Err(error), _) => format!("not remembered: {error:#}"),
+        (Err(error), _) => format!("not all remembered: {error:#}"),
         (Ok(()), Some(commit)) => format!("on commit {commit}"),
         (Ok(()), None) => "on a tree with uncommitted changes".to_owned(),
     };

@@ -4,10 +4,13 @@ use std::path::Path;
 
 use anyhow::bail;
 
+use super::inputs::Inputs;
+
 pub struct Step {
     pub name: &'static str,
     /// Steps that make what this one uses. They come earlier in the plan, and run whenever this one does.
     pub needs: &'static [&'static str],
+    pub inputs: Inputs,
     pub work: Work,
 }
 
@@ -33,6 +36,7 @@ pub struct Round {
     pub is_long: bool,
 }
 
+/// A step that depends on the whole tree.
 pub const fn step(
     name: &'static str,
     needs: &'static [&'static str],
@@ -41,6 +45,7 @@ pub const fn step(
     Step {
         name,
         needs,
+        inputs: Inputs::Tree,
         work: Work::Whole(run),
     }
 }

@@ -1,4 +1,4 @@
-//! One run of steps: starts them, and keeps their outcomes beside those of earlier runs on the same tree.
+//! One run of steps: starts them, and keeps their outcomes beside those of earlier runs on the same inputs.
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{anyhow, ensure};
 
 use super::history::History;
+use super::inputs::Inputs;
 use super::outcome::{Outcome, Record};
 use super::plan::{Part, Round, Step, Work};
 use crate::base::not_run::NotRun;
@@ -73,16 +74,18 @@ impl<'a> Run<'a> {
     pub fn step(&self, step: &Step) {
         let missing = step.needs.iter().find(|needed| self.state().broken.contains(needed));
         let outcome = match (missing, &step.work) {
-            (Some(missing), _) => self.attempt(step.name, || Err(NotRun(format!("it needs `{missing}`")).into())),
-            (None, Work::Whole(run)) => self.attempt(step.name, || run(self.root)),
+            (Some(missing), _) => self.attempt(step.name, step.inputs, || {
+                Err(NotRun(format!("it needs `{missing}`")).into())
+            }),
+            (None, Work::Whole(run)) => self.attempt(step.name, step.inputs, || run(self.root)),
             (None, Work::InParts(list)) => {
                 let mut parts = Vec::new();
-                let outcome = self.attempt(step.name, || {
+                let outcome = self.attempt(step.name, step.inputs, || {
                     parts = self.enrol(step, list(self.root)?)?;
                     Ok(format!("{} parts to run", parts.len()))
                 });
                 for part in parts {
-                    self.attempt(&part.name, part.run);
+                    self.attempt(&part.name, step.inputs, part.run);
                 }
                 outcome
             }
@@ -99,7 +102,7 @@ impl<'a> Run<'a> {
         for part in &mut parts {
             part.name = format!("{}:{}", step.name, part.name);
             if self.record(&part.name).is_none() {
-                self.note(Record::not_started(&part.name));
+                self.note(step.inputs, Record::not_started(&part.name));
             }
         }
         let names = Vec::from_iter(parts.iter().map(|part| part.name.as_str()));
@@ -120,7 +123,7 @@ impl<'a> Run<'a> {
         names.clone().any(|name| name == step.name) || names.all(|name| step.part_in(name).is_none())
     }
 
-    fn attempt(&self, name: &str, work: impl FnOnce() -> anyhow::Result<String>) -> Outcome {
+    fn attempt(&self, name: &str, inputs: Inputs, work: impl FnOnce() -> anyhow::Result<String>) -> Outcome {
         println!("== {name}");
         let started = Instant::now();
         let result = work();
@@ -128,14 +131,14 @@ impl<'a> Run<'a> {
         let (outcome, words, seconds) = (record.outcome, record.outcome_in_words(), record.seconds);
         let colon = if record.detail.is_empty() { "" } else { ": " };
         println!("== {name}: {words} in {seconds:.1} s{colon}{}", record.detail);
-        self.note(record);
+        self.note(inputs, record);
         outcome
     }
 
-    fn note(&self, record: Record) {
+    fn note(&self, inputs: Inputs, record: Record) {
         let mut state = self.state();
-        if let Ok(history) = &state.history
-            && let Err(error) = history.append(&record)
+        if let Ok(history) = &mut state.history
+            && let Err(error) = history.append(inputs, &record)
         {
             println!("== outcomes are no longer remembered: {error:#}");
             state.history = Err(error);
@@ -155,10 +158,12 @@ impl<'a> Run<'a> {
     }
 
     fn blame(&self, steps: &[&Step], command: &str) {
-        for record in steps.iter().filter_map(|step| self.record(step.name)) {
-            if record.outcome != Outcome::Failed {
+        for step in steps {
+            if let Some(record) = self.record(step.name)
+                && record.outcome != Outcome::Failed
+            {
                 let error = anyhow!("it, or a step beside it, left a process behind: {command}");
-                self.note(Record::new(&record.step, Err(error), record.seconds));
+                self.note(step.inputs, Record::new(&record.step, Err(error), record.seconds));
             }
         }
     }
@@ -179,10 +184,11 @@ impl<'a> Run<'a> {
         self.rows(step).iter().all(Record::has_passed)
     }
 
-    /// Fails unless all outcomes are those of the present tree, and are stored.
-    pub fn ensure_one_tree(&self) -> anyhow::Result<()> {
-        match &self.state().history {
-            Ok(history) => history.ensure_unchanged(),
+    /// Fails unless the outcomes of these steps hold for the present tree, and are stored.
+    pub fn ensure_one_tree(&self, steps: &[&Step]) -> anyhow::Result<()> {
+        let inputs = Vec::from_iter(steps.iter().map(|step| step.inputs));
+        match &mut self.state().history {
+            Ok(history) => history.ensure_unchanged(&inputs),
             Err(error) => Err(anyhow!("{error:#}")),
         }
     }
@@ -201,6 +207,7 @@ mod tests {
     use anyhow::bail;
 
     use super::*;
+    use crate::ci::inputs::workspace;
     use crate::ci::plan::step;
     use crate::ci::tree::repository;
 
@@ -211,10 +218,16 @@ mod tests {
         std::fs::write(root.join("file"), "")?;
         Ok(String::new())
     });
+    const TESTS: Step = step("tests", &[], |_| Ok(String::new()));
+    const SIMULATES: Step = Step {
+        inputs: Inputs::Simulator,
+        ..step("simulates", &[], |_| Ok(String::new()))
+    };
     /// A part passes if `target` has a file of its name.
     const SEARCH: Step = Step {
         name: "search",
         needs: &[],
+        inputs: Inputs::Simulator,
         work: Work::InParts(|root| Ok(vec![part(root, "a"), part(root, "b")])),
     };
 
@@ -273,9 +286,74 @@ mod tests {
         run.step(&EDITS);
         std::fs::remove_file(folder.path().join("file"))?;
         run.step(&PASSES);
-        assert!(run.ensure_one_tree().is_err());
+        assert!(run.ensure_one_tree(&[&PASSES]).is_err());
         let next = new_run(folder.path(), &[]);
         assert_eq!(table(&next, &[EDITS, PASSES]), ["edits NOT RUN", "passes NOT RUN"]);
+        Ok(())
+    }
+
+    /// What a later run remembers of `TESTS` and `SIMULATES`, if they pass and then this file is edited.
+    fn remembered_after_an_edit(file: &str) -> anyhow::Result<Vec<String>> {
+        let (folder, steps) = (workspace()?, [TESTS, SIMULATES]);
+        let run = new_run(folder.path(), &[]);
+        steps.iter().for_each(|step| run.step(step));
+        std::fs::write(folder.path().join(file), "edited")?;
+        Ok(table(&new_run(folder.path(), &[]), &steps))
+    }
+
+    #[test]
+    fn an_edit_of_a_doc_or_the_server_forgets_the_tests_and_keeps_a_simulator_step() -> anyhow::Result<()> {
+        for file in ["docs/guide.md", "crates/server/main.rs", "crates/core.md"] {
+            let remembered = remembered_after_an_edit(file)?;
+            assert_eq!(remembered, ["tests NOT RUN", "simulates passed earlier"], "{file}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn an_edit_of_what_the_simulator_depends_on_forgets_both() -> anyhow::Result<()> {
+        for file in [
+            "crates/sim/seeds.txt",
+            "crates/core/raft.rs",
+            "crates/redis/lib.rs",
+            "docs/included.md",
+            "Cargo.lock",
+        ] {
+            let remembered = remembered_after_an_edit(file)?;
+            assert_eq!(remembered, ["tests NOT RUN", "simulates NOT RUN"], "{file}");
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn an_edit_during_a_run_concerns_only_the_steps_whose_inputs_it_touches() -> anyhow::Result<()> {
+        for (file, is_kept) in [("docs/guide.md", true), ("crates/core/raft.rs", false)] {
+            let folder = workspace()?;
+            let root = folder.path();
+            let run = new_run(root, &[]);
+            std::fs::write(root.join(file), "")?;
+            run.step(&TESTS);
+            std::fs::remove_file(root.join(file))?;
+            run.step(&SIMULATES);
+            assert!(run.ensure_one_tree(&[&SIMULATES, &TESTS]).is_err());
+            assert_eq!(run.ensure_one_tree(&[&SIMULATES]).is_ok(), is_kept);
+            assert!(!new_run(root, &[]).has_passed(&TESTS));
+            assert_eq!(new_run(root, &[]).has_passed(&SIMULATES), is_kept);
+            History::open(root)?.forget()?;
+            assert!(!new_run(root, &[]).has_passed(&SIMULATES));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_simulator_step_depends_on_the_whole_tree_if_its_sources_cannot_be_told() -> anyhow::Result<()> {
+        let folder = workspace()?;
+        let root = folder.path();
+        std::fs::write(root.join("crates/sim/main.rs"), "include_str!(concat!(A, B));")?;
+        new_run(root, &[]).step(&SIMULATES);
+        assert!(new_run(root, &[]).has_passed(&SIMULATES));
+        std::fs::write(root.join("docs/guide.md"), "")?;
+        assert!(!new_run(root, &[]).has_passed(&SIMULATES));
         Ok(())
     }
 

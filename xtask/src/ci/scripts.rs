@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::steps::STEP_TIME_MAX;
+use super::aside::STEP_TIME_MAX;
 use crate::children;
 use crate::packages::{Program, ensure, from_npm, from_pypi};
 

@@ -1,36 +1,27 @@
 //! The steps of `cargo xtask ci`, and what runs beside what.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use anyhow::Context;
 
-use super::plan::{Round, Step, Work, step};
+use super::aside::{STEP_TIME_MAX, cargo_aside, ignored_tests, output_file};
+use super::plan::{Round, Step, step};
 use super::programs::{Kind, Program};
 use super::test_count::TestCount;
 use super::test_notes::{self, TestNotes};
-use super::{clients, search, testing};
+use super::{clients, simulation, testing};
 use crate::children::cargo;
 use crate::packages::tools::{self, Tool};
-use crate::simulator::Job;
-use crate::{children, dynamodb, packages, previous_release, simulator, site, tidy};
+use crate::{children, dynamodb, packages, previous_release, site, tidy};
 
-pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Seeds of the sweep that every run has.
 const SWEEP_SEEDS: u32 = 100;
-/// Seeds that each planted bug has to be caught within.
-const MUTANT_SEEDS: u32 = 5_000;
 
 const CARGO_DENY: Tool = Tool::Conda("cargo-deny", "cargo-deny=0.19");
 
 const FOR_PROCESS_TESTS: &[&str] = &["build", "clients"];
-const SEARCH: Step = Step {
-    name: "search",
-    needs: &[],
-    work: Work::InParts(search::parts),
-};
 
 /// Cargo builds one thing at a time in one folder: so lints are beside tests that run, not beside their build.
 pub const PLAN: &[Round] = &[
@@ -87,9 +78,9 @@ pub const PLAN: &[Round] = &[
             ],
             // The other lane mostly waits.
             &[
-                SEARCH,
-                step("mutants", &[], mutants),
-                step("raft", &[], raft),
+                simulation::SEARCH,
+                simulation::MUTANTS,
+                simulation::RAFT,
                 step("collection-costs", &["build"], collection_costs),
             ],
         ],
@@ -121,17 +112,6 @@ pub const AFTER_AN_EDIT: &[Step] = &[
 ];
 
 const TESTS: &[&str] = &["test", "--workspace", "--locked"];
-
-/// Runs cargo beside another step: its words would be mixed with the other's.
-fn cargo_aside(root: &Path, name: &str, command: &mut Command) -> anyhow::Result<()> {
-    children::run_aside(command, &output_file(root, name)?, STEP_TIME_MAX)
-}
-
-fn output_file(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
-    let folder = root.join("target/ci");
-    std::fs::create_dir_all(&folder)?;
-    Ok(folder.join(name).with_extension("txt"))
-}
 
 fn build(root: &Path) -> anyhow::Result<String> {
     Ok(format!("{} programs", built(root)?.len()))
@@ -260,8 +240,12 @@ fn docs(root: &Path) -> anyhow::Result<String> {
 
 /// The crates can be packed. Building them from their packages would take as long as everything else.
 fn package(root: &Path) -> anyhow::Result<String> {
-    let words = "package --workspace --exclude torc-sim --exclude xtask --locked --allow-dirty --no-verify";
-    cargo_aside(root, "package", cargo(root).args(words.split(' ')))?;
+    let mut command = cargo(root);
+    command.args(["package", "--workspace", "--locked", "--allow-dirty", "--no-verify"]);
+    for unpublished in ["torc-sim", "torc-testkit", "xtask"] {
+        command.args(["--exclude", unpublished]);
+    }
+    cargo_aside(root, "package", &mut command)?;
     super::recipe::follow(root)
 }
 
@@ -291,25 +275,10 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
     Ok(format!("{SWEEP_SEEDS} seeds"))
 }
 
-/// Raft's long tests: every order of a few events, and many random runs.
-fn raft(root: &Path) -> anyhow::Result<String> {
-    ignored_tests(root, "raft", "--profile fast --package torc-core --lib raft", 2)
-}
-
 /// Commands on collections of a million elements read and write only what they must.
 fn collection_costs(root: &Path) -> anyhow::Result<String> {
     let words = "--workspace --test it a_command_touches_only_its_paths_among_a_million";
     ignored_tests(root, "collection-costs", words, 1)
-}
-
-/// Runs the ignored tests that cargo's `words` choose. If they are fewer than `count_min`, one has been renamed.
-fn ignored_tests(root: &Path, step: &str, words: &str, count_min: u32) -> anyhow::Result<String> {
-    let mut tests = cargo(root);
-    tests.args(["test", "--locked"]).args(words.split(' '));
-    cargo_aside(root, step, tests.args(["--", "--ignored"]))?;
-    let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
-    anyhow::ensure!(passed >= count_min, "`{words}` names only {passed} tests");
-    Ok(format!("{passed} tests passed"))
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {
@@ -345,10 +314,4 @@ fn upgrade(root: &Path) -> anyhow::Result<String> {
 fn chaos(root: &Path, flags: &str) -> anyhow::Result<String> {
     let words = format!("{flags}--minutes 1 --fault-seconds 8 --keys 2000 --rate 200 --partitions 32");
     crate::chaos::check(root, &words, &[("--torc", &crate::server::build_quickly(root)?)]).map(|()| String::new())
-}
-
-fn mutants(root: &Path) -> anyhow::Result<String> {
-    let words = ["--seeds".to_owned(), MUTANT_SEEDS.to_string()];
-    simulator::run(root, Job::Mutants, &words, STEP_TIME_MAX)?;
-    Ok(format!("each caught within {MUTANT_SEEDS} seeds"))
 }

@@ -10,8 +10,8 @@ use std::process::Command;
 
 use anyhow::{Context, bail, ensure};
 
+use super::aside::STEP_TIME_MAX;
 use super::programs::{Kind, Program};
-use super::steps::STEP_TIME_MAX;
 use super::test_count::TestCount;
 use super::test_notes::{self, TestNotes};
 use crate::children;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Context;
@@ -12,7 +12,7 @@ use anyhow::Context;
 use crate::children;
 
 /// The hash of each file, by its path.
-#[derive(Debug)]
+#[derive(Debug, Clone, Hash)]
 pub struct Tree(BTreeMap<String, u64>);
 
 impl Tree {
@@ -28,9 +28,15 @@ impl Tree {
         Ok(Self(files))
     }
 
-    /// Another release of Rust may hash differently, which only makes the steps run again.
-    pub fn id(&self) -> String {
-        format!("{:016x}", hash_of(&self.0))
+    /// The part of the tree that these files and folders make up.
+    pub fn within(&self, paths: &[PathBuf]) -> Self {
+        let mut files = self.0.clone();
+        files.retain(|file, _| paths.iter().any(|path| Path::new(file).starts_with(path)));
+        Self(files)
+    }
+
+    pub fn files(&self) -> impl Iterator<Item = &Path> {
+        self.0.keys().map(Path::new)
     }
 
     /// A file that differs between the two, or that only one has.
@@ -66,7 +72,8 @@ fn hash_of_file(path: &Path) -> io::Result<u64> {
     Ok(hash_of(&(is_executable, std::fs::read(path)?)))
 }
 
-fn hash_of(value: &impl Hash) -> u64 {
+/// Another release of Rust may hash differently, which only makes the steps run again.
+pub fn hash_of(value: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()
@@ -89,7 +96,7 @@ mod tests {
     fn only_content_decides_the_identity_and_the_index_is_left_alone() -> anyhow::Result<()> {
         let folder = repository()?;
         let (root, file) = (folder.path(), folder.path().join("a"));
-        let id = || Tree::read(root).expect("it is readable").id();
+        let id = || hash_of(&Tree::read(root).expect("it is readable"));
         let empty = id();
         std::fs::write(&file, "1")?;
         let untracked = id();

@@ -1,13 +1,38 @@
-//! The step `search`: a long sweep of each kind of seeds. The simulator lists the kinds, so none can be forgotten here.
+//! The long steps that depend on the simulator's sources alone.
+//!
+//! This file is among their inputs, so any edit of it makes them run again, for hours. Other steps belong elsewhere.
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 
-use super::plan::Part;
+use super::aside::{STEP_TIME_MAX, ignored_tests};
+use super::inputs::Inputs;
+use super::plan::{Part, Step, Work};
 use crate::simulator::{self, Job};
 
+pub const SEARCH: Step = Step {
+    name: "search",
+    needs: &[],
+    inputs: Inputs::Simulator,
+    work: Work::InParts(search),
+};
+pub const MUTANTS: Step = Step {
+    name: "mutants",
+    needs: &[],
+    inputs: Inputs::Simulator,
+    work: Work::Whole(mutants),
+};
+pub const RAFT: Step = Step {
+    name: "raft",
+    needs: &[],
+    inputs: Inputs::Simulator,
+    work: Work::Whole(raft),
+};
+
+/// Seeds that each planted bug has to be caught within.
+const MUTANT_SEEDS: u32 = 5_000;
 /// The search shares the processors with other steps, and has the lower priority.
 const KIND_TIME_MAX: Duration = Duration::from_secs(3 * 60 * 60);
 
@@ -18,7 +43,8 @@ struct SeedKind {
     seeds: u64,
 }
 
-pub fn parts(root: &Path) -> anyhow::Result<Vec<Part>> {
+/// A long sweep of each kind of seeds. The simulator lists the kinds, so none can be forgotten here.
+fn search(root: &Path) -> anyhow::Result<Vec<Part>> {
     let part = |line: &str| {
         let (root, SeedKind { name, seeds }) = (root.to_owned(), parse(line)?);
         let words = ["--kind", &name, "--seeds", &seeds.to_string()].map(str::to_owned);
@@ -40,6 +66,17 @@ fn parse(line: &str) -> anyhow::Result<SeedKind> {
         name: name.to_owned(),
         seeds: seeds.parse().with_context(|| format!("the seeds of `{name}`"))?,
     })
+}
+
+fn mutants(root: &Path) -> anyhow::Result<String> {
+    let words = ["--seeds".to_owned(), MUTANT_SEEDS.to_string()];
+    simulator::run(root, Job::Mutants, &words, STEP_TIME_MAX)?;
+    Ok(format!("each caught within {MUTANT_SEEDS} seeds"))
+}
+
+/// Raft's long tests: every order of a few events, and many random runs.
+fn raft(root: &Path) -> anyhow::Result<String> {
+    ignored_tests(root, "raft", "--profile fast --package torc-core --lib raft", 2)
 }
 
 #[cfg(test)]
