@@ -63,8 +63,6 @@ pub enum Kind {
     Torc,
     /// One node of Torc with this many MiB of `memory_max`.
     TorcWithin(u64),
-    /// One node of Torc with this many shards.
-    TorcOfShards(u16),
     /// `torc dev` with three nodes.
     TorcDev,
     /// Like `TorcDev`, and each node can be told to fail.
@@ -144,7 +142,7 @@ impl Server {
     /// Starts a server on a folder and waits until it answers.
     pub fn start(kind: Kind, program: &Path, folder: &Path, durability: Durability) -> anyhow::Result<Server> {
         let server = Self::start_with(kind, program, folder, Vec::new())?;
-        let is_one_torc = matches!(kind, Kind::Torc | Kind::TorcWithin(_) | Kind::TorcOfShards(_));
+        let is_one_torc = matches!(kind, Kind::Torc | Kind::TorcWithin(_));
         if is_one_torc && durability != Durability::Always {
             server.make_bucket_anew(durability)?;
         }
@@ -269,7 +267,6 @@ impl Server {
             Kind::Dynalite => self.launch_dynalite()?,
             Kind::Torc => self.launch_torc("shards = 1")?,
             Kind::TorcWithin(mib) => self.launch_torc(&format!("shards = 1\nmemory_max = \"{mib}MiB\""))?,
-            Kind::TorcOfShards(shards) => self.launch_torc(&format!("shards = {shards}"))?,
             Kind::TorcDev
             | Kind::TorcDevThatFails
             | Kind::TorcDevAsRedis

@@ -82,19 +82,7 @@ impl Entrant {
             Role::Torc(mode) | Role::Before(mode) => format!("{}, {}", role.heading(), mode.name()),
             Role::Rival(_) => role.heading(),
         };
-        Self::start_as(bench, name, role, durability, torc, more)
-    }
-
-    /// Like `start`, for one of several servers in the same role. The name is also that of its folder.
-    pub fn start_as(
-        bench: &Bench,
-        name: String,
-        role: Role,
-        durability: Durability,
-        torc: Kind,
-        more: &str,
-    ) -> anyhow::Result<Self> {
-        let folder = bench.fresh(&name.to_lowercase().replace(',', "").replace([' ', '/'], "-"))?;
+        let folder = bench.fresh(&name.to_lowercase().replace(',', "").replace(' ', "-"))?;
         let start_torc =
             |program, mode: Mode| anyhow::Ok((Server::start(torc, program, &folder, durability)?, mode.database()));
         let start_rival = |rival: Rival| {

@@ -10,7 +10,6 @@ mod entrants;
 mod measuring;
 mod options;
 mod parts;
-mod picture;
 mod results;
 mod rival;
 mod standing;
@@ -26,13 +25,11 @@ use self::context::{Bench, KEYS};
 use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
-use self::parts::{
-    dynamodb, etcd, expiry, failover, level, loading, repair, security, shards, single, size, upkeep, ycsb,
-};
+use self::parts::{dynamodb, etcd, level, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
-/// Builds, measures, prints, and writes `bench.json`, `bench.md` and the pictures into `target/bench`.
+/// Builds, measures, prints, and writes `bench.json`, `bench.md` and `single.svg` into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let found = |program: &PathBuf| program.canonicalize().with_context(|| program.display().to_string());
     let before = options.before.as_ref().map(found).transpose()?;
@@ -79,7 +76,6 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
         ("bench.json", Some(serde_json::to_string_pretty(&results)?)),
         ("bench.md", Some(text)),
         ("single.svg", results.single.as_ref().and_then(single::Single::chart)),
-        ("failover.svg", results.failover.as_ref().map(picture::draw)),
     ];
     for (name, content) in files {
         if let Some(content) = content {
@@ -97,13 +93,8 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
         match part {
             Part::Single => single::measure(bench, disks, &mut results.single)?,
             Part::Ycsb => ycsb::measure(bench, disks, &mut results.ycsb)?,
-            Part::Loading => loading::measure(bench, &mut results.loading)?,
-            Part::Repair => repair::measure(bench, options.repair_keys, disks, &mut results.repair)?,
             Part::Upkeep => upkeep::measure(bench, disks, &mut results.upkeep)?,
-            Part::Shards => shards::measure(bench, disks, &mut results.shards)?,
-            Part::Expiry => expiry::measure(bench, disks, &mut results.expiry)?,
             Part::Level => level::measure(bench, disks, &mut results.level)?,
-            Part::Failover => failover::measure(bench, disks, &mut results.failover)?,
             Part::Etcd => etcd::measure(bench, disks, &mut results.etcd)?,
             Part::Watches => etcd::watches::measure(bench, disks, &mut results.watches)?,
             Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),

@@ -17,12 +17,11 @@ pub struct Options {
     /// Try the harness itself: Redis on both sides, so all ratios should be near 1.
     #[arg(long)]
     pub(super) self_check: bool,
-    /// Runs of each server in each case [default: 3 in single, etcd, watches, ycsb and shards, 1 in expiry, 7 with
-    /// only security, else 5].
+    /// Runs of each server in each case [default: 3 in single, etcd, watches and ycsb, 7 with only security, else 5].
     #[arg(long)]
     pairs: Option<usize>,
-    /// Measured seconds of each run [default: 1 in single, shards and with only security, 2 in etcd and ycsb, 4 in
-    /// watches, else 3].
+    /// Measured seconds of each run [default: 1 in single and with only security, 2 in etcd and ycsb, 4 in watches,
+    /// else 3].
     #[arg(long, value_parser = positive)]
     seconds: Option<f64>,
     /// Where the servers keep their data; must be on a disk [default: target/bench/data].
@@ -34,10 +33,10 @@ pub struct Options {
     /// Measure this `torc` instead of one that is built now with the profile `dist`.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
-    /// An older `torc`. It replaces the other stores in single, ycsb and shards, and is added in expiry and security.
+    /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security.
     #[arg(long, value_name = "FILE")]
     pub(super) before: Option<PathBuf>,
-    /// The other stores in single, ycsb and shards; with no name, none [default: all, or none with --before].
+    /// The other stores in single and ycsb; with no name, none [default: all, or none with --before].
     #[arg(long, value_enum, value_delimiter = ',', num_args = 0..)]
     against: Option<Vec<Rival>>,
     /// The rows of single [default: all].
@@ -52,10 +51,10 @@ pub struct Options {
     /// Time them without the light load, as the clients' writes are.
     #[arg(long)]
     pub(super) alone: bool,
-    /// Commands that a connection sends at once in single, ycsb and shards.
+    /// Commands that a connection sends at once in single and ycsb.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,
-    /// Multiplies the keys and elements of single, etcd, ycsb, shards, upkeep and expiry.
+    /// Multiplies the keys and elements of single, etcd, ycsb and upkeep.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
     scale: f64,
     /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches].
@@ -64,9 +63,6 @@ pub struct Options {
     /// The cgroup below which ycsb and size make their own, with the memory controller [default: that of this task].
     #[arg(long, value_name = "DIR")]
     pub(super) cgroup: Option<PathBuf>,
-    /// Keys of the nodes in the anti-entropy benchmark.
-    #[arg(long, default_value_t = 1_000_000)]
-    pub(super) repair_keys: u64,
     /// Items of the large table in the part `dynamodb`.
     #[arg(long, default_value_t = 10_000_000)]
     pub(super) table_items: u64,
@@ -88,20 +84,10 @@ pub(super) enum Part {
     /// YCSB's mixes on ten times more data than memory, against Kvrocks.
     #[value(alias = "memory")]
     Ycsb,
-    /// Reads while two million documents are loaded.
-    Loading,
-    /// Three nodes whose copies differ.
-    Repair,
     /// Joins, repair and other background work, against the rate at which clients write.
     Upkeep,
-    /// One node with more threads, and Valkey with I/O threads.
-    Shards,
-    /// A million keys are written with a ttl, and expire.
-    Expiry,
     /// Whether disk and memory of three nodes level off under short-lived keys.
     Level,
-    /// Three nodes of which one is killed and returns.
-    Failover,
     /// Three nodes against etcd.
     #[value(alias = "cluster")]
     Etcd,

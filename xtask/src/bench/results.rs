@@ -5,9 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::measuring::load::Disk;
-use super::parts::failover::Failover;
-use super::parts::repair::Repair;
-use super::parts::{dynamodb, etcd, expiry, level, loading, security, shards, single, size, upkeep, ycsb};
+use super::parts::{dynamodb, etcd, level, security, single, size, upkeep, ycsb};
 
 /// All that was measured, as written to the JSON file.
 #[derive(Debug, Default, Serialize)]
@@ -28,20 +26,10 @@ pub struct Results {
     pub single: Option<single::Single>,
     /// One node with more data than memory.
     pub ycsb: Option<ycsb::Ycsb>,
-    /// One node that is loaded while clients read.
-    pub loading: Option<loading::Loading>,
-    /// Three nodes that repair their differences.
-    pub repair: Option<Repair>,
     /// Background work against the rate of clients.
     pub upkeep: Option<upkeep::Upkeep>,
-    /// One node with one, two and three shards.
-    pub shards: Option<shards::Shards>,
-    /// Keys that are written with a ttl, and expire.
-    pub expiry: Option<expiry::Expiry>,
     /// Disk and memory under short-lived keys.
     pub level: Option<level::Level>,
-    /// A minute in which a node is killed and returns.
-    pub failover: Option<Failover>,
     /// Three nodes against etcd.
     pub etcd: Option<etcd::AgainstEtcd>,
     /// Many watchers, and the cost of the change feed.
@@ -81,12 +69,6 @@ pub fn markdown(results: &Results) -> String {
     if let Some(ycsb) = &results.ycsb {
         ycsb.append(&mut text);
     }
-    if let Some(shards) = &results.shards {
-        shards.append(&mut text);
-    }
-    if let Some(expiry) = &results.expiry {
-        expiry.append(&mut text);
-    }
     if let Some(level) = &results.level {
         level.append(&mut text);
     }
@@ -96,17 +78,8 @@ pub fn markdown(results: &Results) -> String {
     if let Some(watches) = &results.watches {
         watches.append(&mut text);
     }
-    if let Some(loading) = &results.loading {
-        loading.append(&mut text);
-    }
-    if let Some(repair) = &results.repair {
-        append_repair(&mut text, repair);
-    }
     if let Some(upkeep) = &results.upkeep {
         upkeep.append(&mut text);
-    }
-    if let Some(failover) = &results.failover {
-        let _ = writeln!(text, "\n## A node is killed and returns\n\n{}", failover.sentence());
     }
     if let Some(security) = &results.security {
         security.append(&mut text);
@@ -118,33 +91,4 @@ pub fn markdown(results: &Results) -> String {
         size.append(&mut text);
     }
     text
-}
-
-fn append_repair(text: &mut String, repair: &Repair) {
-    let Repair { keys, idle, .. } = repair;
-    let _ = writeln!(
-        text,
-        "\n## Anti-entropy, three nodes with {keys} keys each\n\nNothing differs, a node: {:.2} % of a core and {:.0} \
-         bytes/s; with anti-entropy paused {:.2} % and {:.0} bytes/s.\n",
-        idle.cpu * 100.0,
-        idle.bytes_per_second,
-        idle.cpu_paused * 100.0,
-        idle.bytes_per_second_paused
-    );
-    text.push_str(
-        "| keys that differ | repaired in s | bytes between the nodes | of them as when idle | the rest, per \
-        key |\n|--:|--:|--:|--:|--:|\n",
-    );
-    for row in &repair.repaired {
-        let rest = row.bytes.saturating_sub(row.bytes_idle);
-        let _ = writeln!(
-            text,
-            "| {} | {:.1} | {} | {} | {} |",
-            row.differing,
-            row.seconds,
-            row.bytes,
-            row.bytes_idle,
-            rest / row.differing
-        );
-    }
 }

@@ -57,17 +57,6 @@ pub struct Measurement {
     pub peak_memory_bytes: u64,
 }
 
-/// What was done and what failed, bin after bin.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Series {
-    /// The length of a bin.
-    pub bin_seconds: f64,
-    /// Operations done in each.
-    pub completed: Vec<u64>,
-    /// Operations that failed.
-    pub failed: Vec<u64>,
-}
-
 #[derive(Deserialize)]
 struct Report {
     disk: Option<Disk>,
@@ -83,9 +72,6 @@ struct Phase {
     missing: u64,
     latency: Latencies,
     errors: Vec<serde_json::Value>,
-    series: Series,
-    client: Cpu,
-    server: Option<ServerCpu>,
 }
 
 #[derive(Deserialize)]
@@ -97,45 +83,6 @@ struct Latencies {
 struct Latency {
     p50_us: f64,
     p99_us: f64,
-    p99_9_us: f64,
-}
-
-#[derive(Deserialize)]
-struct Cpu {
-    cpu_us_per_operation: Option<f64>,
-}
-
-#[derive(Deserialize)]
-struct ServerCpu {
-    cpu_us_per_operation: Option<f64>,
-    processes: Vec<Process>,
-}
-
-#[derive(Deserialize)]
-struct Process {
-    peak_memory_bytes: u64,
-}
-
-impl Phase {
-    fn measurement(self, name: &str) -> anyhow::Result<Measurement> {
-        ensure!(
-            self.failed == 0,
-            "{name}: {} operations failed: {:?}",
-            self.failed,
-            self.errors
-        );
-        let latency = self.latency.all.with_context(|| format!("{name}: nothing was done"))?;
-        let server = self.server.context("the generator watches the server")?;
-        Ok(Measurement {
-            operations_per_second: self.operations_per_second,
-            server_cpu_us: server.cpu_us_per_operation.context("operations were done")?,
-            client_cpu_us: self.client.cpu_us_per_operation.context("operations were done")?,
-            p50_us: latency.p50_us,
-            p99_us: latency.p99_us,
-            p99_9_us: latency.p99_9_us,
-            peak_memory_bytes: server.processes.iter().map(|process| process.peak_memory_bytes).sum(),
-        })
-    }
 }
 
 impl Generator {
@@ -143,7 +90,6 @@ impl Generator {
     pub fn fill(&self, server: &Server) -> anyhow::Result<Disk> {
         let report = self.generate(
             &server.addresses,
-            &server.pids,
             self.keys,
             &["--load-only", "--fsync-dir", &self.directory.display().to_string()],
         )?;
@@ -159,35 +105,10 @@ impl Generator {
         report.disk.context("the generator reports the disk")
     }
 
-    /// Writes a JSON document under every key, in pipelines.
-    pub fn load_documents(&self, server: &Server) -> anyhow::Result<Measurement> {
-        let arguments = ["--load-only", "--value-random-json"];
-        let report = self.generate(&server.addresses, &server.pids, self.keys, &arguments)?;
-        report
-            .load
-            .context("the generator reports the fill")?
-            .measurement("loading")
-    }
-
-    /// Reads 500 keys a second, which need not be there yet.
-    pub fn read_beside(&self, server: &Server, seed: usize) -> anyhow::Result<Measurement> {
-        let arguments = format!(
-            "--mix get --rate 500 -c 20 --seed {seed} --warm-up 0 --duration {}",
-            self.seconds
-        );
-        let arguments = Vec::from_iter(arguments.split(' '));
-        let report = self.generate(&server.addresses, &server.pids, self.keys, &arguments)?;
-        report
-            .run
-            .context("the generator reports the run")?
-            .measurement("reading")
-    }
-
     /// Writes as many keys of another name once, at some of the nodes.
     pub fn write_beside(&self, addresses: &[String], prefix: &str, keys: u64) -> anyhow::Result<()> {
         let report = self.generate(
             addresses,
-            &[],
             keys,
             &["--load-only", "--pipeline", "16", "--key-prefix", prefix],
         )?;
@@ -200,16 +121,6 @@ impl Generator {
             );
         }
         Ok(())
-    }
-
-    /// Half reads, half writes at a fixed rate of operations a second, over time. What fails is a result here, and no
-    /// error.
-    pub fn follow(&self, addresses: &[String], connections: usize, rate: u64, seconds: u64) -> anyhow::Result<Series> {
-        let (connections, rate, seconds) = (connections.to_string(), rate.to_string(), seconds.to_string());
-        let arguments = ["--mix", "ycsb-a", "--distribution", "uniform", "--warm-up", "0"];
-        let more = ["--connections", &connections, "--rate", &rate, "--duration", &seconds];
-        let report = self.generate(addresses, &[], self.keys, &[&arguments[..], &more].concat())?;
-        Ok(report.run.context("the generator reports the run")?.series)
     }
 
     /// One run of a mix, on 50 connections, on the keys that `Workload::Set` writes.
@@ -231,20 +142,20 @@ impl Generator {
             arguments += &format!(" --database {database}");
         }
         let arguments = Vec::from_iter(arguments.split(' '));
-        let report = self.generate(&server.addresses, &server.pids, self.keys, &arguments)?;
+        let report = self.generate(&server.addresses, self.keys, &arguments)?;
         let run = report.run.context("the generator reports the run")?;
         ensure!(run.missing == 0, "{mix}: {} keys missing", run.missing);
-        let (operations, measured) = (run.operations, run.measurement(mix)?);
+        ensure!(run.failed == 0, "{mix}: {} operations failed: {:?}", run.failed, run.errors);
+        let latency = run.latency.all.with_context(|| format!("{mix}: nothing was done"))?;
         Ok(Answered {
-            operations,
-            operations_per_second: measured.operations_per_second,
-            p50_us: measured.p50_us,
-            p99_us: measured.p99_us,
+            operations: run.operations,
+            operations_per_second: run.operations_per_second,
+            p50_us: latency.p50_us,
+            p99_us: latency.p99_us,
         })
     }
 
-    fn generate(&self, addresses: &[String], pids: &[u32], keys: u64, arguments: &[&str]) -> anyhow::Result<Report> {
-        let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
+    fn generate(&self, addresses: &[String], keys: u64, arguments: &[&str]) -> anyhow::Result<Report> {
         let output = Command::new(&self.program)
             .args([
                 "bench",
@@ -255,7 +166,6 @@ impl Generator {
                 &keys.to_string(),
             ])
             .args(["--resp", &addresses.join(",")])
-            .args(pids.iter().flat_map(|pid| ["--server-pid", pid]))
             .args(arguments)
             .stdin(Stdio::null())
             .output()
