@@ -1,8 +1,7 @@
 //! The servers that tasks run: Redis, etcd, dynalite or this tree's own Torc, on free ports with a folder of its own,
 //! ended when dropped.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,6 +10,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
+pub use torc_testkit::process::logged;
+use torc_testkit::{process, resp, wire};
 
 use crate::children;
 use crate::client::Client;
@@ -429,10 +430,7 @@ impl Drop for Server {
 
 /// `torc serve` that ends with this task. Its log is beside its configuration.
 pub fn serve(program: &Path, config: &Path) -> anyhow::Result<Command> {
-    let mut command = Command::new(program);
-    command.args(["serve", "--exit-with-parent", "--config"]).arg(config);
-    logged(&mut command, &config.with_extension("log"))?.stdin(Stdio::piped());
-    Ok(command)
+    Ok(process::serve(Command::new(program), config)?)
 }
 
 /// Writes a new token, or password, into a new file.
@@ -456,12 +454,6 @@ pub fn emptied(folder: PathBuf) -> anyhow::Result<PathBuf> {
     Ok(folder)
 }
 
-/// All that the program says is added to a file.
-pub fn logged<'a>(command: &'a mut Command, log: &Path) -> anyhow::Result<&'a mut Command> {
-    let log = File::options().create(true).append(true).open(log)?;
-    Ok(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log))
-}
-
 /// The configuration of a node that is called as its folder; `more` are lines of it.
 pub fn torc_config(folder: &Path, base_port: u16, more: &str) -> String {
     let name = toml::Value::String(folder.file_name().unwrap_or_default().display().to_string());
@@ -471,12 +463,9 @@ pub fn torc_config(folder: &Path, base_port: u16, more: &str) -> String {
 
 /// Whether a server says PONG: one that still loads its data says something else.
 fn answers(address: &str) -> bool {
-    let Ok(mut stream) = TcpStream::connect(address) else {
-        return false;
-    };
-    let _ = stream.set_read_timeout(Some(Duration::from_secs(2)));
-    let mut reply = [0; 7];
-    stream.write_all(b"*1\r\n$4\r\nPING\r\n").is_ok() && stream.read_exact(&mut reply).is_ok() && reply == *b"+PONG\r\n"
+    let stream = wire::socket(address, Duration::from_secs(2));
+    let reply = stream.and_then(|stream| resp::Client::over(Box::new(stream)).ask(&["PING"]));
+    reply.is_ok_and(|reply| reply.text() == "PONG")
 }
 
 /// A base port from which on enough ports for any task are free.

@@ -1,16 +1,16 @@
 //! A running node of either release, and what clients ask of it.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use torc_testkit::http::{self, Http};
+use torc_testkit::{process, resp, wire};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A process that is killed at the end.
-pub struct Process(Child);
+pub struct Process(process::Process);
 
 /// Reaches the node with this base port.
 #[derive(Clone, Copy)]
@@ -35,62 +35,40 @@ pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
 impl Process {
     pub fn start(command: &mut Command) -> Self {
         let command = command.env("TORC_LOG_LEVEL", "error").stdout(Stdio::null());
-        Self(command.spawn().expect("the program is there; `cargo build` makes it"))
+        Self(process::Process::start(command).expect("the program is there; `cargo build` makes it"))
     }
 
     /// Waits until the node is ready.
     pub fn ready(&mut self, client: Client) {
         until("a node is ready", || {
-            assert_eq!(self.0.try_wait().expect("a child"), None, "the node has ended");
-            client
-                .try_http("GET", "/readyz", &[], "")
-                .is_ok_and(|reply| reply.status == 200)
+            assert_eq!(self.0.status(), None, "the node has ended");
+            http::is_ready(&client.address(2))
         });
     }
 
     /// Stops it cleanly.
-    pub fn stop(mut self) {
-        let told = Command::new("bash")
-            .args(["-c", &format!("kill {}", self.0.id())])
-            .status();
-        assert!(told.expect("bash").success() && self.0.wait().expect("a child").success());
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+    pub fn stop(self) {
+        let status = self.0.stop(PATIENCE).expect("the node ends");
+        assert!(status.success(), "the node stopped with {status}");
     }
 }
 
 impl Client {
-    fn try_http(self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Result<Reply, ureq::Error> {
-        let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
-        let agent = config
-            .max_redirects(0)
-            .max_redirects_will_error(false)
-            .build()
-            .new_agent();
-        let url = format!("http://127.0.0.1:{}{path}", self.0 + 2);
-        let mut request = ureq::http::Request::builder().method(method).uri(url);
-        for (name, value) in [("accept", "application/json")].iter().chain(headers) {
-            request = request.header(*name, *value);
-        }
-        let mut response = match body {
-            "" => agent.run(request.body(())?),
-            body => agent.run(request.body(body)?),
-        }?;
-        let context = response.headers().get("torc-context");
-        Ok(Reply {
-            status: response.status().as_u16(),
-            context: context.map_or("", |token| token.to_str().expect("text")).to_owned(),
-            body: serde_json::from_slice(&response.body_mut().read_to_vec()?).unwrap_or_default(),
-        })
+    fn address(self, port_offset: u16) -> String {
+        format!("127.0.0.1:{}", self.0 + port_offset)
     }
 
     pub fn http(self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> Reply {
-        self.try_http(method, path, headers, body).expect("the node answers")
+        let mut all_headers = vec![("accept", "application/json")];
+        all_headers.extend_from_slice(headers);
+        let mut http = Http::connect(&self.address(2)).expect("the node listens");
+        let answer = http.send(method, path, &all_headers, body.as_bytes());
+        let answer = answer.expect("the node answers");
+        Reply {
+            status: answer.status,
+            context: answer.header("torc-context").unwrap_or_default().to_owned(),
+            body: serde_json::from_slice(&answer.body).unwrap_or_default(),
+        }
     }
 
     pub fn get(self, path: &str) -> Reply {
@@ -111,15 +89,10 @@ impl Client {
 
     /// The answers to Redis commands in a bucket. Their words are separated by spaces.
     pub fn redis(self, bucket: &str, commands: &[String]) -> Vec<Value> {
-        let mut stream = BufReader::new(TcpStream::connect(("127.0.0.1", self.0 + 3)).expect("the node listens"));
+        let mut client = resp::Client::over(wire::tcp(&self.address(3)).expect("the node listens"));
         let mut ask = |command: &str| {
-            let words: Vec<String> = command
-                .split(' ')
-                .map(|word| format!("${}\r\n{word}\r\n", word.len()))
-                .collect();
-            let request = format!("*{}\r\n{}", words.len(), words.concat());
-            stream.get_mut().write_all(request.as_bytes()).expect("the node reads");
-            read_reply(&mut stream)
+            let words: Vec<&str> = command.split(' ').collect();
+            json_of(client.ask(&words).expect("the node answers"))
         };
         assert_eq!(ask(&format!("TORC.USE {bucket}")), "OK");
         commands.iter().map(|command| ask(command)).collect()
@@ -141,19 +114,12 @@ impl Client {
     }
 }
 
-fn read_reply(stream: &mut BufReader<TcpStream>) -> Value {
-    let mut line = String::new();
-    stream.read_line(&mut line).expect("the node answers");
-    let (kind, rest) = line.trim_end().split_at(1);
-    match (kind, rest.parse::<usize>()) {
-        ("*", Ok(count)) => (0..count).map(|_| read_reply(stream)).collect(),
-        ("$", Ok(length)) => {
-            let mut bytes = vec![0; length + 2];
-            stream.read_exact(&mut bytes).expect("the node answers");
-            String::from_utf8_lossy(&bytes[..length]).into()
-        }
-        ("$", Err(_)) => Value::Null,
-        ("-", _) => json!({ "error": rest }),
-        _ => rest.into(),
+/// A reply as the fixtures record it: numbers are strings.
+fn json_of(reply: resp::Reply) -> Value {
+    match reply {
+        resp::Reply::Array(items) => items.into_iter().map(json_of).collect(),
+        resp::Reply::Nil => Value::Null,
+        resp::Reply::Error(error) => json!({ "error": error }),
+        scalar => scalar.text().into(),
     }
 }

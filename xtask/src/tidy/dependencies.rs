@@ -68,13 +68,18 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-backup",
         ],
     ),
-    ("xtask", &["torc-redis", "torc-core", "torc-sim"]),
+    ("torc-testkit", &[]),
+    ("xtask", &["torc-redis", "torc-core", "torc-sim", "torc-testkit"]),
     ("torc-migrate", &["torc-core", "torc-store"]),
     ("torc-judge", &[]),
 ];
 
 /// A crate, and one more that only its tests may depend on.
-const ALLOWED_IN_TESTS: &[(&str, &str)] = &[("torc-core", "torc-redis")];
+const ALLOWED_IN_TESTS: &[(&str, &str)] = &[
+    ("torc-core", "torc-redis"),
+    ("torc", "torc-testkit"),
+    ("torc-migrate", "torc-testkit"),
+];
 
 /// Crates that would bring a clock, a socket, a thread or randomness into the core.
 const NEVER_IN_CORE: &[&str] = &[

@@ -145,7 +145,12 @@ impl Generator {
         let report = self.generate(&server.addresses, self.keys, &arguments)?;
         let run = report.run.context("the generator reports the run")?;
         ensure!(run.missing == 0, "{mix}: {} keys missing", run.missing);
-        ensure!(run.failed == 0, "{mix}: {} operations failed: {:?}", run.failed, run.errors);
+        ensure!(
+            run.failed == 0,
+            "{mix}: {} operations failed: {:?}",
+            run.failed,
+            run.errors
+        );
         let latency = run.latency.all.with_context(|| format!("{mix}: nothing was done"))?;
         Ok(Answered {
             operations: run.operations,

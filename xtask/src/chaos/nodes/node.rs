@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Child;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
+use torc_testkit::process::{self, Process};
 
 use super::access::Access;
 use super::view::View;
@@ -51,7 +51,7 @@ pub struct Node {
     partitions: u32,
     config: PathBuf,
     standing: Mutex<Standing>,
-    process: Mutex<Option<Child>>,
+    process: Mutex<Option<Process>>,
     peak_bytes: AtomicU64,
 }
 
@@ -181,17 +181,15 @@ impl Node {
             // A flipped bit may be met at any later start. The flag sets aside only data that can't be opened.
             .args(self.is_damaged.load(Ordering::Relaxed).then_some("--rebuild"))
             .env("TORC_CLOCK_OFFSET_MS", clock_offset_ms.to_string());
-        let child = children::start(&mut command, "torc serve")?;
-        *self.process.lock().expect("no holder panics") = Some(child);
+        let process = Process::start(&mut command).context("cannot start `torc serve`")?;
+        *self.process.lock().expect("no holder panics") = Some(process);
         Ok(())
     }
 
     /// True if its process has ended by itself.
     pub fn has_ended(&self) -> bool {
         let mut process = self.process.lock().expect("no holder panics");
-        process
-            .as_mut()
-            .is_some_and(|child| matches!(child.try_wait(), Ok(Some(_))))
+        process.as_mut().and_then(Process::status).is_some()
     }
 
     /// Waits until a node that was removed has ended by itself.
@@ -207,7 +205,7 @@ impl Node {
 
     /// All that its processes have said.
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.config.with_extension("log")).unwrap_or_default()
+        process::log_of(&self.config)
     }
 
     /// The last line of its log.
@@ -258,26 +256,27 @@ impl Node {
 
     pub fn signal(&self, signal: Signal) {
         self.peak_bytes();
-        if let Some(child) = &mut *self.process.lock().expect("no holder panics") {
-            children::signal(child, signal);
+        if let Some(process) = &mut *self.process.lock().expect("no holder panics")
+            && process.status().is_none()
+        {
+            let _ = process.signal(signal);
         }
     }
 
     /// kill -9.
     pub fn kill(&self) {
         self.peak_bytes();
-        if let Some(mut child) = self.process.lock().expect("no holder panics").take() {
-            children::end_group(&mut child);
-        }
+        *self.process.lock().expect("no holder panics") = None;
     }
 
     /// SIGTERM, and waits for a clean end.
     pub fn stop(&self) -> anyhow::Result<()> {
-        self.signal(Signal::TERM);
-        let Some(mut child) = self.process.lock().expect("no holder panics").take() else {
+        self.peak_bytes();
+        let Some(process) = self.process.lock().expect("no holder panics").take() else {
             return Ok(());
         };
-        let status = children::await_end(&mut child, &self.name, STOP_TIME_MAX).context("after SIGTERM")?;
+        let status = process.stop(STOP_TIME_MAX);
+        let status = status.with_context(|| format!("{} still ran {STOP_TIME_MAX:?} after SIGTERM", self.name))?;
         if !status.success() && self.standing() == Standing::Member {
             bail!("{} ended with {status}: {}", self.name, self.last_words());
         }
@@ -301,12 +300,6 @@ impl Node {
         let process = self.process.lock().expect("no holder panics");
         process
             .as_ref()
-            .map_or(0, |child| children::memory_bytes(child.id(), field))
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
+            .map_or(0, |process| children::memory_bytes(process.pid(), field))
     }
 }

@@ -9,9 +9,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use super::eventually;
-use super::http::Http;
 use super::node::TORC;
+use super::{Http, eventually};
 
 pub struct Dev {
     process: Child,

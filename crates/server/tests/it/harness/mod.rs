@@ -7,7 +7,6 @@ pub mod browser;
 mod cluster;
 mod command;
 mod dev;
-mod http;
 mod load;
 mod node;
 mod notes;
@@ -23,13 +22,13 @@ pub use browser::Browser;
 pub use cluster::{Cluster, Settings};
 pub use command::{done, err, on_a_terminal, torc, torc_with};
 pub use dev::Dev;
-pub use http::{Answer, Http, percent};
 pub use load::Load;
 pub use node::{Node, TORC};
 pub use notes::not_run;
 pub use resp::{Reply, Resp, command};
 pub use secured::{TOKEN, write_secret};
 pub use small_disk::{SmallDisk, quick_disk};
+pub use torc_testkit::http::{Answer, Http, percent};
 pub use turn::Turn;
 
 /// The resident memory of a process.

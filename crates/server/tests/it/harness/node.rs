@@ -1,16 +1,15 @@
 //! One `torc serve` process: started, asked, killed.
 
-use std::fs::File;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::Value;
+use torc_testkit::http::{self, Answer, Http};
+use torc_testkit::process::{self, Process};
 
 use super::eventually;
-use super::http::{Answer, Http};
 use super::resp::{Reply, Resp};
 
 /// The program under test.
@@ -28,7 +27,7 @@ pub struct Node {
     /// What its clients show, at a secured node.
     pub key: Option<String>,
     pub variables: Vec<(&'static str, std::ffi::OsString)>,
-    process: Option<Child>,
+    process: Option<Process>,
 }
 
 impl Node {
@@ -53,11 +52,7 @@ impl Node {
     /// The same with more flags.
     pub fn start_with(&mut self, flags: &[&str]) {
         assert!(self.process.is_none(), "{} runs already", self.name);
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.config.with_extension("log"));
-        let mut command = match self.open_files_max {
+        let torc = match self.open_files_max {
             None => Command::new(TORC),
             Some(most) => {
                 let mut shell = Command::new("sh");
@@ -66,34 +61,24 @@ impl Node {
                 shell
             }
         };
-        command
-            .args(["serve", "--exit-with-parent", "--config"])
-            .arg(&self.config)
-            .args(flags)
-            .envs(self.variables.clone())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(log.expect("a log file"))
-            .process_group(0);
-        self.process = Some(command.spawn().expect("torc starts"));
+        let mut command = process::serve(torc, &self.config).expect("a log file");
+        command.args(flags).envs(self.variables.clone()).stdout(Stdio::null());
+        self.process = Some(Process::start(&mut command).expect("torc starts"));
     }
 
     /// Waits until the node says that its data can be relied on.
     pub fn await_ready(&mut self) {
         let address = self.http_address();
         eventually(&format!("{} ready", self.name), READY_TIME_MAX, || {
-            if let Some(process) = &mut self.process
-                && let Some(status) = process.try_wait().expect("a child of ours")
-            {
+            if let Some(status) = self.process.as_mut().and_then(Process::status) {
                 panic!("{} ended ({status}) before it was ready:\n{}", self.name, self.log());
             }
-            let answer = Http::connect(&address).and_then(|mut http| http.send("GET", "/readyz", &[], b""));
-            answer.is_ok_and(|answer| answer.status == 200)
+            http::is_ready(&address)
         });
     }
 
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.config.with_extension("log")).unwrap_or_default()
+        process::log_of(&self.config)
     }
 
     pub fn is_running(&self) -> bool {
@@ -101,7 +86,7 @@ impl Node {
     }
 
     pub fn pid(&self) -> u32 {
-        self.process.as_ref().map(Child::id).expect("the node runs")
+        self.process.as_ref().map(Process::pid).expect("the node runs")
     }
 
     pub fn http_address(&self) -> String {
@@ -186,10 +171,7 @@ impl Node {
 
     /// kill -9, and waits until it is dead.
     pub fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            process.kill().expect("a child of ours");
-            process.wait().expect("a child of ours");
-        }
+        self.process = None;
     }
 
     /// SIGTERM, and waits for a clean end.
@@ -200,31 +182,20 @@ impl Node {
     }
 
     pub fn signal(&self, signal: Signal) {
-        let pid = Pid::from_raw(self.pid() as i32).expect("a pid");
-        kill_process(pid, signal).expect("a child of ours");
+        let process = self.process.as_ref().expect("the node runs");
+        process.signal(signal).expect("a child of ours");
     }
 
     /// Waits until the process has ended.
     pub fn await_end(&mut self) -> ExitStatus {
-        let mut process = self.process.take().expect("the node runs");
-        // Waiting would close its standard input and be one more reason to stop.
-        let stdin = process.stdin.take();
-        let mut ended = None;
-        eventually(&format!("{} ends", self.name), STOP_TIME_MAX, || {
-            ended = process.try_wait().expect("a child of ours");
-            ended.is_some()
-        });
-        drop(stdin);
-        ended.expect("it ended")
+        let status = self.process.take().expect("the node runs").await_end(STOP_TIME_MAX);
+        status.unwrap_or_else(|| panic!("{} did not end within {STOP_TIME_MAX:?}", self.name))
     }
 }
 
 impl Drop for Node {
     fn drop(&mut self) {
-        if let Some(process) = &mut self.process {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.kill();
         if std::thread::panicking() {
             eprintln!("--- log of {}\n{}", self.name, self.log());
         }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use torc_testkit::http::{Answer, Http};
 
 use super::cluster::{Cluster, Settings};
-use super::http::{Answer, Http};
 use super::node::Node;
 use super::resp::{Reply, Resp};
 use super::{eventually, wire};

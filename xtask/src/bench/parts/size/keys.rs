@@ -2,14 +2,14 @@
 //! every read is checked.
 
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
 use std::ops::Range;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use torc_testkit::resp::{self, Reply};
+use torc_testkit::wire;
 
 use crate::base::draw::Draw;
 use crate::base::retry::patiently;
@@ -120,14 +120,12 @@ fn on_connections(
 /// The strings of some replies in order, with those of arrays; `None` is a nil.
 type Replies = Vec<Option<String>>;
 
-struct Client(BufReader<TcpStream>);
+struct Client(resp::Client);
 
 impl Client {
     fn open(address: &str) -> anyhow::Result<Self> {
-        let stream = TcpStream::connect(address).with_context(|| format!("cannot connect to {address}"))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_nodelay(true)?;
-        Ok(Self(BufReader::with_capacity(64 << 10, stream)))
+        let stream = wire::socket(address, PATIENCE).with_context(|| format!("cannot connect to {address}"))?;
+        Ok(Self(resp::Client::over(Box::new(stream))))
     }
 
     fn check(&mut self, numbers: &[u64]) -> anyhow::Result<()> {
@@ -149,43 +147,39 @@ impl Client {
     fn ask(&mut self, commands: &str, count: usize) -> anyhow::Result<Replies> {
         // The outer result has an error reply; the inner one a broken connection, after which no try can succeed.
         patiently(PATIENCE, || {
-            let (mut replies, mut refusal) = (Vec::new(), None);
-            let sent = self
-                .0
-                .get_mut()
-                .write_all(commands.as_bytes())
-                .map_err(anyhow::Error::from);
-            let read = sent.and_then(|()| (0..count).try_for_each(|_| self.read(&mut replies, &mut refusal)));
-            match refusal.filter(|_| read.is_ok()) {
-                Some(refusal) => bail!("the node answers {refusal}"),
-                None => Ok(read.map(|()| replies)),
-            }
+            let replies = match self.exchange(commands, count) {
+                Ok(replies) => replies,
+                Err(error) => return Ok(Err(error)),
+            };
+            let mut strings = Vec::new();
+            flatten(replies, &mut strings)?;
+            Ok(Ok(strings))
         })?
+        .context("the node does not answer")
     }
 
-    fn read(&mut self, replies: &mut Replies, refusal: &mut Option<String>) -> anyhow::Result<()> {
-        let mut line = String::new();
-        self.0.read_line(&mut line).context("the node does not answer")?;
-        match line.trim_end().split_at_checked(1) {
-            Some(("+", status)) => replies.push(Some(status.to_owned())),
-            Some(("-", error)) => *refusal = Some(error.to_owned()),
-            Some(("$", "-1")) => replies.push(None),
-            Some(("$", length)) => {
-                let length: usize = length.parse()?;
-                let mut bytes = vec![0; length + 2];
-                self.0.read_exact(&mut bytes)?;
-                bytes.truncate(length);
-                replies.push(Some(String::from_utf8(bytes)?));
-            }
-            Some(("*", count)) => (0..count.parse::<usize>()?).try_for_each(|_| self.read(replies, refusal))?,
-            _ => bail!("the node has sent {line:?}"),
-        }
-        Ok(())
+    fn exchange(&mut self, commands: &str, count: usize) -> std::io::Result<Vec<Reply>> {
+        self.0.send_raw(commands.as_bytes())?;
+        (0..count).map(|_| self.0.reply()).collect()
     }
+}
+
+/// Appends the strings of some replies, and fails at an error reply.
+fn flatten(replies: Vec<Reply>, strings: &mut Replies) -> anyhow::Result<()> {
+    for reply in replies {
+        match reply {
+            Reply::Error(refusal) => bail!("the node answers {refusal}"),
+            Reply::Nil => strings.push(None),
+            Reply::Array(items) => flatten(items, strings)?,
+            scalar => strings.push(Some(scalar.text())),
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
     use std::net::TcpListener;
 
     use super::*;
@@ -199,7 +193,7 @@ mod tests {
             ("$-1\r\n".to_owned(), false),
         ] {
             let listener = TcpListener::bind("127.0.0.1:0")?;
-            let mut client = Client(BufReader::new(TcpStream::connect(listener.local_addr()?)?));
+            let mut client = Client::open(&listener.local_addr()?.to_string())?;
             let (mut server, _) = listener.accept()?;
             server.write_all(replies.as_bytes())?;
             assert_eq!(client.check(&[7]).is_ok(), is_right, "{replies}");

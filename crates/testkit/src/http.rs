@@ -1,12 +1,12 @@
-//! A blocking HTTP/1.1 client that shares no code with the server: one connection, one request at a time.
+//! A blocking HTTP/1.1 client: one connection, one request at a time.
 
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 
 use serde_json::Value;
 
-use super::wire::{self, Wire};
+use crate::wire::{self, Wire};
 
-/// An answer.
+/// An answer. Its accessors panic where it lacks what they ask for, which fails a test.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
@@ -136,6 +136,12 @@ impl Http {
         }
         Ok(line.trim_end().to_owned())
     }
+}
+
+/// Whether the node with this HTTP address says that its data can be relied on.
+pub fn is_ready(address: &str) -> bool {
+    let answer = Http::connect(address).and_then(|mut http| http.send("GET", "/readyz", &[], b""));
+    answer.is_ok_and(|answer| answer.status == 200)
 }
 
 /// Percent-encodes bytes for a path or a query.

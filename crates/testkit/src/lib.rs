@@ -1,0 +1,9 @@
+//! What the process tests and `xtask` need to drive real nodes: a process, a RESP client and an HTTP client.
+//!
+//! The kit depends on none of Torc's crates. So its clients share no bug with the server, and `xtask` builds while the
+//! server does not.
+
+pub mod http;
+pub mod process;
+pub mod resp;
+pub mod wire;
