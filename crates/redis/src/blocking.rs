@@ -1,6 +1,6 @@
 //! Blocking commands (BLPOP, BLMOVE, BZPOPMIN, XREAD and their kin): how they wait, and what wakes them.
 //!
-//! A blocking command that finds nothing calls [`wait`]. The leader parks its job (`ready_and_blocked_jobs.rs` in the
+//! A blocking command that finds nothing calls [`wait`]. The leader parks its job (`blocked_jobs.rs` in the
 //! core), and runs it again from the start once another command calls [`wake`] for one of its keys:
 //!
 //! - any command that leaves a list, sorted set or stream longer than it was (`Collection::save`);
