@@ -17,6 +17,7 @@ pub mod metadata;
 pub mod model;
 pub mod node;
 mod old_paths;
+pub mod orders;
 pub mod protocol;
 pub mod raft;
 pub mod recovery;

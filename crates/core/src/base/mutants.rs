@@ -460,11 +460,19 @@ pub enum Mutant {
     HintsConfirmedTogether,
     /// The slower of two clocks dates request ids while absent members may still outvote it.
     DisputedClockDatesRequests,
+    /// An order does not repeat a proposal that was lost.
+    ProposedOnce,
+    /// An order is answered before the other members know of its decision.
+    AnsweredBeforeKnown,
+    /// An order without a verdict is reported as never proposed.
+    UndecidedIsNotApplied,
+    /// An order fails if another decision comes first, although its command could be built again.
+    StaleNotRebuilt,
 }
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 164] = [
+    pub const ALL: [Self; 168] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -629,6 +637,10 @@ impl Mutant {
         Self::CollectedForEver,
         Self::HintsConfirmedTogether,
         Self::DisputedClockDatesRequests,
+        Self::ProposedOnce,
+        Self::AnsweredBeforeKnown,
+        Self::UndecidedIsNotApplied,
+        Self::StaleNotRebuilt,
     ];
 
     /// The planted bugs of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

@@ -30,7 +30,7 @@ use crate::world::observations::Observation;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 91;
-/// How often hosts dial and repeat their proposals, in microseconds.
+/// How often hosts dial and advance their orders, in microseconds.
 const TEND_US: u64 = 250_000;
 /// The time by which all peers have noticed a restart, in microseconds.
 const NOTICED_US: u64 = 2_500_000;
@@ -125,7 +125,7 @@ impl AccessRun {
         self.wake(Alarm::Fault, self.world.setup.fault_gap_us);
     }
 
-    /// True from the first proposal to secure the cluster until every member knows that it is secured.
+    /// True from the first order to secure the cluster until every member knows that it is secured.
     fn is_securing(&self) -> bool {
         let mut hosts = self
             .world
@@ -158,22 +158,24 @@ impl AccessRun {
         Ok(())
     }
 
-    /// The periodic work: hosts dial missing peers and repeat their proposals, and a client sends a batch.
+    /// The periodic work: hosts dial missing peers and advance their orders, and a client sends a batch.
     fn tend(&mut self) -> Result<(), Violation> {
         self.wake(Alarm::Tend, (TEND_US, TEND_US));
         for host in 0..self.world.hosts.len() {
             self.world.call_missing(host, self.rng.percent(25));
         }
         self.machines.tend(&mut self.world);
-        self.requests.repeat(&mut self.world);
+        for host in 0..self.world.hosts.len() {
+            self.requests.advance(host, &mut self.world)?;
+        }
         clients::send_batch(self.requests.drawn, &mut self.rng, &self.world)
     }
 
     /// Checks the effects of the last event.
     fn check_effects(&mut self) -> Result<(), Violation> {
         for observation in take(&mut self.world.observations) {
-            if let Observation::Noticed(host, Notice::Decided { command, result, .. }) = observation {
-                self.requests.on_decided(host, &command, result, &mut self.world);
+            if let Observation::Noticed(host, Notice::Decided { .. }) = observation {
+                self.requests.advance(host, &mut self.world)?;
             }
         }
         for sent in take(&mut self.world.handshakes().sent) {

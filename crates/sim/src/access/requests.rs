@@ -1,23 +1,23 @@
-//! An operator's requests to secure the cluster and to change users. Each is a command that a host proposes to the
-//! cluster's Raft group. The host repeats it as a server does, and copies of it come again much later.
+//! An operator's requests to secure the cluster and to change users. Each is an order that a host runs as a server
+//! does, and copies of its commands come again much later.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use torc_core::access::{Access, Change, Grant};
-use torc_core::cluster::{Answer, Command, Refusal};
+use torc_core::access::{Access, Authority, Change, Grant};
+use torc_core::cluster::Command;
+use torc_core::orders::{ChangeEvent, ChangeOrder, securing_command};
 use torc_core::protocol::effect::Input;
 
 use crate::access::checkers::securing;
 use crate::access::secrets;
 use crate::checkers::Violation;
 use crate::rng::Rng;
+use crate::workloads::orders::{Progress, Running};
 use crate::world::World;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 92;
-/// How long a host repeats a command, in microseconds.
-const DECISION_US_MAX: u64 = 10_000_000;
 /// There are few names, so that the name of a dropped user is soon given again.
 const USERS: [&str; 3] = ["ana", "bo", "cy"];
 const GRANTS: [&str; 12] = [
@@ -35,13 +35,18 @@ const GRANTS: [&str; 12] = [
     "admin",
 ];
 
-/// A command for whose verdict a host waits.
+/// What the operator asks for.
+#[derive(Debug)]
+enum Request {
+    Secure(Authority),
+    Change(Change),
+}
+
+/// An order that a host is working on.
 #[derive(Debug)]
 struct Open {
-    boot: u32,
-    command: Command,
-    until_us: u64,
-    is_repeated: bool,
+    request: Request,
+    order: Running<ChangeOrder>,
 }
 
 #[derive(Debug)]
@@ -49,7 +54,7 @@ pub(super) struct Requests {
     /// How many secrets were drawn.
     pub drawn: u64,
     rng: Rng,
-    /// The command that each host waits for.
+    /// By host.
     open: BTreeMap<usize, Open>,
     proposed: Vec<Command>,
 }
@@ -64,9 +69,9 @@ impl Requests {
         }
     }
 
-    /// True once a host has agreed to secure the cluster.
+    /// True once a host has agreed to secure the cluster, and while one may still do so.
     pub(super) fn has_begun(&self) -> bool {
-        !self.proposed.is_empty()
+        !self.proposed.is_empty() || !self.open.is_empty()
     }
 
     /// Asks a host to secure the cluster, or to make a change if it is secured.
@@ -76,20 +81,16 @@ impl Requests {
             return Ok(());
         };
         self.drawn += 1;
-        let link_to = |node| world.link_security(host, node);
-        let command = match cluster.access() {
-            None => cluster.securing(link_to, secrets::authority(self.drawn)).ok(),
-            Some(access) => self
-                .draw_change(access)
-                .and_then(|change| cluster.changing(change).ok()),
+        let (order, request) = match cluster.access() {
+            None => (ChangeOrder::once(), Request::Secure(secrets::authority(self.drawn))),
+            Some(access) => match self.draw_change(access) {
+                Some(change) => (ChangeOrder::of_users(change.clone()), Request::Change(change)),
+                None => return Ok(()),
+            },
         };
-        if matches!(command, Some(Command::Secure { .. })) {
-            securing::check(host, world)?;
-        }
-        if let Some(command) = command {
-            self.begin(host, command, world);
-        }
-        Ok(())
+        let order = Running::new(host, order, world);
+        self.open.insert(host, Open { request, order });
+        self.advance(host, world)
     }
 
     fn draw_change(&mut self, access: &Access) -> Option<Change> {
@@ -118,34 +119,31 @@ impl Requests {
         })
     }
 
-    fn begin(&mut self, host: usize, command: Command, world: &mut World) {
-        world
-            .trace
-            .event(world.now_us, host, || format!("proposes {command:?}"));
-        world.step(host, Input::Propose(Box::new(command.clone())));
-        self.proposed.push(command.clone());
-        let (boot, until_us) = (world.hosts[host].boot, world.now_us + DECISION_US_MAX);
-        self.open.insert(
-            host,
-            Open {
-                boot,
-                command,
-                until_us,
-                is_repeated: false,
-            },
-        );
-    }
-
-    /// Each host proposes again the command that it waits for.
-    pub(super) fn repeat(&mut self, world: &mut World) {
-        self.open
-            .retain(|host, open| world.hosts[*host].boot == open.boot && world.now_us < open.until_us);
-        for (&host, open) in &mut self.open {
-            if world.is_awake(host) {
-                open.is_repeated = true;
-                world.step(host, Input::Propose(Box::new(open.command.clone())));
+    /// Runs a host's order, if it has one, until that waits or ends.
+    pub(super) fn advance(&mut self, host: usize, world: &mut World) -> Result<(), Violation> {
+        let Some(mut open) = self.open.remove(&host) else {
+            return Ok(());
+        };
+        loop {
+            let command = match open.order.poll(world) {
+                Progress::Waiting => break,
+                Progress::Reported(ChangeEvent::Build) => build(&open.request, host, world),
+                Progress::Reported(ChangeEvent::Ended(_)) | Progress::Died => None,
+            };
+            let Some(command) = command else {
+                return Ok(());
+            };
+            if matches!(command, Command::Secure { .. }) {
+                securing::check(host, world)?;
             }
+            world
+                .trace
+                .event(world.now_us, host, || format!("proposes {command:?}"));
+            self.proposed.push(command.clone());
+            open.order.on_built(command, world);
         }
+        self.open.insert(host, open);
+        Ok(())
     }
 
     /// A copy of any earlier command reaches a host of a secured cluster.
@@ -155,28 +153,16 @@ impl Requests {
             world.step(host, Input::Propose(Box::new(command)));
         }
     }
+}
 
-    /// A host has got the verdict on a command. A change that was refused as stale is proposed for the new revision,
-    /// unless an earlier copy of it may have been applied.
-    pub(super) fn on_decided(
-        &mut self,
-        host: usize,
-        command: &Command,
-        verdict: Result<Answer, Refusal>,
-        world: &mut World,
-    ) {
-        let is_awaited = |open: &Open| open.boot == world.hosts[host].boot && open.command == *command;
-        if !self.open.get(&host).is_some_and(is_awaited) {
-            return;
+/// The command for a request, unless the host objects to it.
+fn build(request: &Request, host: usize, world: &World) -> Option<Command> {
+    let node = world.hosts[host].node.as_ref()?;
+    match request {
+        Request::Secure(authority) => {
+            let link_to = |member| world.link_security(host, member);
+            securing_command(node.ring().cluster(), None, link_to, authority.clone()).ok()
         }
-        let is_first = self.open.remove(&host).is_some_and(|open| !open.is_repeated);
-        if let (Command::Access { change, .. }, Err(Refusal::Stale)) = (command, verdict)
-            && is_first
-            && let Some(cluster) = world.cluster_at(host)
-            && cluster.access().is_some_and(|access| !access.shows(change))
-            && let Ok(command) = cluster.changing(change.clone())
-        {
-            self.begin(host, command, world);
-        }
+        Request::Change(change) => node.group().cluster().changing(change.clone()).ok(),
     }
 }

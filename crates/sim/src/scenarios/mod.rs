@@ -15,6 +15,7 @@ mod locks;
 mod machines;
 mod members;
 mod old_disks;
+mod orders;
 mod paced_groups;
 mod pacing;
 mod redis_port;
@@ -129,6 +130,10 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::HeirsGoTogether, members::all_replicas_and_a_target_are_removed),
     (Mutant::OldReadyCounts, copies::the_target_is_ready_and_loses_its_disk),
     (Mutant::NameTaken, members::two_nodes_join_under_one_name),
+    (Mutant::ProposedOnce, orders::the_first_proposal_is_lost),
+    (Mutant::AnsweredBeforeKnown, orders::a_member_hears_late_of_the_decision),
+    (Mutant::UndecidedIsNotApplied, orders::the_verdict_is_lost),
+    (Mutant::StaleNotRebuilt, orders::another_decision_comes_first),
     (Mutant::ReplicasShareMachine, machines::each_machine_crashes),
     (Mutant::VotersShareMachine, machines::the_machine_of_the_founder_crashes),
     (Mutant::MachineUnplanned, machines::the_nodes_name_other_machines),

@@ -6,5 +6,6 @@ pub(crate) mod closed_loop;
 pub(crate) mod hot_key;
 pub(crate) mod key_value;
 pub(crate) mod operator;
+pub(crate) mod orders;
 pub(crate) mod redis;
 mod scratch;

@@ -1,21 +1,26 @@
 //! The simulated operator changes the ring (members, buckets, and the places of replicas) while clients work and faults
 //! strike. It also does what a cluster can't do alone: it removes lost nodes, and *rescues* (founds again) the
-//! cluster's Raft group if that has lost its majority. Its commands go through that group, and many get lost.
+//! cluster's Raft group if that has lost its majority.
 //!
-//! The *calm* is the time after the faults have stopped. A *planner* runs on the leader, and decides which replicas
-//! move.
+//! Leaves, removals and rescues are the core's orders, as at a server. Its other commands stand for a planner's, or for
+//! requests that nobody repeats: each is proposed once, and many get lost. The *calm* is the time after the faults have
+//! stopped. A *planner* runs on the leader, and decides which replicas move.
+
+use std::collections::BTreeMap;
 
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Command, Copies, Obstacle, Part, PartId, Phase, Planner, Replicas};
+use torc_core::cluster::{ChangeRequest, Command, Copies, Objection, Obstacle, Part, PartId, Phase, Planner, Replicas};
 use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::quorum::QuorumSize;
+use torc_core::orders::{ChangeEvent, ChangeOrder, RescueEvent, RescueOrder, RescuePlanning};
 use torc_core::protocol::effect::Input;
 
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::setup::ring_changes::{Action, RingPlan};
+use crate::workloads::orders::{Progress, Running};
 use crate::workloads::scratch;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
@@ -43,11 +48,38 @@ pub(crate) struct Operator {
     rng: Rng,
     /// By host.
     planners: Vec<Planner>,
+    /// The leave or removal that each host is working on.
+    departures: BTreeMap<usize, OpenDeparture>,
+    /// The operator begins no rescue while it waits for another.
+    rescue: Option<OpenRescue>,
     /// [`Self::catch`] has struck, which it does once in a run.
     has_caught: bool,
     /// No action is done before then.
     idle_until_us: u64,
     until_us: u64,
+}
+
+/// How a member goes.
+#[derive(Clone, Copy, Debug)]
+enum Departure {
+    /// It hands over its replicas, unless the cluster has changed since the operator saw this epoch.
+    Leave { seen: u64 },
+    /// It is lost, and is removed at once.
+    Remove,
+}
+
+#[derive(Debug)]
+struct OpenDeparture {
+    member: NodeId,
+    departure: Departure,
+    request: ChangeRequest,
+    order: Running<ChangeOrder>,
+}
+
+#[derive(Debug)]
+enum OpenRescue {
+    Planning(Running<RescuePlanning>),
+    Agreed(Running<RescueOrder>),
 }
 
 impl Operator {
@@ -60,6 +92,8 @@ impl Operator {
         Self {
             rng: Rng::new(world.setup.seed, STREAM),
             planners: world.hosts.iter().map(|_| Planner::default()).collect(),
+            departures: BTreeMap::new(),
+            rescue: None,
             has_caught: false,
             may_lose: true,
             idle_until_us: 0,
@@ -121,7 +155,7 @@ impl Operator {
                 world.add(spare);
             }
             Action::Leave if self.may_go(host, world) => {
-                return Some(change_request(vec![(world.hosts[host].id, 0)], world));
+                self.order_departure(world.hosts[host].id, Departure::Leave { seen: expected }, world);
             }
             Action::Lose | Action::GiveUp if !self.may_lose => {}
             // The ring after the next rescue could have a lower version than one that only this host knows, and the
@@ -209,34 +243,75 @@ impl Operator {
         })
     }
 
-    fn propose(&mut self, command: Command, world: &mut World) {
+    fn pick_running(&mut self, world: &World) -> Option<usize> {
         let running: Vec<usize> = (0..world.hosts.len())
             .filter(|host| world.hosts[*host].node.is_some())
             .collect();
-        if !running.is_empty() {
-            world.step(self.rng.pick(&running), Input::Propose(Box::new(command)));
+        (!running.is_empty()).then(|| self.rng.pick(&running))
+    }
+
+    fn propose(&mut self, command: Command, world: &mut World) {
+        if let Some(host) = self.pick_running(world) {
+            world.step(host, Input::Propose(Box::new(command)));
         }
     }
 
-    /// The periodic work: uses the scratch bucket, sometimes rescues the cluster, runs the planners and removes lost
-    /// nodes.
+    /// Gives a random host the order of `torc cluster leave` or `torc cluster remove`, unless it has one already.
+    fn order_departure(&mut self, member: NodeId, departure: Departure, world: &mut World) {
+        let host = self
+            .pick_running(world)
+            .filter(|host| !self.departures.contains_key(host));
+        let name = world.ring.cluster().member(member).map(|known| known.name.to_string());
+        let Some((host, name)) = host.zip(name) else {
+            return;
+        };
+        let mut request = ChangeRequest::default();
+        match departure {
+            Departure::Leave { .. } => request.leave.push(name),
+            Departure::Remove => request.remove.push(name),
+        }
+        let order = Running::new(host, ChangeOrder::of_members(request.clone()), world);
+        let mut open = OpenDeparture {
+            member,
+            departure,
+            request,
+            order,
+        };
+        if open.advance(world) {
+            self.departures.insert(host, open);
+        }
+    }
+
+    /// Asks a host for the plan of a rescue, if the operator would agree to what the host offers now.
+    fn begin_rescue(&mut self, host: usize, world: &mut World) {
+        let node = world.hosts[host].node.as_ref().filter(|_| self.rescue.is_none());
+        if let Some(Ok(lost)) = node.map(|node| node.rescue_plan())
+            && agrees_to_rescue(host, &lost, world)
+        {
+            self.rescue = OpenRescue::Planning(Running::new(host, RescuePlanning::default(), world)).advance(world);
+        }
+    }
+
+    /// The periodic work: advances the orders, uses the scratch bucket, sometimes rescues the cluster, runs the
+    /// planners and removes lost nodes.
     pub(crate) fn tend(&mut self, world: &mut World) {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
+        self.departures.retain(|_, open| open.advance(world));
+        self.rescue = self.rescue.take().and_then(|open| open.advance(world));
         if world.now_us < world.setup.hostile_us {
             scratch::ask(&mut self.rng, world);
             self.catch(world);
         }
         if self.rng.percent(25) {
-            rescue(self.rng.index(world.hosts.len()), world);
+            let host = self.rng.index(world.hosts.len());
+            self.begin_rescue(host, world);
         }
         if !world.setup.has_planner() {
             return;
         }
         world.dial();
         (0..world.hosts.len()).for_each(|host| self.run_planner(host, world));
-        if let Some(command) = self.repair(world).filter(|_| self.rng.percent(25)) {
-            self.propose(command, world);
-        }
+        self.repair(world);
     }
 
     /// Sets a trap for tombstone GC. Shortly before clients delete their keys, a host that is no replica of what it
@@ -276,13 +351,16 @@ impl Operator {
     }
 
     /// Lost nodes are removed. In the calm, removed ones are switched off, and a change that can't end is taken back.
-    fn repair(&self, world: &mut World) -> Option<Command> {
+    fn repair(&mut self, world: &mut World) {
         let lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
         if let Some(host) = lost.filter(|host| !world.is_removed(*host)).min() {
-            return Some(Command::Remove(world.hosts[host].id));
+            if self.rng.percent(25) {
+                self.remove(host, world);
+            }
+            return;
         }
         if world.now_us < self.until_us {
-            return None;
+            return;
         }
         for host in 0..world.hosts.len() {
             if world.is_removed(host)
@@ -296,21 +374,91 @@ impl Operator {
             world.ring.cluster().phase(),
             Phase::Aborted | Phase::Blocked(Obstacle::TooFewNodes { .. })
         );
-        is_stuck.then(|| {
-            change_request(
-                world.ring.members().iter().map(|member| (member.id, 1)).collect(),
-                world,
-            )
-        })
+        if is_stuck && self.rng.percent(25) {
+            let command = Command::ChangeRequest {
+                expected: world.ring.epoch().number,
+                capacities: world.ring.members().iter().map(|member| (member.id, 1)).collect(),
+                removed: Vec::new(),
+                awaited: 0,
+            };
+            self.propose(command, world);
+        }
+    }
+
+    fn remove(&mut self, host: usize, world: &mut World) {
+        let member = world.hosts[host].id;
+        if world.hosts[host].standing == Standing::Gone {
+            self.order_departure(member, Departure::Remove, world);
+        } else {
+            // No order removes a node that a peer still reaches. This command stands for one that was built while the
+            // node seemed dead.
+            self.propose(Command::Remove(member), world);
+        }
     }
 }
 
-fn change_request(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
-    Command::ChangeRequest {
-        expected: world.ring.epoch().number,
-        capacities,
-        removed: Vec::new(),
-        awaited: 0,
+impl OpenDeparture {
+    /// Runs the order until it waits. False once it is over.
+    fn advance(&mut self, world: &mut World) -> bool {
+        loop {
+            match self.order.poll(world) {
+                Progress::Waiting => return true,
+                Progress::Reported(ChangeEvent::Build) => match self.build(world) {
+                    Some(command) => self.order.on_built(command, world),
+                    None => return false,
+                },
+                Progress::Reported(ChangeEvent::Ended(_)) | Progress::Died => return false,
+            }
+        }
+    }
+
+    fn build(&self, world: &World) -> Option<Command> {
+        // The operator has judged a leave by the members of that epoch, and they may be fewer now.
+        if let Departure::Leave { seen } = self.departure {
+            world.ring.cluster().expect(seen).ok()?;
+        }
+        let node = world.hosts[self.order.host].node.as_ref()?;
+        let preview = self.request.preview(node.ring().cluster(), &node.liveness_view());
+        match (preview, self.departure) {
+            (Ok(preview), _) => Some(preview.command),
+            // No wait ends this objection, as when no member would be left to hold data. An operator would add a node
+            // first, but the run may have no spare host, and must come to rest.
+            (Err(Objection::Refused(_)), Departure::Remove) => Some(Command::Remove(self.member)),
+            (Err(_), _) => None,
+        }
+    }
+}
+
+impl OpenRescue {
+    /// Runs the rescue until it waits; `None` once it is over. The operator agrees to no loss in a bucket here.
+    fn advance(self, world: &mut World) -> Option<Self> {
+        match self {
+            Self::Planning(mut planning) => {
+                let lost = match planning.poll(world) {
+                    Progress::Waiting => return Some(Self::Planning(planning)),
+                    Progress::Reported(plan) => plan.lost.ok()?,
+                    Progress::Died => return None,
+                };
+                let host = planning.host;
+                if !agrees_to_rescue(host, &lost, world) {
+                    return None;
+                }
+                world
+                    .trace
+                    .event(world.now_us, host, || format!("rescues the group without {lost:?}"));
+                // The order founds the group in its first step, which follows at once.
+                world.is_rescued = true;
+                let order = RescueOrder::new(Some(lost), Vec::new());
+                Self::Agreed(Running::new(host, order, world)).advance(world)
+            }
+            Self::Agreed(mut order) => loop {
+                match order.poll(world) {
+                    Progress::Waiting => return Some(Self::Agreed(order)),
+                    Progress::Reported(RescueEvent::Ended(_)) | Progress::Died => return None,
+                    Progress::Reported(_) => {}
+                }
+            },
+        }
     }
 }
 
@@ -337,29 +485,16 @@ fn is_never_alone(plan: &RingPlan, world: &World) -> bool {
     stay && buckets.all(|bucket| world.ring.copies(bucket.id) > 1 && ![bucket.r, bucket.w].contains(&QuorumSize::One))
 }
 
-/// Rescues the group at a host that offers it. The operator agrees only after a disk was lost, and if all that would be
-/// removed are gone for good.
-fn rescue(host: usize, world: &mut World) {
+/// True if the operator agrees that a host rescues the cluster group without these members: only after a disk was lost,
+/// and if they are all gone for good.
+fn agrees_to_rescue(host: usize, lost: &[NodeId], world: &World) -> bool {
     // As the docs say, the operator does not repeat a rescue at a node that has yet to hear of it.
     let is_behind = world
         .cluster_at(host)
         .is_some_and(|known| known.epoch() < world.ring.epoch().number);
     if world.is_rescued && is_behind && world.is_ring_known_beside(host) {
-        return;
+        return false;
     }
-    let this = &world.hosts[host];
-    let node = this
-        .node
-        .as_ref()
-        .filter(|_| world.has_lost_disk && !this.is_paused && !world.is_removed(host));
     let is_gone = |node: &NodeId| world.hosts[world.index_of(*node)].standing == Standing::Gone;
-    if let Some(Ok(lost)) = node.map(|node| node.rescue_plan())
-        && lost.iter().all(is_gone)
-    {
-        world
-            .trace
-            .event(world.now_us, host, || format!("rescues the group without {lost:?}"));
-        world.is_rescued = true;
-        world.step(host, Input::Rescue(lost));
-    }
+    world.has_lost_disk && !world.hosts[host].is_paused && !world.is_removed(host) && lost.iter().all(is_gone)
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use torc_core::base::id::{NodeId, RequestId};
+use torc_core::cluster::Command;
 use torc_core::node::Node;
+use torc_core::orders::Verdict;
 use torc_core::protocol::effect::Input;
 
 use crate::rng::Rng;
@@ -33,6 +35,8 @@ pub(crate) struct Host {
     pub client_facts: ClientFacts,
     /// The number of its current boot. Events for an earlier boot are dropped.
     pub boot: u32,
+    /// The cluster group's verdicts that its node has reported in this boot, for the orders that wait for them.
+    pub verdicts: Vec<(Command, Verdict)>,
     /// The process is paused, and its inputs wait in `inbox`.
     pub is_paused: bool,
     /// The host refuses clients, because it is being stopped or waits for `ring_awaited`.
@@ -78,6 +82,7 @@ impl Host {
             was_full: false,
             client_facts: ClientFacts::default(),
             boot: 0,
+            verdicts: Vec::new(),
             is_paused: false,
             is_closed: false,
             has_foreign_node: false,

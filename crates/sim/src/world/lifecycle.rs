@@ -52,6 +52,7 @@ impl World {
         let now_us = self.now_us;
         let this = &mut self.hosts[host];
         this.boot += 1;
+        this.verdicts.clear();
         this.is_paused = false;
         this.inbox.clear();
         this.tick_at_us = u64::MAX;

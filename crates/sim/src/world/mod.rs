@@ -35,7 +35,7 @@ use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{StoreError, StoreOp, StoreReply};
-use torc_core::protocol::effect::{Effect, Input, Outbox};
+use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 
 use crate::coverage::{Coverage, Situation, SplitEvent};
 use crate::rng::Rng;
@@ -425,7 +425,12 @@ impl World {
                     self.disconnect(host, peer);
                     self.connect(host, peer);
                 }
-                Effect::Notice(notice) => self.observations.push(Observation::Noticed(host, notice)),
+                Effect::Notice(notice) => {
+                    if let Notice::Decided { command, result, .. } = &notice {
+                        self.hosts[host].verdicts.push(((**command).clone(), *result));
+                    }
+                    self.observations.push(Observation::Noticed(host, notice));
+                }
                 Effect::Ring(ring) => self.on_ring(host, &ring),
             }
         }

@@ -1,5 +1,5 @@
-//! Proposals to the cluster group, the Raft group that decides on members, buckets and users. A request proposes a
-//! command, and waits until it is decided and the other nodes know of it.
+//! Drives the core's orders, which have the cluster group (the Raft group that holds the cluster's state) decide on
+//! members, buckets and users, and words their failures.
 
 use std::time::Duration;
 
@@ -7,20 +7,80 @@ use tokio::time::{Instant, sleep, timeout};
 use torc_core::cluster::{Answer, Command};
 use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
+use torc_core::orders::{
+    Action, ChangeEvent, ChangeOrder, DECISION_MS_MAX, Failure, MajorityWait, Order, OrderContext, PROPOSE_EVERY_MS,
+    Proposal, Step,
+};
 use torc_frontends::http::{Code, Problem};
 
 use crate::shell::state::Shell;
 
-/// How long a request waits for voters to connect and elect a leader: a node that has just started reaches none.
-const MAJORITY_TIME_MAX: Duration = Duration::from_secs(3);
-/// How long a request waits for the decision: long enough for several elections.
-pub const DECISION_TIME_MAX: Duration = Duration::from_secs(10);
-/// How long a request then waits for the other nodes to learn the decision. A silent node counts as unreachable by
-/// then.
-const NEWS_TIME_MAX: Duration = Duration::from_secs(10);
-/// The retry interval: a proposal may get lost.
-pub const PROPOSE_EVERY: Duration = Duration::from_millis(500);
+pub const DECISION_TIME_MAX: Duration = Duration::from_millis(DECISION_MS_MAX);
+pub const PROPOSE_EVERY: Duration = Duration::from_millis(PROPOSE_EVERY_MS);
 const POLL_EVERY: Duration = Duration::from_millis(5);
+
+/// Runs an order until its next event.
+pub(super) async fn drive<O: Order>(shell: &Shell, order: &mut O) -> O::Event {
+    // An order proposes at most one command before its next event.
+    let mut awaited = None;
+    loop {
+        match advance(shell, order) {
+            Step::Report(event) => return event,
+            Step::Act(Action::Propose(command)) => {
+                let mut engine = shell.engine.borrow_mut();
+                if awaited.is_none() {
+                    awaited = Some((command.clone(), engine.decisions.expect(command.clone())));
+                }
+                engine.propose(command);
+            }
+            Step::Act(Action::PollGroups) => shell.engine.borrow_mut().poll_groups(),
+            Step::Act(Action::Rescue(lost)) => shell.engine.borrow_mut().rescue(lost),
+            Step::Wait => {
+                let Some((command, mut receiver)) = awaited.take() else {
+                    sleep(POLL_EVERY).await;
+                    continue;
+                };
+                let received = timeout(POLL_EVERY, &mut receiver).await;
+                match received {
+                    Ok(Ok(verdict)) => order.on_decided(&command, verdict),
+                    Ok(Err(_)) => {}
+                    Err(_) => awaited = Some((command, receiver)),
+                }
+            }
+        }
+    }
+}
+
+fn advance<O: Order>(shell: &Shell, order: &mut O) -> Step<O::Event> {
+    let engine = shell.engine.borrow();
+    order.advance(OrderContext {
+        now: shell.shared.clock.time(),
+        node: engine.node(),
+        is_draining: shell.shared.is_draining(),
+    })
+}
+
+/// Runs a change until it has its answer, or until its command is to be built, which gives `None`. So the first call
+/// only waits until the change may be proposed.
+pub(super) async fn drive_change(shell: &Shell, order: &mut ChangeOrder) -> Result<Option<Answer>, Problem> {
+    match drive(shell, order).await {
+        ChangeEvent::Build => Ok(None),
+        ChangeEvent::Ended(result) => result.map(Some).map_err(|failure| problem_of(shell, failure)),
+    }
+}
+
+/// Fails if no majority of the cluster group is in reach. Nothing has been proposed yet, so the client knows that
+/// nothing will change.
+pub async fn need_majority(shell: &Shell) -> Result<(), Problem> {
+    let result = drive(shell, &mut MajorityWait::default()).await;
+    result.map_err(|failure| problem_of(shell, failure))
+}
+
+/// Proposes a command until it is decided, then waits until all reachable nodes have applied the result.
+pub async fn decide(shell: &Shell, command: Command) -> Result<Answer, Problem> {
+    let result = drive(shell, &mut Proposal::new(command)).await;
+    result.map_err(|failure| problem_of(shell, failure))
+}
 
 /// Waits until a condition on the node holds; false on timeout.
 pub async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> bool) -> bool {
@@ -34,46 +94,22 @@ pub async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> b
     true
 }
 
+/// Words a failure that an order has just reported: the node must not have taken a step since.
+pub(super) fn problem_of(shell: &Shell, failure: Failure) -> Problem {
+    let lack = lack_of_majority(shell.engine.borrow().node());
+    match failure {
+        Failure::NoMajority => lack.expect("the order has seen the same lack of a majority"),
+        Failure::Refused(refusal) => refusal.into(),
+        Failure::Unknown => match lack {
+            Some(problem) => undecided(&problem.message),
+            None => undecided("the cluster group gave no answer in time"),
+        },
+        Failure::Contended => undecided("users were changed at another node at the same time"),
+    }
+}
+
 fn lack_of_majority(node: &Node) -> Option<Problem> {
     Problem::of_group(node.ring().cluster(), &node.liveness_view())
-}
-
-/// Fails if no majority of the cluster group is in reach. Nothing has been proposed yet, so the client knows that
-/// nothing will change.
-pub async fn need_majority(shell: &Shell) -> Result<(), Problem> {
-    until(shell, MAJORITY_TIME_MAX, |node| lack_of_majority(node).is_none()).await;
-    lack_of_majority(shell.engine.borrow().node()).map_or(Ok(()), Err)
-}
-
-/// Proposes a command until it is decided, then waits until all reachable nodes have applied the result.
-pub async fn decide(shell: &Shell, command: Command) -> Result<Answer, Problem> {
-    let mut verdict = shell.engine.borrow_mut().decisions.expect(command.clone());
-    let end = Instant::now() + DECISION_TIME_MAX;
-    while Instant::now() < end && !shell.shared.is_draining() {
-        shell.engine.borrow_mut().propose(command.clone());
-        match timeout(PROPOSE_EVERY, &mut verdict).await {
-            Ok(Ok(verdict)) => {
-                until_known(shell).await;
-                return Ok(verdict?);
-            }
-            Ok(Err(_)) => break,
-            Err(_) => {}
-        }
-    }
-    let why = lack_of_majority(shell.engine.borrow().node()).map(|problem| problem.message);
-    Err(undecided(
-        why.as_deref().unwrap_or("the cluster group gave no answer in time"),
-    ))
-}
-
-/// Waits until all reachable nodes have applied what this one knows.
-pub(super) async fn until_known(shell: &Shell) {
-    let epoch = shell.engine.borrow().node().group().cluster().epoch();
-    let is_known = |node: &Node| {
-        let mut members = node.ring().members().iter();
-        members.all(|member| !node.is_reachable(member.id) || node.ring_number_of(member.id) >= epoch)
-    };
-    until(shell, NEWS_TIME_MAX, is_known).await;
 }
 
 /// The error for a change whose outcome is unknown.

@@ -2,22 +2,17 @@
 //! cluster, and is proposed to the cluster group, the Raft group that decides such changes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
-use tokio::time::Instant;
 use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Refusal};
 use torc_core::model::bucket::TABLES_BUCKET_ID;
-use torc_core::node::Node;
+use torc_core::orders::{ChangeOrder, DoubtWait};
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
-use crate::shell::admin::decisions::{DECISION_TIME_MAX, decide, need_majority, undecided, until};
+use crate::shell::admin::decisions::{DECISION_TIME_MAX, drive, drive_change, undecided};
 use crate::shell::admin::rescue;
 use crate::shell::state::Shell;
-
-/// How long a removal waits for gossip to say whether a silent node is dead.
-const DOUBT_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
 static PLANNER: Semaphore = Semaphore::const_new(1);
@@ -28,17 +23,6 @@ static PROPOSER: Semaphore = Semaphore::const_new(1);
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
     let rate = shell.engine.borrow().node().move_bytes_per_second();
-    if let Order::Plan(change_request) | Order::Change(change_request, _) = &order {
-        let is_known = |node: &Node| {
-            change_request
-                .in_doubt(node.ring().cluster(), &node.liveness_view())
-                .is_none()
-        };
-        until(shell, DOUBT_TIME_MAX, |node| {
-            is_known(node) || !node.liveness_view().can_decide()
-        })
-        .await;
-    }
     match order {
         Order::PutBucket(bucket) => put_bucket(shell, bucket).await,
         Order::DropBucket(id) => {
@@ -96,6 +80,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         .await
         .map(done),
         Order::Plan(change_request) => {
+            drive(shell, &mut DoubtWait::new(change_request.clone())).await;
             let (_, plan) = compute_off_thread(shell, move |cluster, liveness| {
                 preview(&change_request, cluster, liveness, rate)
             })
@@ -103,11 +88,12 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             Ok(HttpReply::document(&plan))
         }
         Order::Change(change_request, epoch) => {
+            let order = ChangeOrder::of_members(change_request.clone());
             let make = move |cluster: &Cluster, liveness: &LivenessView| {
                 epoch.map_or(Ok(()), |epoch| cluster.expect(epoch))?;
                 preview(&change_request, cluster, liveness, rate)
             };
-            let (_, plan) = change(shell, make).await?;
+            let (_, plan) = run_change(shell, order, make).await?;
             Ok(HttpReply::document(&plan))
         }
         Order::PlanRescue => rescue::plan(shell).await.map(|(_, plan)| HttpReply::document(&plan)),
@@ -163,19 +149,28 @@ async fn change<T: Send + 'static>(
     shell: &Shell,
     make: impl Fn(&Cluster, &LivenessView) -> Result<(Command, T), Problem> + Clone + Send + 'static,
 ) -> Result<(Answer, T), Problem> {
-    need_majority(shell).await?;
+    run_change(shell, ChangeOrder::retried(), make).await
+}
+
+/// Drives a change, and builds its command off the node's thread whenever it asks for one.
+async fn run_change<T: Send + 'static>(
+    shell: &Shell,
+    mut order: ChangeOrder,
+    make: impl Fn(&Cluster, &LivenessView) -> Result<(Command, T), Problem> + Clone + Send + 'static,
+) -> Result<(Answer, T), Problem> {
+    drive_change(shell, &mut order).await?;
     let Ok(_turn) = tokio::time::timeout(DECISION_TIME_MAX, PROPOSER.acquire()).await else {
         return Err(Problem::new(
             Code::Unavailable,
             "other changes wait for the cluster group; ask again later",
         ));
     };
-    let end = Instant::now() + DECISION_TIME_MAX;
     loop {
+        let began = shell.shared.clock.time();
         let (command, made) = compute_off_thread(shell, make.clone()).await?;
-        match decide(shell, command).await {
-            Err(problem) if problem.code == Code::RingChanged && Instant::now() < end => {}
-            result => return result.map(|answer| (answer, made)),
+        order.on_built(command, began);
+        if let Some(answer) = drive_change(shell, &mut order).await? {
+            return Ok((answer, made));
         }
     }
 }

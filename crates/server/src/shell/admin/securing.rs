@@ -8,12 +8,13 @@ use torc_core::access::{self, Rights};
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::LinkSecurity;
+use torc_core::orders::{ChangeOrder, NoSecuring, is_due_to_secure_alone, securing_command};
 use torc_frontends::http::api::{NodeSecurity, SecureMember, SecurePlan, SecureRequest};
 use torc_frontends::http::{Code, HttpReply, Problem, rfc3339};
 use torc_host::security::certificate::{ClientCertificate, now_seconds};
 use torc_host::tls;
 
-use crate::shell::admin::decisions::{decide, need_majority};
+use crate::shell::admin::decisions::drive_change;
 use crate::shell::admin::users::no_randomness;
 use crate::shell::engine::notices::name;
 use crate::shell::state::Shell;
@@ -56,27 +57,29 @@ pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
 }
 
 pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<HttpReply, Problem> {
-    need_majority(shell).await?;
+    let mut order = ChangeOrder::once();
+    drive_change(shell, &mut order).await?;
     let (plan, ring) = (plan(shell)?, shell.shared.ring());
-    request.epoch.map_or(Ok(()), |seen| ring.cluster().expect(seen))?;
     let authority = tls::clients::new_authority(now_seconds()).map_err(no_randomness)?;
-    let command = ring.cluster().securing(|node| link_to(shell, node), authority);
-    let command = command.map_err(|(node, why)| {
-        let text = format!("node '{}' is not ready to be secured: {why}", name(&ring, node));
-        Problem::new(Code::ChangeRefused, text)
+    let command = securing_command(ring.cluster(), request.epoch, |node| link_to(shell, node), authority);
+    let command = command.map_err(|objection| match objection {
+        NoSecuring::Refused(refusal) => Problem::from(refusal),
+        NoSecuring::Unready(node, why) => {
+            let text = format!("node '{}' is not ready to be secured: {why}", name(&ring, node));
+            Problem::new(Code::ChangeRefused, text)
+        }
     })?;
-    decide(shell, command).await?;
+    order.on_built(command, shell.shared.clock.time());
+    drive_change(shell, &mut order).await?;
     Ok(HttpReply::document(&plan))
 }
 
 /// True for a node that is alone and has got its token or password, until its cluster is secured.
 pub fn is_due_alone(shell: &Shell) -> bool {
-    let ring = shell.shared.ring();
-    shell.shared.config.is_tls_only() && ring.members().len() == 1 && !ring.cluster().is_secured()
+    is_due_to_secure_alone(&shell.shared.ring(), shell.shared.config.is_tls_only())
 }
 
-/// Secures the cluster while this node is its only member. That needs no operator's consent, since there is no other
-/// node that the secrets could reach.
+/// Secures the cluster whenever this node is due to do so alone.
 pub(super) async fn secure_alone(shell: Rc<Shell>) {
     let mut rings = shell.shared.rings();
     while shell.shared.config.is_tls_only() && !shell.shared.ring().cluster().is_secured() {

@@ -1,25 +1,22 @@
 //! Operators' requests about users and the certificate authority for clients.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use torc_core::access::{self, Access, Change, Key, KeyId, Rights};
+use torc_core::orders::ChangeOrder;
 use torc_frontends::http::api::{Rotated, SecretText, User, UserChanged, Users};
 use torc_frontends::http::{Code, HttpReply, Problem, SecurityRequest, WantedKey};
 use torc_host::files::secrets;
 use torc_host::security::certificate::now_seconds;
 use torc_host::tls;
 
-use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority, undecided};
+use crate::shell::admin::decisions::drive_change;
 use crate::shell::admin::securing;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
 
-/// How often a change of users is tried. It names the revision that it was made for, and is refused if another change
-/// comes first.
-const TRIES_MAX: usize = 16;
 /// Makes this node's changes of users go one at a time, so that they don't refuse one another.
 static CHANGER: Semaphore = Semaphore::const_new(1);
 
@@ -123,20 +120,15 @@ async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserCh
 pub async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
     let command = || shell.engine.borrow().node().group().cluster().changing(change.clone());
     access(shell)?;
-    need_majority(shell).await?;
+    let mut order = ChangeOrder::of_users(change.clone());
+    drive_change(shell, &mut order).await?;
     let _alone = CHANGER.acquire().await;
-    for _ in 0..TRIES_MAX {
-        let began = Instant::now();
-        match decide(shell, command()?).await {
-            Err(problem) if problem.code != Code::RingChanged => return Err(problem),
-            // A node that has caught up by a snapshot sees only the verdict on a repeated proposal. The first one may
-            // have been made and undone since, and to make it again would bring a revoked key back.
-            Err(_) if !access(shell)?.shows(&change) && began.elapsed() >= PROPOSE_EVERY => break,
-            Err(_) if !access(shell)?.shows(&change) => {}
-            Ok(_) | Err(_) => return Ok(unaware(shell, access(shell)?.revision())),
+    loop {
+        order.on_built(command()?, shell.shared.clock.time());
+        if drive_change(shell, &mut order).await?.is_some() {
+            return Ok(unaware(shell, access(shell)?.revision()));
         }
     }
-    Err(undecided("users were changed at another node at the same time"))
 }
 
 /// The names of the other members that are not known to have applied this revision of the users.

@@ -6,7 +6,8 @@ use crate::world::World;
 
 /// Judges a host that is about to propose that the cluster be secured.
 pub(crate) fn check(host: usize, world: &World) -> Result<(), Violation> {
-    let members = world.cluster_at(host).into_iter().flat_map(|cluster| cluster.members());
+    // The command is built for the ring that the node serves, and is refused if a member has joined since.
+    let members = (world.hosts[host].node.iter()).flat_map(|node| node.ring().cluster().members());
     for (id, _) in members.filter(|(_, member)| !member.is_gone) {
         let link = world.link_security(host, id);
         if !link.is_some_and(|link| link.is_tls && link.is_tls_only) {

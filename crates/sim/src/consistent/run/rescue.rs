@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use torc_core::base::id::GroupId;
 use torc_core::consistent::{Rescue, records};
-use torc_core::protocol::effect::Input;
+use torc_core::orders::{RescueEvent, RescueOrder, STATUS_POLL_MS};
 use torc_core::raft::{Content, Entry};
 use torc_txn::groups::slots_in;
 use torc_txn::names::{Owner, owner_of};
@@ -15,12 +15,13 @@ use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::checkers::raft::{Committed, RaftChecker};
 use crate::consistent::run::workload::Workload;
 use crate::consistent::run::{ConsistentRun, REST_US_MAX};
-use crate::consistent::views::{view, views};
+use crate::consistent::views::view;
 use crate::coverage::{RescueLoss, Situation, SplitEvent};
+use crate::workloads::orders::{Progress, Running};
 use crate::world::membership::Standing;
 
-/// The time that the nodes need to answer a poll of their replicas' status, in microseconds.
-const CENSUS_US: u64 = 500_000;
+/// The operator's pause before and after each rescue of the bucket's groups, in microseconds.
+const PAUSE_US: u64 = 500_000;
 
 /// What the surviving nodes have of the groups' logs.
 pub(crate) struct Remains {
@@ -135,25 +136,36 @@ impl<W: Workload> ConsistentRun<W> {
     fn rescue_groups(&mut self, remains: &mut Remains) -> Result<(), Violation> {
         let host = self.rng.pick(&Vec::from_iter(self.world.standing(Standing::Wanted)));
         self.world.dial();
-        self.world.step(host, Input::PollGroups);
-        self.run_for(CENSUS_US)?;
+        self.run_for(PAUSE_US)?;
         // As the docs say, the lost nodes are removed first.
-        let are_removed = (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost));
-        for group in views(host, &self.world).into_iter().filter(|_| are_removed) {
-            let node = self.world.hosts[host].node.as_ref();
-            if let Some(Ok(rescue)) = node.map(|node| node.bucket_rescue(group.id)) {
-                remains
-                    .kept
-                    .entry(group.id)
-                    .or_insert_with(|| self.log_of(group.id, &rescue));
-                // A survivor with an empty log does not count: another split refills its group.
-                remains
-                    .incomplete
-                    .extend((!rescue.is_caught_up && rescue.last > 0).then_some(group.id));
-                self.world.step(host, Input::Propose(Box::new(rescue.command)));
+        if (self.world.standing(Standing::Gone)).all(|lost| self.world.is_removed(lost)) {
+            self.run_rescue(host, remains)?;
+        }
+        self.run_for(PAUSE_US)
+    }
+
+    /// Runs one order to its end, and notes what each group keeps in the step that proposes its rescue.
+    fn run_rescue(&mut self, host: usize, remains: &mut Remains) -> Result<(), Violation> {
+        let bucket = self.world.ring.catalog().bucket(self.world.setup.called_bucket());
+        let agreed = Vec::from_iter(bucket.map(|bucket| bucket.name.to_string()));
+        let mut order = Running::new(host, RescueOrder::new(None, agreed), &self.world);
+        loop {
+            match order.poll(&mut self.world) {
+                Progress::Waiting => self.run_for(STATUS_POLL_MS * 1_000)?,
+                Progress::Reported(RescueEvent::Proposing(group, rescue)) => {
+                    remains
+                        .kept
+                        .entry(group.id)
+                        .or_insert_with(|| self.log_of(group.id, &rescue));
+                    // A survivor with an empty log does not count: another split refills its group.
+                    remains
+                        .incomplete
+                        .extend((!rescue.is_caught_up && rescue.last > 0).then_some(group.id));
+                }
+                Progress::Reported(RescueEvent::Rescued(..) | RescueEvent::Skipped(..)) => {}
+                Progress::Reported(RescueEvent::Ended(_)) | Progress::Died => return Ok(()),
             }
         }
-        self.run_for(CENSUS_US)
     }
 
     /// The survivor's log. Its last entries may never have been committed, and the rescue commits them.

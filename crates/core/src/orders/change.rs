@@ -1,0 +1,174 @@
+//! Orders that change members, buckets or users. Their command names the state for which it was built, and is refused
+//! as stale if another decision comes first. The order then decides whether the command is built again.
+//!
+//! The driver builds the command, since that may take a plan, which must stay off the node's thread.
+
+use crate::access;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::{Answer, ChangeRequest, Command, Refusal};
+use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, PROPOSE_EVERY_MS, Proposal};
+use crate::orders::{Failure, Order, OrderContext, Step, Timeout, Verdict};
+
+/// How long a removal waits for gossip to say whether a silent node is dead, in milliseconds.
+const DOUBT_MS_MAX: u64 = 30_000;
+/// How often a change of users is tried.
+const USER_TRIES_MAX: usize = 16;
+
+/// Waits for a majority, and has the group decide the command that the driver builds.
+#[derive(Debug)]
+pub struct ChangeOrder {
+    stage: Stage,
+    retry: Retry,
+    /// When each try began.
+    tries: Vec<Time>,
+}
+
+/// What a [`ChangeOrder`] reports.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ChangeEvent {
+    /// Build the command for the node's current state, and call [`ChangeOrder::on_built`]. If there is none to build,
+    /// drop the order.
+    Build,
+    Ended(Result<Answer, Failure>),
+}
+
+#[derive(Debug)]
+enum Stage {
+    Doubt(DoubtWait),
+    Majority(MajorityWait),
+    Proposing(Proposal),
+}
+
+/// When a stale command is built again.
+#[derive(Debug)]
+enum Retry {
+    Never,
+    /// Until [`DECISION_MS_MAX`] after the first try began.
+    InTime,
+    /// Only if this change of the users can't have been made.
+    UnlessMade(access::Change),
+}
+
+impl ChangeOrder {
+    /// An order whose command is built again if the cluster has changed first.
+    #[must_use]
+    pub fn retried() -> Self {
+        Self::with(Retry::InTime)
+    }
+
+    /// An order that fails if the cluster has changed first.
+    #[must_use]
+    pub fn once() -> Self {
+        Self::with(Retry::Never)
+    }
+
+    /// As [`Self::retried`], after a [`DoubtWait`]. Its command comes from [`ChangeRequest::preview`].
+    #[must_use]
+    pub fn of_members(request: ChangeRequest) -> Self {
+        Self {
+            stage: Stage::Doubt(DoubtWait::new(request)),
+            ..Self::retried()
+        }
+    }
+
+    /// An order that makes this change of users or authorities at most once.
+    #[must_use]
+    pub fn of_users(change: access::Change) -> Self {
+        Self::with(Retry::UnlessMade(change))
+    }
+
+    fn with(retry: Retry) -> Self {
+        Self {
+            stage: Stage::Majority(MajorityWait::default()),
+            retry,
+            tries: Vec::new(),
+        }
+    }
+
+    /// Takes the command that [`ChangeEvent::Build`] has asked for. The driver began to build it at `began`.
+    pub fn on_built(&mut self, command: Command, began: Time) {
+        self.tries.push(began);
+        self.stage = Stage::Proposing(Proposal::new(command));
+    }
+
+    fn on_stale(&self, context: OrderContext<'_>) -> ChangeEvent {
+        let is_within = |began: Option<&Time>, ms| began.is_some_and(|began| context.now < began.plus_ms(ms));
+        match &self.retry {
+            Retry::InTime if is_within(self.tries.first(), DECISION_MS_MAX) && !active(Mutant::StaleNotRebuilt) => {
+                ChangeEvent::Build
+            }
+            Retry::Never | Retry::InTime => ChangeEvent::Ended(Err(Failure::Refused(Refusal::Stale))),
+            Retry::UnlessMade(change) => {
+                let access = context.node.group().cluster().access();
+                if access.is_some_and(|access| access.shows(change)) {
+                    return ChangeEvent::Ended(Ok(Answer::Done));
+                }
+                // A node that has caught up by a snapshot sees only the verdict on a repeated proposal. The first one
+                // may have been made and undone since, and to make it again would bring a revoked key back.
+                if is_within(self.tries.last(), PROPOSE_EVERY_MS) && self.tries.len() < USER_TRIES_MAX {
+                    ChangeEvent::Build
+                } else {
+                    ChangeEvent::Ended(Err(Failure::Contended))
+                }
+            }
+        }
+    }
+}
+
+impl Order for ChangeOrder {
+    type Event = ChangeEvent;
+
+    fn advance(&mut self, context: OrderContext<'_>) -> Step<ChangeEvent> {
+        match &mut self.stage {
+            Stage::Doubt(wait) => wait.advance(context).and_then(|()| {
+                self.stage = Stage::Majority(MajorityWait::default());
+                self.advance(context)
+            }),
+            Stage::Majority(wait) => wait.advance(context).and_then(|result| match result {
+                Ok(()) => Step::Report(ChangeEvent::Build),
+                Err(failure) => Step::Report(ChangeEvent::Ended(Err(failure))),
+            }),
+            Stage::Proposing(proposal) => proposal.advance(context).and_then(|result| match result {
+                Err(Failure::Refused(Refusal::Stale)) => Step::Report(self.on_stale(context)),
+                result => Step::Report(ChangeEvent::Ended(result)),
+            }),
+        }
+    }
+
+    fn on_decided(&mut self, command: &Command, verdict: Verdict) {
+        if let Stage::Proposing(proposal) = &mut self.stage {
+            proposal.on_decided(command, verdict);
+        }
+    }
+}
+
+/// Waits while a node that a change request removes or replaces is silent, and not yet known to be dead. Without a
+/// majority it does not wait, since the request fails anyway.
+#[derive(Debug)]
+pub struct DoubtWait {
+    request: ChangeRequest,
+    timeout: Timeout,
+}
+
+impl DoubtWait {
+    #[must_use]
+    pub fn new(request: ChangeRequest) -> Self {
+        let timeout = Timeout::default();
+        Self { request, timeout }
+    }
+}
+
+impl Order for DoubtWait {
+    type Event = ();
+
+    fn advance(&mut self, context: OrderContext<'_>) -> Step<()> {
+        let (cluster, liveness) = (context.node.ring().cluster(), context.node.liveness_view());
+        let is_in_doubt = self.request.in_doubt(cluster, &liveness).is_some();
+        if is_in_doubt && liveness.can_decide() && !self.timeout.is_over(DOUBT_MS_MAX, context) {
+            Step::Wait
+        } else {
+            Step::Report(())
+        }
+    }
+}

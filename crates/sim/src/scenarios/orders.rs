@@ -1,0 +1,101 @@
+//! Scenarios in which an operator's order meets lost messages, late news and other decisions. The order gives the first
+//! of three members another address.
+
+use torc_core::cluster::{Answer, Command, Member};
+use torc_core::orders::{ChangeEvent, ChangeOrder, Failure, Order, Proposal};
+
+use crate::scenarios::fixture::{Fixture, id};
+use crate::workloads::orders::{Progress, Running};
+
+/// Longer than all waits of an order together, in milliseconds.
+const ORDER_MS_MAX: u64 = 60_000;
+
+/// A cluster of three, with the hosts of the cluster group's leader and of a follower.
+fn three(seed: u64) -> (Fixture, usize, usize) {
+    let fixture = Fixture::founded(seed, 3, 3);
+    let mut nodes = fixture.world.hosts.iter().map(|host| host.node.as_ref());
+    let leader = nodes.position(|node| node.is_some_and(|node| node.group().is_leading()));
+    let leader = leader.expect("the group has a leader");
+    (fixture, leader, (leader + 1) % 3)
+}
+
+fn readdress(fixture: &Fixture, address: &str) -> Command {
+    let member = Member {
+        address: address.into(),
+        ..fixture.cluster().member(id(0)).expect("it is a member").clone()
+    };
+    Command::Describe {
+        expected: fixture.cluster().epoch(),
+        id: id(0),
+        member,
+    }
+}
+
+fn address(fixture: &Fixture) -> &str {
+    &fixture.cluster().member(id(0)).expect("it is a member").address
+}
+
+fn propose_at(host: usize, fixture: &Fixture) -> Running<Proposal> {
+    Running::new(host, Proposal::new(readdress(fixture, "new")), &fixture.world)
+}
+
+#[track_caller]
+fn next_event<O: Order>(order: &mut Running<O>, fixture: &mut Fixture) -> O::Event {
+    for _ in 0..ORDER_MS_MAX {
+        if let Progress::Reported(event) = order.poll(&mut fixture.world) {
+            return event;
+        }
+        fixture.pass_ms(1);
+    }
+    panic!("the order reports nothing");
+}
+
+pub(crate) fn the_first_proposal_is_lost(seed: u64) {
+    let (mut fixture, leader, follower) = three(seed);
+    let mut order = propose_at(follower, &fixture);
+    for other in [leader, (follower + 1) % 3] {
+        fixture.world.network.cut(follower, other);
+    }
+    assert!(matches!(order.poll(&mut fixture.world), Progress::Waiting));
+    fixture.pass_ms(50);
+    for other in [leader, (follower + 1) % 3] {
+        fixture.world.network.repair(follower, other);
+    }
+    assert_eq!(next_event(&mut order, &mut fixture), Ok(Answer::Done));
+    assert_eq!(address(&fixture), "new");
+}
+
+/// A script may send its next request to any node, which must know of the change by then.
+pub(crate) fn a_member_hears_late_of_the_decision(seed: u64) {
+    let (mut fixture, leader, follower) = three(seed);
+    fixture.world.hosts[follower].hears_late_us = 200_000;
+    let mut order = propose_at(leader, &fixture);
+    assert_eq!(next_event(&mut order, &mut fixture), Ok(Answer::Done));
+    let node = fixture.world.hosts[follower].node.as_ref().expect("it runs");
+    assert_eq!(node.ring().epoch().number, fixture.cluster().epoch());
+}
+
+/// The group applies the command, and the node that has proposed it hears nothing any more.
+pub(crate) fn the_verdict_is_lost(seed: u64) {
+    let (mut fixture, leader, follower) = three(seed);
+    let mut order = propose_at(follower, &fixture);
+    for other in [leader, (follower + 1) % 3] {
+        fixture.world.network.cut(other, follower);
+    }
+    assert_eq!(next_event(&mut order, &mut fixture), Err(Failure::Unknown));
+    assert_eq!(address(&fixture), "new");
+}
+
+pub(crate) fn another_decision_comes_first(seed: u64) {
+    let (mut fixture, leader, _) = three(seed);
+    let mut order = Running::new(leader, ChangeOrder::retried(), &fixture.world);
+    assert_eq!(next_event(&mut order, &mut fixture), ChangeEvent::Build);
+    order.on_built(readdress(&fixture, "new"), &fixture.world);
+    let other = readdress(&fixture, "other");
+    fixture.decide(|_| other);
+    assert_eq!(next_event(&mut order, &mut fixture), ChangeEvent::Build);
+    order.on_built(readdress(&fixture, "new"), &fixture.world);
+    let end = next_event(&mut order, &mut fixture);
+    assert_eq!(end, ChangeEvent::Ended(Ok(Answer::Done)));
+    assert_eq!(address(&fixture), "new");
+}
