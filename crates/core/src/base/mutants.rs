@@ -468,11 +468,17 @@ pub enum Mutant {
     UndecidedIsNotApplied,
     /// An order fails if another decision comes first, although its command could be built again.
     StaleNotRebuilt,
+    /// The refusal of a repeated proposal is taken for proof that its first copy was not applied.
+    RefusedRepeatIsNotApplied,
+    /// The creation of a bucket on its first use is proposed again at every check.
+    CreationFloodsLog,
+    /// The time that a bucket's creation takes counts as a wait for its replicas, so its group is founded without one.
+    CreationUsesUpFoundingWait,
 }
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 168] = [
+    pub const ALL: [Self; 171] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -641,6 +647,9 @@ impl Mutant {
         Self::AnsweredBeforeKnown,
         Self::UndecidedIsNotApplied,
         Self::StaleNotRebuilt,
+        Self::RefusedRepeatIsNotApplied,
+        Self::CreationFloodsLog,
+        Self::CreationUsesUpFoundingWait,
     ];
 
     /// The planted bugs of consistent buckets that the simulator must catch. The tests of Raft catch the rest.

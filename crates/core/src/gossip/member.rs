@@ -3,7 +3,7 @@
 
 use crate::base::id::NodeId;
 
-/// A store that was full takes writes again once a little space is free. With this much, its disk is not the cause.
+/// A member that refuses writes although this many bytes of its disk are free lacks memory, not disk space.
 const ROOM_BYTES_MIN: u64 = 32 << 20;
 
 /// A member's incarnation, as in SWIM: its boot, and how often it has refuted its death since.

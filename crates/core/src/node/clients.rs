@@ -1,7 +1,7 @@
 //! Client routing: tells the client registry whether this node is ready and which groups it leads, which decides where
 //! clients are sent. The *registry* is what the nodes tell one another about their clients. Sentinel and Cluster
-//! clients are sent to one node, the *primary*. If Redis database 0 orders pipelines by key, each of its ranges of
-//! slots also has an *owner* for Cluster clients.
+//! clients are sent to one node, the *primary*. If the bucket of Redis database 0 keeps a pipeline's order only for
+//! each key, Cluster clients may spread their commands, so each range of slots also has an *owner*: its group's leader.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ const OWNERS_CHECK_MS: u64 = 500;
 pub(super) struct Clients {
     registry: RegistryReplication,
     primary: Primary,
-    /// What the driver was last told about where to send clients.
+    /// Where to send clients, as this node last reported it to the server that runs it.
     topology: Arc<Topology>,
     is_withdrawn: bool,
     check_at: Time,
@@ -36,7 +36,7 @@ pub(super) struct Clients {
 }
 
 impl Node {
-    /// A step after which the node advertises itself to its peers as serving clients at this `host:base_port`.
+    /// From now on the node tells its peers that it serves clients at this `host:base_port`.
     pub fn serve_clients(&mut self, now: Now, address: &str, out: &mut Outbox) {
         self.enter(now, out);
         let status = Status {
@@ -145,8 +145,8 @@ impl Node {
         client_registry::owners(&groups, &Vec::from_iter(ready), self.ring().cluster())
     }
 
-    /// The serving groups of database 0, if it orders pipelines by key. A client that spreads a pipeline over several
-    /// nodes would break the order of its connection.
+    /// The serving groups of database 0, if it orders pipelines only by key. Otherwise there are none, since a client
+    /// that spreads a pipeline over several nodes would break the order of its connection.
     fn groups_for_cluster_clients(&self) -> Vec<(GroupId, SlotRange)> {
         let catalog = &self.site.catalog;
         let bucket = catalog.database(0).and_then(|name| catalog.named(name));

@@ -7,7 +7,7 @@ use crate::access;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::{Answer, ChangeRequest, Command, Refusal};
-use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, PROPOSE_EVERY_MS, Proposal};
+use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, Proposal};
 use crate::orders::{Failure, Order, OrderContext, Step, Timeout, Verdict};
 
 /// How long a removal waits for gossip to say whether a silent node is dead, in milliseconds.
@@ -20,8 +20,12 @@ const USER_TRIES_MAX: usize = 16;
 pub struct ChangeOrder {
     stage: Stage,
     retry: Retry,
-    /// When each try began.
-    tries: Vec<Time>,
+    /// How many commands were built.
+    tries: usize,
+    /// When the driver began to build the first one.
+    first_try: Option<Time>,
+    /// A command was repeated, so its first copy may have been applied although the verdict is a refusal.
+    may_be_applied: bool,
 }
 
 /// What a [`ChangeOrder`] reports.
@@ -46,6 +50,8 @@ enum Retry {
     Never,
     /// Until [`DECISION_MS_MAX`] after the first try began.
     InTime,
+    /// As `InTime`, but only if the command can't have been applied.
+    UnlessRepeated,
     /// Only if this change of the users can't have been made.
     UnlessMade(access::Change),
 }
@@ -55,6 +61,12 @@ impl ChangeOrder {
     #[must_use]
     pub fn retried() -> Self {
         Self::with(Retry::InTime)
+    }
+
+    /// As [`Self::retried`], for a command that must not be applied twice, such as a swap.
+    #[must_use]
+    pub fn at_most_once() -> Self {
+        Self::with(Retry::UnlessRepeated)
     }
 
     /// An order that fails if the cluster has changed first.
@@ -82,37 +94,39 @@ impl ChangeOrder {
         Self {
             stage: Stage::Majority(MajorityWait::default()),
             retry,
-            tries: Vec::new(),
+            tries: 0,
+            first_try: None,
+            may_be_applied: false,
         }
     }
 
     /// Takes the command that [`ChangeEvent::Build`] has asked for. The driver began to build it at `began`.
     pub fn on_built(&mut self, command: Command, began: Time) {
-        self.tries.push(began);
+        self.tries += 1;
+        self.first_try.get_or_insert(began);
         self.stage = Stage::Proposing(Proposal::new(command));
     }
 
     fn on_stale(&self, context: OrderContext<'_>) -> ChangeEvent {
-        let is_within = |began: Option<&Time>, ms| began.is_some_and(|began| context.now < began.plus_ms(ms));
-        match &self.retry {
-            Retry::InTime if is_within(self.tries.first(), DECISION_MS_MAX) && !active(Mutant::StaleNotRebuilt) => {
-                ChangeEvent::Build
-            }
-            Retry::Never | Retry::InTime => ChangeEvent::Ended(Err(Failure::Refused(Refusal::Stale))),
+        let is_in_time = (self.first_try).is_some_and(|began| context.now < began.plus_ms(DECISION_MS_MAX));
+        let failure = match &self.retry {
+            Retry::InTime if is_in_time && !active(Mutant::StaleNotRebuilt) => return ChangeEvent::Build,
+            Retry::UnlessRepeated if is_in_time && !self.may_be_applied => return ChangeEvent::Build,
             Retry::UnlessMade(change) => {
                 let access = context.node.group().cluster().access();
                 if access.is_some_and(|access| access.shows(change)) {
                     return ChangeEvent::Ended(Ok(Answer::Done));
                 }
-                // A node that has caught up by a snapshot sees only the verdict on a repeated proposal. The first one
-                // may have been made and undone since, and to make it again would bring a revoked key back.
-                if is_within(self.tries.last(), PROPOSE_EVERY_MS) && self.tries.len() < USER_TRIES_MAX {
-                    ChangeEvent::Build
-                } else {
-                    ChangeEvent::Ended(Err(Failure::Contended))
+                // The change may have been made and undone since, and to make it again would bring a revoked key back.
+                if !self.may_be_applied && self.tries < USER_TRIES_MAX {
+                    return ChangeEvent::Build;
                 }
+                Failure::Contended
             }
-        }
+            Retry::Never | Retry::InTime | Retry::UnlessRepeated if self.may_be_applied => Failure::Unknown,
+            Retry::Never | Retry::InTime | Retry::UnlessRepeated => Failure::Refused(Refusal::Stale),
+        };
+        ChangeEvent::Ended(Err(failure))
     }
 }
 
@@ -129,10 +143,14 @@ impl Order for ChangeOrder {
                 Ok(()) => Step::Report(ChangeEvent::Build),
                 Err(failure) => Step::Report(ChangeEvent::Ended(Err(failure))),
             }),
-            Stage::Proposing(proposal) => proposal.advance(context).and_then(|result| match result {
-                Err(Failure::Refused(Refusal::Stale)) => Step::Report(self.on_stale(context)),
-                result => Step::Report(ChangeEvent::Ended(result)),
-            }),
+            Stage::Proposing(proposal) => {
+                let step = proposal.advance(context);
+                self.may_be_applied |= proposal.is_repeated();
+                step.and_then(|result| match result {
+                    Err(Failure::Refused(Refusal::Stale)) => Step::Report(self.on_stale(context)),
+                    result => Step::Report(ChangeEvent::Ended(result)),
+                })
+            }
         }
     }
 

@@ -43,6 +43,7 @@ pub struct Proposal {
     command: Command,
     /// When the command is proposed again; `None` before the first time.
     again_at: Option<Time>,
+    is_repeated: bool,
     timeout: Timeout,
     verdict: Option<Verdict>,
     dissemination: Dissemination,
@@ -54,10 +55,17 @@ impl Proposal {
         Self {
             command,
             again_at: None,
+            is_repeated: false,
             timeout: Timeout::default(),
             verdict: None,
             dissemination: Dissemination::default(),
         }
+    }
+
+    /// True if the command was proposed more than once. A refusal then does not prove that it was not applied: a node
+    /// that has caught up by a snapshot sees only the verdict on the later copy.
+    pub(super) fn is_repeated(&self) -> bool {
+        self.is_repeated && !active(Mutant::RefusedRepeatIsNotApplied)
     }
 }
 
@@ -81,6 +89,7 @@ impl Order for Proposal {
         if self.again_at.is_some() && active(Mutant::ProposedOnce) {
             return Step::Wait;
         }
+        self.is_repeated = self.again_at.is_some();
         self.again_at = Some(context.now.plus_ms(PROPOSE_EVERY_MS));
         Step::Act(Action::Propose(self.command.clone()))
     }

@@ -14,7 +14,7 @@ use crate::world::membership::Standing;
 
 /// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.
 const KNOWN_US_MAX: u64 = 60_000_000;
-/// An upgrade begins within so many seconds: by then the first dead records have waited for tombstone GC.
+/// An upgrade begins within so many seconds. That is late enough to meet tombstone GC, whose rules it changes.
 const UPGRADE_START_S_MAX: u64 = 241;
 /// The address that the last change gives a member. No earlier change uses it.
 const LAST: &str = "last";

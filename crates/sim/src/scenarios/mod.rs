@@ -133,6 +133,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::ProposedOnce, orders::the_first_proposal_is_lost),
     (Mutant::AnsweredBeforeKnown, orders::a_member_hears_late_of_the_decision),
     (Mutant::UndecidedIsNotApplied, orders::the_verdict_is_lost),
+    (Mutant::RefusedRepeatIsNotApplied, orders::only_a_repeat_gets_a_verdict),
     (Mutant::StaleNotRebuilt, orders::another_decision_comes_first),
     (Mutant::ReplicasShareMachine, machines::each_machine_crashes),
     (Mutant::VotersShareMachine, machines::the_machine_of_the_founder_crashes),
@@ -181,6 +182,14 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::FormerTakesWrites, repairs::a_page_outlasts_a_move),
     (Mutant::LateAnswerMerged, repairs::a_page_outlasts_tombstone_gc),
     (Mutant::DatabaseIdReused, redis_port::a_database_is_used_and_dropped),
+    (
+        Mutant::CreationFloodsLog,
+        redis_port::a_database_is_first_used_on_slow_disks,
+    ),
+    (
+        Mutant::CreationUsesUpFoundingWait,
+        redis_port::a_database_is_first_used_on_slow_disks,
+    ),
     (Mutant::LostChangeSkipped, redis_port::presence_changes_on_a_bad_network),
     (
         Mutant::LastChangeUnnoticed,

@@ -1,6 +1,7 @@
 //! Scenarios in which an operator's order meets lost messages, late news and other decisions. The order gives the first
 //! of three members another address.
 
+use torc_core::access::Change;
 use torc_core::cluster::{Answer, Command, Member};
 use torc_core::orders::{ChangeEvent, ChangeOrder, Failure, Order, Proposal};
 
@@ -98,4 +99,31 @@ pub(crate) fn another_decision_comes_first(seed: u64) {
     let end = next_event(&mut order, &mut fixture);
     assert_eq!(end, ChangeEvent::Ended(Ok(Answer::Done)));
     assert_eq!(address(&fixture), "new");
+}
+
+/// The repeat of a proposal is refused as stale, and no verdict on the first copy comes. That is also what a node sees
+/// whose first copy was applied while it lagged, so a swap or a change of users must not be made again.
+pub(crate) fn only_a_repeat_gets_a_verdict(seed: u64) {
+    for (order, failure) in [
+        (ChangeOrder::at_most_once(), Failure::Unknown),
+        (ChangeOrder::once(), Failure::Unknown),
+        (ChangeOrder::of_users(Change::FinishRotation), Failure::Contended),
+    ] {
+        let (mut fixture, leader, follower) = three(seed);
+        let mut order = Running::new(follower, order, &fixture.world);
+        assert_eq!(next_event(&mut order, &mut fixture), ChangeEvent::Build);
+        order.on_built(readdress(&fixture, "new"), &fixture.world);
+        let others = [leader, (follower + 1) % 3];
+        others
+            .iter()
+            .for_each(|other| fixture.world.network.cut(follower, *other));
+        assert!(matches!(order.poll(&mut fixture.world), Progress::Waiting));
+        fixture.pass_ms(50);
+        others
+            .iter()
+            .for_each(|other| fixture.world.network.repair(follower, *other));
+        let other = readdress(&fixture, "other");
+        fixture.decide(|_| other);
+        assert_eq!(next_event(&mut order, &mut fixture), ChangeEvent::Ended(Err(failure)));
+    }
 }

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use torc_core::base::features;
-use torc_core::base::id::{BucketId, NodeId};
+use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::cluster::{self, Member};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::{Call, Command, Options};
@@ -14,6 +14,7 @@ use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::rng::Rng;
 use crate::scenarios::fixture::{Fixture, id};
+use crate::world::disk::SyncMode;
 use crate::world::lifecycle::Death;
 use crate::world::presence::Table;
 
@@ -21,8 +22,8 @@ use crate::world::presence::Table;
 const NODES: usize = 5;
 const STRONG: BucketId = BucketId(1);
 
-/// All hosts use a database at once, for the first time. Later its bucket is dropped.
-pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
+/// A cluster whose members are all upgraded, and the bucket that database 5 will get.
+fn with_unused_database(seed: u64) -> (Fixture, BucketId) {
     let mut fixture = Fixture::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
     for host in 0..NODES {
         assert!(
@@ -36,6 +37,33 @@ pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
     }
     fixture.pass_ms(1_000);
     let bucket = fixture.world.ring.catalog().named("db.5").expect("all are upgraded").id;
+    (fixture, bucket)
+}
+
+/// The bucket's creation takes longer than a founding waits for its replicas.
+pub(crate) fn a_database_is_first_used_on_slow_disks(seed: u64) {
+    let (mut fixture, bucket) = with_unused_database(seed);
+    let entries = |fixture: &Fixture| {
+        let node = fixture.world.hosts[0].node.as_ref().expect("the host runs");
+        node.snapshot().start.at.index
+    };
+    let entries_before = entries(&fixture);
+    for host in &mut fixture.world.hosts {
+        host.disk.mode = SyncMode::Slow(200_000);
+    }
+    fixture.world.request(0, to_count(bucket)).expect("the host runs");
+    let group = GroupId::of(bucket);
+    fixture.until(|fixture| fixture.cluster().descriptor(group).is_some());
+    let voters = fixture.cluster().descriptor(group).map(|founded| founded.voters.len());
+    assert_eq!(voters, Some(3), "the group is founded without a replica");
+    fixture.pass_ms(2_000);
+    let added = entries(&fixture) - entries_before;
+    assert!(added <= 6, "a creation and a founding took {added} entries of the log");
+}
+
+/// All hosts use a database at once, for the first time. Later its bucket is dropped.
+pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
+    let (mut fixture, bucket) = with_unused_database(seed);
     let requests = Vec::from_iter((0..NODES).filter_map(|host| fixture.world.request(host, to_count(bucket))));
     fixture.until(|fixture| requests.iter().all(|request| fixture.outcomes.contains_key(request)));
     let mut counts: Vec<i64> = requests

@@ -155,6 +155,10 @@ impl Operator {
                 world.add(spare);
             }
             Action::Leave if self.may_go(host, world) => {
+                // Half of the leaves skip the order's checks, as one does that races with another change.
+                if expected.is_multiple_of(2) {
+                    return Some(change_request(vec![(world.hosts[host].id, 0)], world));
+                }
                 self.order_departure(world.hosts[host].id, Departure::Leave { seen: expected }, world);
             }
             Action::Lose | Action::GiveUp if !self.may_lose => {}
@@ -375,13 +379,8 @@ impl Operator {
             Phase::Aborted | Phase::Blocked(Obstacle::TooFewNodes { .. })
         );
         if is_stuck && self.rng.percent(25) {
-            let command = Command::ChangeRequest {
-                expected: world.ring.epoch().number,
-                capacities: world.ring.members().iter().map(|member| (member.id, 1)).collect(),
-                removed: Vec::new(),
-                awaited: 0,
-            };
-            self.propose(command, world);
+            let capacities = world.ring.members().iter().map(|member| (member.id, 1)).collect();
+            self.propose(change_request(capacities, world), world);
         }
     }
 
@@ -459,6 +458,15 @@ impl OpenRescue {
                 }
             },
         }
+    }
+}
+
+fn change_request(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
+    Command::ChangeRequest {
+        expected: world.ring.epoch().number,
+        capacities,
+        removed: Vec::new(),
+        awaited: 0,
     }
 }
 

@@ -41,12 +41,9 @@ use crate::site::Site;
 
 /// How often a group with pending calls is checked, in milliseconds.
 const CHECK_MS: u64 = 50;
-/// The founding of a group waits this many milliseconds for all replicas before a majority suffices. It is proposed
-/// again after as long.
+/// The founding of a group waits this many milliseconds for all replicas before a majority suffices. A founding, or
+/// the creation of a bucket on its first use, is proposed again after as long.
 const FOUNDING_MS: u64 = 500;
-/// A bucket that is created on first use has its creation proposed again after this many milliseconds: any other
-/// decision of the cluster group makes the proposal stale.
-const CREATION_MS: u64 = CHECK_MS;
 /// Calls fail fast if most replicas are unreachable and there has been no leader for this many milliseconds.
 const HOPELESS_MS: u64 = 3_000;
 
@@ -66,6 +63,8 @@ pub(crate) struct BucketGroup {
     majority: Answered,
     /// Since when calls have found no leader.
     leaderless_since: Time,
+    /// Since when this node has known the group's replicas. A bucket that is created on first use has none before.
+    placed_since: Time,
     /// The memory that the group held after the last event.
     pub held: Held,
     /// What the index of all groups knows of this one.
@@ -102,6 +101,7 @@ impl BucketGroup {
             propose_at: Time(0),
             majority: Answered::default(),
             leaderless_since: Time::NEVER,
+            placed_since: Time::NEVER,
             held: Held::default(),
             indexed: IndexEntry::ABSENT,
             is_starved: false,
@@ -127,6 +127,11 @@ impl BucketGroup {
         self.resume(site);
         self.check_at = site.now.time;
         let replicas = part_of(self.id, site).map(|part| part.replicas.len() as u8);
+        if replicas.is_none() || self.placed_since == Time::NEVER {
+            // The new ring has either created the bucket, or made the proposal of its creation stale.
+            self.propose_at = site.now.time;
+            self.placed_since = replicas.map_or(Time::NEVER, |_| site.now.time);
+        }
         // Calls to a bucket that is created on first use wait for its creation.
         let Some(n) = replicas.or_else(|| Some(site.catalog.bucket(bucket_of(self.id))?.n)) else {
             self.calls.end_all(site);
@@ -401,7 +406,12 @@ impl BucketGroup {
     /// Proposes to create the bucket, if it is one that is created on first use and does not exist yet.
     fn propose_creation(&mut self, site: &Site) {
         if let Some(command) = site.routing.ring().cluster().to_create_unused(bucket_of(self.id)) {
-            (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(CREATION_MS));
+            let again_ms = if active(Mutant::CreationFloodsLog) {
+                CHECK_MS
+            } else {
+                FOUNDING_MS
+            };
+            (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(again_ms));
         }
     }
 
@@ -436,7 +446,9 @@ impl BucketGroup {
         self.status_poll.note(from, status, now);
         let is_founded = site.routing.ring().cluster().descriptor(self.id).is_some();
         if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
-            let is_late = now >= self.leaderless_since.plus_ms(FOUNDING_MS);
+            let has_waited = |since: Time| now >= since.plus_ms(FOUNDING_MS);
+            let is_late = has_waited(self.leaderless_since)
+                && (has_waited(self.placed_since) || active(Mutant::CreationUsesUpFoundingWait));
             self.proposal = self.status_poll.founding(self.id, is_late, site);
             if self.proposal.is_some() {
                 self.propose_at = now.plus_ms(FOUNDING_MS);

@@ -48,8 +48,8 @@ impl RaftLog {
         }
     }
 
-    /// Writes the head of a quiescent member, to save the group's time. This neither resumes the group nor postpones
-    /// the leader's next empty entry.
+    /// Saves the group's time at a quiescent member, in the header of its log. This neither resumes the group nor
+    /// postpones the leader's next empty entry.
     pub(super) fn save_time(&mut self, site: &mut Site) {
         let written_at = self.written_at;
         self.write(Awaited::Nothing, &[], site);

@@ -94,11 +94,13 @@ pub async fn until(shell: &Shell, time_max: Duration, holds: impl Fn(&Node) -> b
     true
 }
 
-/// Words a failure that an order has just reported: the node must not have taken a step since.
+/// Words a failure that an order has just reported.
 pub(super) fn problem_of(shell: &Shell, failure: Failure) -> Problem {
     let lack = lack_of_majority(shell.engine.borrow().node());
     match failure {
-        Failure::NoMajority => lack.expect("the order has seen the same lack of a majority"),
+        Failure::NoMajority => {
+            lack.unwrap_or_else(|| Problem::new(Code::Unavailable, "no majority of the cluster group was in reach"))
+        }
         Failure::Refused(refusal) => refusal.into(),
         Failure::Unknown => match lack {
             Some(problem) => undecided(&problem.message),

@@ -55,7 +55,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
                     (),
                 ))
             };
-            change(shell, make).await.map(done)
+            run_change(shell, ChangeOrder::at_most_once(), make).await.map(done)
         }
         Order::SetEvents(events) => {
             let make = move |cluster: &Cluster, _: &LivenessView| {

@@ -8,11 +8,10 @@ use torc_core::access::Change;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Answer, Command, Refusal};
+use torc_core::cluster::{Answer, Command};
+use torc_core::orders::Verdict;
 
 use crate::shell::engine::notices::name;
-
-type Verdict = Result<Answer, Refusal>;
 
 /// The proposals whose verdicts this node's requests are waiting for.
 #[derive(Debug, Default)]

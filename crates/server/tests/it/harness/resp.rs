@@ -33,7 +33,7 @@ impl Resp {
     }
 
     /// For an update that may run twice: repeats it while it ends in doubt or finds no majority, as it does when the
-    /// replica of its key is starved or an election is slow.
+    /// replica of its key is starved. A group's first command also waits for 10 to 18 syncs in a row, which found it.
     pub fn insist(&mut self, words: &[&[u8]]) {
         eventually("the update is done", Duration::from_secs(30), || {
             let Reply::Error(told) = self.try_call(words).expect("a reply") else {
