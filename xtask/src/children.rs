@@ -253,17 +253,22 @@ pub fn memory_bytes(pid: u32, field: &str) -> u64 {
 
 /// The processor time that these processes have used, in microseconds.
 pub fn cpu_us(pids: &[u32]) -> anyhow::Result<f64> {
-    let mut ticks = 0.0;
-    for pid in pids {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        let fields = stat
-            .rsplit_once(')')
-            .context("a process has a name")?
-            .1
-            .split_whitespace();
-        ticks += fields.skip(11).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()?;
-    }
-    Ok(ticks * 1e6 / rustix::param::clock_ticks_per_second() as f64)
+    let seconds: anyhow::Result<f64> = pids.iter().map(|pid| cpu_seconds(*pid, 2)).sum();
+    Ok(seconds? * 1e6)
+}
+
+/// The processor time of a process and of the children that it has waited for. Zero on systems without `/proc`.
+pub fn cpu_time_with_children(pid: u32) -> Duration {
+    Duration::from_secs_f64(cpu_seconds(pid, 4).unwrap_or(0.0))
+}
+
+/// The sum of the first `count` times in `/proc/PID/stat`: user and system time, of the process and then its children.
+fn cpu_seconds(pid: u32, count: usize) -> anyhow::Result<f64> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    let (_, fields) = stat.rsplit_once(')').context("a process has a name")?;
+    let times = fields.split_whitespace().skip(11).take(count);
+    let ticks: f64 = times.map(str::parse::<f64>).sum::<Result<_, _>>()?;
+    Ok(ticks / rustix::param::clock_ticks_per_second() as f64)
 }
 
 #[cfg(test)]

@@ -53,7 +53,14 @@ impl Inputs {
 ///
 /// Files that are read at run time are not found, so they must lie in a crate's folder, as `mutant_seeds.txt` does.
 pub fn simulator_sources(root: &Path, tree: &Tree) -> anyhow::Result<Vec<PathBuf>> {
-    let mut paths = crate_folders(root)?;
+    let mut paths = Vec::new();
+    for folder in crate_folders(root)? {
+        for entry in fs::read_dir(root.join(&folder))? {
+            paths.push(folder.join(entry?.file_name()));
+        }
+    }
+    // Integration tests are programs of their own, which none of the simulator's steps builds.
+    paths.retain(|path| !path.ends_with("tests"));
     let crates = tree.within(&paths);
     for file in crates.files() {
         if file.extension().is_some_and(|extension| extension == "rs") {
@@ -180,7 +187,7 @@ mod tests {
         {
             assert!(has(path), "{path}");
         }
-        assert!(!has("crates/server") && !has("README.md"));
+        assert!(!has("crates/server") && !has("crates/sim/tests") && !has("README.md"));
         Ok(())
     }
 }

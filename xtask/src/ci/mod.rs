@@ -20,7 +20,7 @@ mod simulation;
 mod steps;
 mod table;
 mod test_count;
-mod test_notes;
+mod test_steps;
 mod testing;
 mod tree;
 

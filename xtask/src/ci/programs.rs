@@ -49,6 +49,10 @@ impl Program {
         Some(Self { kind, path, package })
     }
 
+    pub fn has_tests(&self) -> bool {
+        !matches!(self.kind, Kind::Server | Kind::Simulator)
+    }
+
     /// Runs it in the folder where cargo would.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.path);

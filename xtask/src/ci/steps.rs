@@ -2,16 +2,14 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::sync::OnceLock;
 
 use anyhow::Context;
 
-use super::aside::{STEP_TIME_MAX, cargo_aside, ignored_tests, output_file};
+use super::aside::{STEP_TIME_MAX, cargo_aside, ignored_tests};
 use super::plan::{Round, Step, step};
-use super::programs::{Kind, Program};
-use super::test_count::TestCount;
-use super::test_notes::{self, TestNotes};
-use super::{clients, simulation, testing};
+use super::programs::Kind;
+use super::test_steps::{self, build, built};
+use super::{clients, simulation};
 use crate::children::cargo;
 use crate::packages::tools::{self, Tool};
 use crate::{children, dynamodb, packages, previous_release, site, tidy};
@@ -40,10 +38,9 @@ pub const PLAN: &[Round] = &[
     },
     Round {
         lanes: &[
-            &[step("tests", FOR_PROCESS_TESTS, tests)],
+            &[step("tests", FOR_PROCESS_TESTS, test_steps::ordinary)],
             &[
                 step("clippy", &[], clippy),
-                step("docs", &[], docs),
                 step("deny", &[], deny),
                 step("package", &[], package),
                 step("sweep", &["build"], sweep),
@@ -54,17 +51,24 @@ pub const PLAN: &[Round] = &[
     },
     Round {
         lanes: &[&[
-            step("large-commands", FOR_PROCESS_TESTS, large_commands),
-            step("console", FOR_PROCESS_TESTS, console),
+            step("large-commands", FOR_PROCESS_TESTS, test_steps::large_commands),
+            step("console", FOR_PROCESS_TESTS, test_steps::console),
         ]],
         is_long: false,
     },
     Round {
         lanes: &[
+            &[step("slow-tests", FOR_PROCESS_TESTS, test_steps::slow)],
+            &[step("docs", &[], docs)],
+        ],
+        is_long: true,
+    },
+    Round {
+        lanes: &[
             &[
                 step("frameworks", &[], frameworks),
-                step("prometheus", FOR_PROCESS_TESTS, prometheus),
-                step("s3", FOR_PROCESS_TESTS, s3),
+                step("prometheus", FOR_PROCESS_TESTS, test_steps::prometheus),
+                step("s3", FOR_PROCESS_TESTS, test_steps::s3),
                 step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
                 step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
                 step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
@@ -103,35 +107,13 @@ pub const PLAN: &[Round] = &[
 pub const AFTER_AN_EDIT: &[Step] = &[
     step("build", &[], build),
     step("quick tests", &["build"], |root| {
-        changed_tests(root, &[Kind::QuickTests])
+        test_steps::changed(root, &[Kind::QuickTests])
     }),
     step("clients", &[], clients::prepare),
     step("long tests", &["quick tests", "clients"], |root| {
-        changed_tests(root, &[Kind::ProcessTests, Kind::LongTests])
+        test_steps::changed(root, &[Kind::ProcessTests, Kind::LongTests])
     }),
 ];
-
-const TESTS: &[&str] = &["test", "--workspace", "--locked"];
-
-fn build(root: &Path) -> anyhow::Result<String> {
-    Ok(format!("{} programs", built(root)?.len()))
-}
-
-/// Builds the tests and the simulator, once for all steps.
-fn built(root: &Path) -> anyhow::Result<&'static [Program]> {
-    static BUILT: OnceLock<Vec<Program>> = OnceLock::new();
-    if let Some(programs) = BUILT.get() {
-        return Ok(programs);
-    }
-    let messages = output_file(root, "build")?;
-    let mut command = cargo(root);
-    command
-        .args(TESTS)
-        .args(["--no-run", "--message-format", "json-render-diagnostics"]);
-    children::run(command.stdout(std::fs::File::create(&messages)?), STEP_TIME_MAX)?;
-    let messages = std::fs::read_to_string(messages)?;
-    Ok(BUILT.get_or_init(|| messages.lines().filter_map(Program::read).collect()))
-}
 
 fn fmt(root: &Path) -> anyhow::Result<String> {
     cargo_aside(root, "fmt", cargo(root).args(["fmt", "--all", "--check"]))?;
@@ -141,68 +123,6 @@ fn fmt(root: &Path) -> anyhow::Result<String> {
 fn tidy_step(root: &Path) -> anyhow::Result<String> {
     tidy::run(root)?;
     Ok(String::new())
-}
-
-fn tests(root: &Path) -> anyhow::Result<String> {
-    let is_test = |program: &Program| !matches!(program.kind, Kind::Server | Kind::Simulator);
-    let count = testing::run(built(root)?, is_test)?;
-    anyhow::ensure!(count.passed > 0, "the build has made no tests");
-    let not_run = testing::not_run(built(root)?, is_test);
-    test_notes::conclude(count.passed, &not_run, &format!(", {} ignored", count.ignored))
-}
-
-/// The one process test that needs a Prometheus server.
-fn prometheus(root: &Path) -> anyhow::Result<String> {
-    let (command, package) = ("prometheus", "prometheus");
-    packages::ensure(&[packages::Program { command, package }])?;
-    let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
-    process_tests(root, "prometheus", &["--ignored", name], 1)
-}
-
-fn s3(root: &Path) -> anyhow::Result<String> {
-    // The test finds the program where this installs it.
-    packages::from_conda_forge(root, "seaweedfs=4.18", "bin/weed")?;
-    process_tests(root, "s3", &["--ignored", "backups::s3::"], 1)
-}
-
-/// The process tests that drive Chromium. It would starve the nodes of the other tests.
-fn console(root: &Path) -> anyhow::Result<String> {
-    packages::ensure_all(&[("chromium", "chromium"), ("chromedriver", "chromium-driver")])?;
-    process_tests(
-        root,
-        "console",
-        &["--ignored", "--test-threads=2", "console::browser::"],
-        1,
-    )
-}
-
-fn large_commands(root: &Path) -> anyhow::Result<String> {
-    let words = [&["--test-threads=1"], &testing::LARGE_COMMANDS[..]].concat();
-    process_tests(root, "large-commands", &words, testing::LARGE_COMMANDS.len())
-}
-
-/// Runs some of the process tests. If `words` choose fewer than `count_min`, one has been renamed.
-fn process_tests(root: &Path, step: &str, words: &[&str], count_min: usize) -> anyhow::Result<String> {
-    let tests = built(root)?.iter().find(|program| program.kind == Kind::ProcessTests);
-    let mut tests = tests.context("the build has made no process tests")?.command();
-    let notes = output_file(root, &format!("{step}-notes"))?;
-    std::fs::write(&notes, "")?;
-    cargo_aside(root, step, tests.args(words).env(test_notes::VARIABLE, &notes))?;
-    let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
-    anyhow::ensure!(passed as usize >= count_min, "{words:?} name only {passed} tests");
-    test_notes::conclude(passed, &TestNotes::read(&notes).not_run, "")
-}
-
-fn changed_tests(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {
-    let all = built(root)?;
-    let of_kinds = all.iter().filter(|program| kinds.contains(&program.kind));
-    let unchanged = of_kinds.filter(|program| testing::has_passed(program, all)).count();
-    let count = testing::run(all, |program| {
-        kinds.contains(&program.kind) && !testing::has_passed(program, all)
-    })?;
-    let not_run = testing::not_run(all, |program| kinds.contains(&program.kind));
-    let more = format!("; {unchanged} programs are unchanged since they passed");
-    test_notes::conclude(count.passed, &not_run, &more)
 }
 
 fn clippy(root: &Path) -> anyhow::Result<String> {
@@ -234,7 +154,8 @@ fn docs(root: &Path) -> anyhow::Result<String> {
         "--locked",
     ]);
     cargo_aside(root, "docs", command.env("RUSTDOCFLAGS", "-D warnings"))?;
-    cargo_aside(root, "doc-tests", cargo(root).args(TESTS).arg("--doc"))?;
+    let doc_tests = ["test", "--workspace", "--locked", "--doc"];
+    cargo_aside(root, "doc-tests", cargo(root).args(doc_tests))?;
     Ok(String::new())
 }
 

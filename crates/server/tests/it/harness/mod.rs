@@ -9,7 +9,6 @@ mod command;
 mod dev;
 mod load;
 mod node;
-mod notes;
 mod resp;
 mod secured;
 mod small_disk;
@@ -24,12 +23,17 @@ pub use command::{done, err, on_a_terminal, torc, torc_with};
 pub use dev::Dev;
 pub use load::Load;
 pub use node::{Node, TORC};
-pub use notes::not_run;
 pub use resp::{Reply, Resp, command};
 pub use secured::{TOKEN, write_secret};
 pub use small_disk::{SmallDisk, quick_disk};
 pub use torc_testkit::http::{Answer, Http, percent};
 pub use turn::Turn;
+
+/// Reports that the calling test lacks root or a tool. The test then returns, and `cargo test` counts it as passed.
+/// `cargo xtask ci` looks for this line, and names the test as not run.
+pub fn not_run(reason: &str) {
+    println!("not run: {reason}");
+}
 
 /// The resident memory of a process.
 pub fn resident_kib(pid: u32) -> u64 {

@@ -1,13 +1,8 @@
-//! What a test that runs processes holds while it runs: a block of ports below the ephemeral range, and a hard time
-//! limit. Most of these tests wait for most of their time, so several run at once.
+//! What a test that runs processes holds while it runs: a block of ports below the ephemeral range. Most of these tests
+//! wait for most of their time, so several run at once.
 
-use std::io::Write;
 use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
-const TEST_TIME_MAX: Duration = Duration::from_secs(240);
 /// Blocks of a hundred ports are tried between these.
 const PORTS: std::ops::Range<u16> = 21_000..31_000;
 const BLOCK: u16 = 100;
@@ -17,37 +12,14 @@ pub struct Turn {
     base_port: u16,
     /// The last port of the block. Whoever listens there has the block, in this test run and in any other.
     _claim: TcpListener,
-    over: Arc<AtomicBool>,
 }
 
 impl Turn {
-    /// From now on the time limit runs.
     pub fn take() -> Self {
         let (base_port, claim) = claim_block();
-        let over = Arc::new(AtomicBool::new(false));
-        let watched = Arc::clone(&over);
-        let name = std::thread::current().name().unwrap_or("a test").to_owned();
-        std::thread::spawn(move || {
-            let give_up = Instant::now() + TEST_TIME_MAX;
-            while !watched.load(Ordering::Relaxed) {
-                if Instant::now() > give_up {
-                    // The test runner would capture `eprintln!`, and lose it in the abort.
-                    let _ = writeln!(
-                        std::io::stderr(),
-                        "{name} took more than {TEST_TIME_MAX:?}: everything ends here"
-                    );
-                    // `cargo xtask ci` then runs the remaining tests in a new process.
-                    let _ = super::notes::append("hung", &name, "it overran its time limit");
-                    // The nodes' standard input closes with this process, and they stop.
-                    std::process::abort();
-                }
-                std::thread::sleep(Duration::from_millis(100));
-            }
-        });
         Self {
             base_port,
             _claim: claim,
-            over,
         }
     }
 
@@ -73,10 +45,4 @@ fn claim_block() -> (u16, TcpListener) {
             is_free.then_some((base, claim))
         })
         .expect("no free block of ports")
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
-    }
 }
