@@ -12,7 +12,7 @@ use std::process::Command;
 
 use anyhow::bail;
 
-use super::inputs::{Inputs, simulator_sources};
+use super::inputs::{Inputs, Sources, simulator_sources};
 use super::outcome::Record;
 use super::tree::{Tree, hash_of};
 use crate::children;
@@ -24,7 +24,7 @@ pub struct History {
     /// The compiler's version when the run began.
     compiler: String,
     /// `None` if they can't be told, as with a broken manifest. The whole tree then stands in for them.
-    simulator_sources: Option<Vec<PathBuf>>,
+    simulator_sources: Option<Sources>,
     /// The first change that was seen in each set of inputs. It counts even if it is undone later.
     changes: BTreeMap<Inputs, String>,
 }
@@ -110,7 +110,7 @@ impl History {
     /// The files of `tree` that are among these inputs.
     fn select(&self, inputs: Inputs, tree: &Tree) -> Tree {
         match (inputs, &self.simulator_sources) {
-            (Inputs::Simulator, Some(paths)) => tree.within(paths),
+            (Inputs::Simulator, Some(sources)) => sources.select(tree),
             (Inputs::Simulator, None) | (Inputs::Tree, _) => tree.clone(),
         }
     }

@@ -49,27 +49,38 @@ impl Inputs {
     }
 }
 
-/// The files and folders that decide what the simulator does, relative to `root`. Fails if they can't be told.
+/// A choice of files, by paths that are relative to the root.
+pub struct Sources {
+    /// Files and folders.
+    paths: Vec<PathBuf>,
+    /// Folders within `paths` whose files count only if `paths` names them one by one.
+    left_out: Vec<PathBuf>,
+}
+
+impl Sources {
+    pub fn select(&self, tree: &Tree) -> Tree {
+        let is_in = |file: &Path, paths: &[PathBuf]| paths.iter().any(|path| file.starts_with(path));
+        let is_named = |file: &Path| self.paths.iter().any(|path| path == file);
+        tree.filter(|file| is_named(file) || (is_in(file, &self.paths) && !is_in(file, &self.left_out)))
+    }
+}
+
+/// The files that decide what the simulator does. Fails if they can't be told.
 ///
 /// Files that are read at run time are not found, so they must lie in a crate's folder, as `mutant_seeds.txt` does.
-pub fn simulator_sources(root: &Path, tree: &Tree) -> anyhow::Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    for folder in crate_folders(root)? {
-        for entry in fs::read_dir(root.join(&folder))? {
-            paths.push(folder.join(entry?.file_name()));
-        }
-    }
+pub fn simulator_sources(root: &Path, tree: &Tree) -> anyhow::Result<Sources> {
+    let paths = crate_folders(root)?;
     // Integration tests are programs of their own, which none of the simulator's steps builds.
-    paths.retain(|path| !path.ends_with("tests"));
-    let crates = tree.within(&paths);
-    for file in crates.files() {
+    let left_out = paths.iter().map(|folder| folder.join("tests")).collect();
+    let mut sources = Sources { paths, left_out };
+    for file in sources.select(tree).files() {
         if file.extension().is_some_and(|extension| extension == "rs") {
-            paths.extend(included_files(root, file)?);
+            sources.paths.extend(included_files(root, file)?);
         }
     }
-    paths.extend(BUILD_SETTINGS.map(PathBuf::from));
-    paths.extend(STEP_FILES.map(PathBuf::from));
-    Ok(paths)
+    sources.paths.extend(BUILD_SETTINGS.map(PathBuf::from));
+    sources.paths.extend(STEP_FILES.map(PathBuf::from));
+    Ok(sources)
 }
 
 /// The folders of the simulator and of all crates in the tree that it depends on, directly or not.
@@ -179,7 +190,7 @@ mod tests {
     fn the_real_simulator_has_the_core_and_its_steps_as_sources_and_not_the_server() -> anyhow::Result<()> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let tree = Tree::read(&root)?;
-        let sources = tree.within(&simulator_sources(&root, &tree)?);
+        let sources = simulator_sources(&root, &tree)?.select(&tree);
         let has = |path: &str| sources.files().any(|file| file.starts_with(path));
         for path in ["crates/core", "crates/txn", "Cargo.lock"]
             .into_iter()

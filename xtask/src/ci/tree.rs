@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Context;
@@ -28,10 +28,9 @@ impl Tree {
         Ok(Self(files))
     }
 
-    /// The part of the tree that these files and folders make up.
-    pub fn within(&self, paths: &[PathBuf]) -> Self {
+    pub fn filter(&self, is_kept: impl Fn(&Path) -> bool) -> Self {
         let mut files = self.0.clone();
-        files.retain(|file, _| paths.iter().any(|path| Path::new(file).starts_with(path)));
+        files.retain(|file, _| is_kept(Path::new(file)));
         Self(files)
     }
 
