@@ -194,11 +194,7 @@ pub(crate) fn ttl(view: &KeyView, form: TtlForm, now: Wall) -> i64 {
     } else {
         at.0.saturating_sub(now.0)
     };
-    let shown = match (form.in_ms, form.is_absolute) {
-        (true, _) => ms,
-        (false, true) => ms / 1_000,
-        // Rounded as Redis does, so that TTL right after EXPIRE 10 says 10.
-        (false, false) => (ms.saturating_add(500)) / 1_000,
-    };
+    // Seconds are rounded as in Redis, so that TTL right after EXPIRE 10 says 10.
+    let shown = if form.in_ms { ms } else { ms.saturating_add(500) / 1_000 };
     i64::try_from(shown).unwrap_or(i64::MAX)
 }

@@ -52,6 +52,8 @@ fn set_takes_its_options_in_any_order_and_refuses_those_that_contradict() {
          EXPIRETIME k => :1700000100
          SET k 6 PXAT 1700000100123 => +OK
          PEXPIRETIME k => :1700000100123
+         SET k 6 PXAT 1700000100500 => +OK
+         EXPIRETIME k => :1700000101
          SET k 7 EX 10 PX 10 => -ERR syntax error
          SET k 7 KEEPTTL EX 10 => -ERR syntax error
          SET k 7 EX => -ERR syntax error
