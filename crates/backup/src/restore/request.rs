@@ -43,6 +43,16 @@ impl Request {
                 .filter(|(is_given, _)| *is_given)
                 .map(|(_, flag)| flag.into()),
         );
+        words.extend(self.wanted.iter().map(|wanted| match wanted {
+            Wanted::Copies(copies) => format!("--n {copies}"),
+            Wanted::ByDc(by_dc) => {
+                let parts = Vec::from_iter(by_dc.iter().map(|(dc, copies)| format!("{dc:.300}={copies}")));
+                format!("--placement {}", parts.join(","))
+            }
+        }));
+        if self.bytes_per_second > 0 {
+            words.push(format!("--rate {}", self.bytes_per_second));
+        }
         words.join(" ")
     }
 }
@@ -72,4 +82,29 @@ pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<
             "the backup {id} lacks '{name:.300}'{why}; `torc backup list --json` shows what each has"
         ))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An operator pastes this command. Without these flags it would restore with the backup's replication, unpaced.
+    #[test]
+    fn the_advised_command_keeps_the_replication_and_the_rate() {
+        let command = |wanted, bytes_per_second| {
+            let request = Request {
+                wanted,
+                bytes_per_second,
+                ..Request::default()
+            };
+            request.command("7")
+        };
+        let by_dc = Wanted::ByDc([("east".into(), 2), ("west".into(), 1)].into());
+        assert_eq!(command(None, 0), "torc restore 7 --all");
+        assert_eq!(command(Some(Wanted::Copies(5)), 0), "torc restore 7 --all --n 5");
+        assert_eq!(
+            command(Some(by_dc), 4_096),
+            "torc restore 7 --all --placement east=2,west=1 --rate 4096"
+        );
+    }
 }
