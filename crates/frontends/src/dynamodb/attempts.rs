@@ -2,7 +2,7 @@
 
 use http::HeaderMap;
 
-/// Which attempt at which of an SDK's calls a request is.
+/// Identifies a request as one attempt at an SDK call. All attempts at a call have the same `invocation_id`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Try<'a> {
     pub invocation_id: &'a [u8],
@@ -11,7 +11,8 @@ pub struct Try<'a> {
 }
 
 impl<'a> Try<'a> {
-    /// `None` unless the headers have both: without a number, a retry looks like a new request with a repeated id.
+    /// `None` unless the headers have both the id and the number: without a number, a retry looks like a new request
+    /// with a repeated id.
     #[must_use]
     pub fn of(headers: &'a HeaderMap) -> Option<Self> {
         let text = |name| headers.get(name)?.to_str().ok();

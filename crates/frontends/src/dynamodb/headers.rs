@@ -1,4 +1,5 @@
-//! What a request's first line asks for, and the headers of a response.
+//! The HTTP side of the DynamoDB port: classifies a request by its method and path, and builds the response's headers,
+//! including those for CORS.
 
 use crc_fast::{CrcAlgorithm, checksum};
 use http::header::{

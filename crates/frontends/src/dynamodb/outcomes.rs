@@ -78,8 +78,9 @@ pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command>
     }))
 }
 
-/// True if no leader has answered, so that a stale read from a follower is the best there is. A read across several
-/// groups can't fall back to a follower, and gets its whole time on the second try.
+/// True if no leader has answered. The server then retries an eventually consistent read as a stale read, which a
+/// follower may answer. A read across several Raft groups can't use a follower, but that retry gives it the full
+/// timeout.
 #[must_use]
 pub fn is_leader_silent(failure: &Failure) -> bool {
     matches!(

@@ -181,7 +181,8 @@ fn parse_signed_headers<'a>(text: &'a str, headers: &HeaderMap) -> Result<Vec<&'
     if !names.contains(&"host") {
         return Err(incomplete("'Host' must be a 'SignedHeader' in the AWS Authorization."));
     } else if headers.contains_key("x-amz-target") && !names.contains(&"x-amz-target") {
-        // Otherwise whoever has seen a GetItem could send it again as a DeleteItem.
+        // This header names the operation. If it were unsigned, whoever has seen a GetItem could replay it as a
+        // DeleteItem.
         return Err(incomplete(
             "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
         ));

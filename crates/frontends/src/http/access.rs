@@ -145,11 +145,11 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
             Need::Monitor
         }
         E::SetDatabases | E::Plan | E::Change | E::Abort | E::PlanRescue | E::Rescue => Need::Admin,
-        // A restore of users is checked once its body is read.
+        // Whether a restore may also add users is checked later, once its body is read.
         E::BeginBackup | E::CancelBackup | E::ListBackups | E::VerifyBackup | E::PlanRestore | E::Restore => {
             Need::Admin
         }
-        // A checkup writes to the target of backups.
+        // A checkup (a node's check of its machine) needs `admin` because it writes to where backups are stored.
         E::Checkup => Need::Admin,
         E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,

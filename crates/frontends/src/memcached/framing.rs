@@ -52,7 +52,7 @@ impl Framer {
         let (line, start) = (&input[..self.searched], self.searched + 1);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         if line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0") {
-            // What follows may be the text of a page in somebody's browser.
+            // A web page may have sent this request through a browser, and its body must not run as commands.
             return Frame::Broken("CLIENT_ERROR this is HTTP, and this port speaks memcached's protocol".into());
         }
         let (line_bytes, data_bytes) = match data_bytes_of(line) {
@@ -88,7 +88,7 @@ fn data_bytes_of(line: &[u8]) -> Result<Option<usize>, Frame> {
         Some(b"ms") => (2, usize::MAX),
         _ => return Ok(None),
     };
-    // A key with a space in it would move the length.
+    // Refuse extra words: if the key contains a space, the wrong word would be taken for the length.
     let is_valid = words.clone().skip(options).all(|word| word == b"noreply");
     let bytes = words
         .clone()

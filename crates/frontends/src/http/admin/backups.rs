@@ -60,7 +60,7 @@ pub(crate) fn restore(request: &Request<'_>) -> Result<Restore, Problem> {
 }
 
 impl Restore {
-    /// The replication that replaces the backup's.
+    /// The replication that the request wants for the restored buckets; `None` keeps the one recorded in the backup.
     ///
     /// # Errors
     /// 400 if `n` and `placement` disagree.

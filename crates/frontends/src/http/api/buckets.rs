@@ -14,7 +14,7 @@ use crate::http::api::words::words;
 pub struct BucketsView {
     /// By id.
     pub buckets: Vec<BucketView>,
-    // Neither it nor the tables are among `buckets`, whose readers expect that the other routes serve each of them.
+    // `pool` and `tables` are not among `buckets`, because clients expect the other routes to serve every bucket there.
     /// The bucket that holds DynamoDB's tables, once it is used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pool: Option<BucketView>,

@@ -139,7 +139,7 @@ impl HttpReply {
         Self { status, headers, body }.sandboxed()
     }
 
-    /// Keeps a browser from running the body, which has the console's origin.
+    /// Keeps a browser from running scripts in the body, which is served from the same origin as the web console.
     #[must_use]
     pub fn sandboxed(self) -> Self {
         self.with_policy("sandbox")

@@ -251,7 +251,8 @@ impl Problem {
             reply.push_answered(answered);
         }
         if self.code == Code::Unauthenticated {
-            // Not Basic: a browser would keep the key, and send it along with any page's requests.
+            // The challenge is Bearer, because with Basic a browser would keep the user's key, and send it along with
+            // any page's requests.
             reply
                 .headers
                 .push((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"torc\"")));

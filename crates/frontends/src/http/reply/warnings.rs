@@ -1,5 +1,5 @@
-//! Warnings for valid requests by which many clients mean something else. They are carried out as written, and the
-//! reply says so.
+//! Warnings about requests that are valid, but often not what the client meant, such as a query with `+` for a space.
+//! They are carried out as written, and the reply carries the warning.
 
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, HeaderValue};
@@ -24,7 +24,7 @@ pub fn with_warning(mut reply: HttpReply, target: &str, headers: &HeaderMap) -> 
     let header = (names::TORC_WARNING.clone(), HeaderValue::from_static(warning));
     reply.headers.push(header);
     if warning == RAW_PLUS && !reply.is_stored() {
-        // An answer to HEAD names the length of the document without the field.
+        // Drop the `Content-Length` of a reply to HEAD: it was computed without the field `warning`.
         reply.headers.retain(|(name, _)| name != CONTENT_LENGTH);
         if let [fields @ .., b'}'] = &reply.body[..]
             && fields.starts_with(b"{\"")

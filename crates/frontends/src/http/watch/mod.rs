@@ -1,6 +1,6 @@
 //! Watches: the changes of a consistent bucket as server-sent events. A watch's only state is a *revision*, the counter
 //! that rises with each write to the bucket, so it can resume at any node. The server polls the bucket's *change feed*,
-//! its log of recent writes; this module says which, and what the client is sent.
+//! its log of recent writes; this module says which bucket and keys a request watches, and what the client is sent.
 
 mod audience;
 pub mod events;
@@ -115,7 +115,8 @@ fn gone(why: String) -> Problem {
     Problem::new(Code::RevisionGone, text)
 }
 
-/// Explains why a revision is gone although it may be above the feed's beginning.
+/// Adds an explanation to a `RevisionGone` error. In a split bucket a watch starts reading below the client's
+/// `revision`, so it can fail although the feed still has that revision.
 #[must_use]
 pub fn gone_below(revision: u64, mut problem: Problem) -> Problem {
     if problem.code == Code::RevisionGone {

@@ -22,7 +22,7 @@ const RETRIES_MAX: u8 = 3;
 pub(crate) struct Count {
     scope: Scope,
     keys: u64,
-    /// What is left to count.
+    /// The ranges of hashes that are left to count.
     slices: Vec<Slice>,
     is_divided: bool,
 }
@@ -85,7 +85,8 @@ impl Count {
             return Ok(Next::Done);
         }
         if !std::mem::replace(&mut self.is_divided, true) {
-            // With three replicas, a node then has about two ranges to read: one runs, and one waits.
+            // With three replicas, a node then has about two ranges to read: one is being read, and the other is
+            // queued.
             let nodes = turn.host.discovery().nodes.len() as u64;
             self.divide((nodes * 2 / 3).clamp(2, SLICES_MAX));
         }

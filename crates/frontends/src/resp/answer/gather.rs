@@ -107,7 +107,7 @@ pub(crate) struct Gather {
 }
 
 impl Gather {
-    /// The first part, and the answer that asks for the others.
+    /// Returns the core's command for the first part, and the `Answer` (a state machine) that submits the others.
     pub(crate) fn start(what: Gathering, scope: Scope, args: Args<'_>) -> (Command, Answer) {
         let mut gather = Self {
             what,

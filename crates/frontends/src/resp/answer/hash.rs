@@ -47,7 +47,7 @@ pub(crate) enum Fields {
     Shown(HashPart, Items),
     /// HLEN.
     Counted(i64),
-    /// MEMORY USAGE, which takes a string too: the bytes so far.
+    /// MEMORY USAGE, whose key may also be a string: the bytes so far.
     Measured(usize),
     /// HRANDFIELD.
     AtRandom(RandomFields),
@@ -70,7 +70,7 @@ pub(crate) struct AllFields {
 }
 
 impl AllFields {
-    /// The first part, and the answer that asks for the others.
+    /// Returns the core's command for the first part, and the `Answer` (a state machine) that submits the others.
     pub(crate) fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),

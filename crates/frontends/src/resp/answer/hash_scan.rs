@@ -20,9 +20,9 @@ use crate::resp::matcher::keep_matching;
 /// Where a page begins.
 #[derive(Debug)]
 enum Start {
-    /// At this name, or behind it.
+    /// At the field of this name or, if there is none, at the next in order.
     At(Bytes),
-    /// At the cursor's field, which is looked for from this name on, and then from the first.
+    /// At the field whose digest is the cursor. It is searched for from this name on, and then from the first field.
     Sought(Bytes),
 }
 

@@ -27,10 +27,11 @@ pub(crate) struct Joined {
 }
 
 impl Joined {
-    /// What each command holds here beside its words.
+    /// The memory that each merged command takes beyond its arguments.
     pub(crate) const COMMAND_BYTES: usize = size_of::<UpdateKey>() + 2 * size_of::<(Bytes, Bytes)>();
 
-    /// Adds the next command to one that has not started, if both are such `HSET`s.
+    /// Merges `next` into `waiting`, which has not started, if both are single-field `HSET`s of the same key. Returns
+    /// true if it did.
     pub(crate) fn join(waiting: (&mut Command, &mut Answer), next: (&Command, &Answer)) -> bool {
         let ((Command::Update(all), answer), (Command::Update(next), Answer::Integer)) = (waiting, next) else {
             return false;

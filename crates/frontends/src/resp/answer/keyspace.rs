@@ -26,8 +26,8 @@ use crate::resp::wire::refused::of_failure;
 
 /// How long an INFO that does not name the section waits for counts, in milliseconds.
 const TIMEOUT_MS: u32 = 500;
-/// The most pages that it reads. A page covers at most 16 ranges of the ring, so this is enough for the default number
-/// of partitions, even if each is a range of its own.
+/// The most pages of keys that such an INFO reads. A page covers at most 16 ranges of the ring, so this is enough for
+/// the default number of partitions, even if each is a range of its own.
 const PAGES_MAX: u32 = 20;
 /// How long such an INFO reuses an available bucket's count, in milliseconds: if the count took one page, and if it
 /// took more.
@@ -50,7 +50,7 @@ struct Database {
     number: u64,
     bucket: BucketId,
     count: KeyCount,
-    /// `None` once nothing more is asked.
+    /// The next request for this database's count; `None` if no more is needed.
     next: Option<Question>,
     seen: Seen,
 }

@@ -96,9 +96,9 @@ pub(crate) enum Answer {
     Integer,
     /// A string or nil.
     Value,
-    /// A part of a string that was read by its record alone.
+    /// GET, STRLEN, GETRANGE: a part of a string, from a plain read of the key's head.
     String(StringPart, Target),
-    /// As `String`, from a view of a key that seemed to be a hash.
+    /// As `String`, but from a view. The head was that of a hash, and only a view tells whether any field is left.
     ViewedString(StringPart),
     /// Whether the key is there: 0 or 1.
     Exists,

@@ -9,7 +9,7 @@ use crate::resp::wire::writer::Writer;
 
 /// The longest string that Redis encodes as `embstr`.
 const EMBSTR_BYTES_MAX: usize = 44;
-/// Most fields, and longest field or value, of a hash that Redis keeps as one listpack.
+/// Most fields, and longest field or value, of a hash that Redis keeps as a *listpack*, its compact encoding.
 pub(crate) const LISTPACK_FIELDS_MAX: usize = 512;
 const LISTPACK_BYTES_MAX: usize = 64;
 

@@ -33,7 +33,8 @@ pub(crate) struct Transfer {
     destination: Destination,
     replaces: bool,
     keeps_source: bool,
-    /// The keys that are still under way, and the source bucket's revision (its write counter) when they were dumped.
+    /// The keys that are still being transferred. `revision` is the source bucket's revision (its write counter) when
+    /// they were dumped.
     keys: Vec<Bytes>,
     revision: u64,
     stage: Stage,

@@ -17,9 +17,9 @@ use crate::resp::answer::{Answer, Next, TtlForm};
 use crate::resp::host::scope::Scope;
 use crate::resp::matcher::keep_matching;
 
-/// Marks a short cursor. Clients keep cursors in doubles or signed integers, so a cursor is this bit with a hash's high
-/// bits below it. Any other number is a whole hash, as release 0.2 gives them. That release takes a short cursor for
-/// the beginning of the walk, so it misses no key either.
+/// The bit that marks a *short* cursor. Clients keep cursors in doubles or signed integers, which can't hold a 64-bit
+/// hash, so a short cursor is this bit with only the hash's high bits below it. Any other number is a whole hash, as
+/// release 0.2 gives them. That release takes a short cursor for the beginning of the walk, so it misses no key either.
 const SHORT_CURSOR: u64 = 1 << (u64::BITS - CURSOR_DROPPED_BITS);
 
 /// SCAN: how many keys a page has, and which of them are shown.
@@ -81,7 +81,7 @@ pub(crate) struct Walk {
 }
 
 impl Walk {
-    /// The first page, and the answer that asks for the others.
+    /// Returns the core's command for the first page, and the `Answer` (a state machine) that submits the others.
     pub(crate) fn start(scope: Scope, start: KeysStart, keys: Keys) -> (Command, Answer) {
         let walk = Box::new(Self { scope, keys });
         (walk.page(start), Answer::Walk(walk))

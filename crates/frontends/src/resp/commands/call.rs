@@ -39,7 +39,7 @@ pub(crate) struct Call<'a> {
     pub host: &'a mut dyn Host,
     /// The commands before this one that have no reply yet.
     pub pending: &'a PendingCommands,
-    /// Where a handler writes the answer that it gives itself.
+    /// Where a handler writes its reply, if that needs nothing from the core.
     pub reply: Writer<'a>,
 }
 
@@ -73,7 +73,7 @@ impl Call<'_> {
         self.session.bucket(self.host.catalog())
     }
 
-    /// The connection's bucket, if there is one that lists may show to this client.
+    /// The connection's bucket, if it exists and this client has the right to see it in listings.
     pub(crate) fn visible_bucket(&mut self) -> Option<Arc<Bucket>> {
         self.session.visible_bucket(self.host).cloned()
     }

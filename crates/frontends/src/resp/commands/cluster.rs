@@ -62,7 +62,7 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         (b"myid", 2) => reply.bulk_or_nil(discovery.own().map(|own| own.id.as_bytes())),
         (b"info", 2) => reply.verbatim(&info(&discovery)),
         (b"help", 2) => reply.lines(HELP),
-        // After an error a client asks another node.
+        // Without a primary, reply with an error, which makes the client ask another node.
         (b"slots" | b"shards" | b"nodes", 2) if discovery.primary().is_none() => {
             return Err(Refused::of("CLUSTERDOWN The cluster is down"));
         }
@@ -87,7 +87,8 @@ struct Shard<'a> {
     nodes: Vec<&'a RedisNode>,
 }
 
-/// Clients expect a node in one role and one shard. So only nodes without slots are replicas, all of the first shard.
+/// Groups the nodes into shards. Clients expect each node to have one role in one shard, so only nodes without slots
+/// are reported as replicas, all in the first shard.
 fn shards(discovery: &Discovery) -> Shards<'_> {
     let mut shards = Shards::new();
     for (slots, index) in &discovery.owners {

@@ -20,7 +20,7 @@ use crate::resp::statistics::{SlowLog, Tally};
 use crate::resp::wire::refused::Refused;
 
 const EVENTS: &str = "notify-keyspace-events";
-/// No parameter has a longer name. Matching one would take long.
+/// An upper bound on the length of a parameter's name. A longer name would be slow to match against `WITHOUT_EFFECT`.
 const NAME_BYTES_MAX: usize = 64;
 
 /// What CONFIG SET accepts without effect: settings of Redis's memory layout, which Torc does not share.

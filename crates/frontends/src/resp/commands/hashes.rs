@@ -130,6 +130,7 @@ pub(crate) fn hscan(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (hash, known) = (Walked::of(scope.bucket, call.args.at(1)), call.host.hash_cursors());
     let scan = HashScan::new(hash, cursor, pattern, count, options.omits_values, known);
     let (command, answer) = AllFields::start(scope, call.args.bytes(1), Fields::Scanned(scan));
-    // As with SCAN, a connection matches one page at a time.
+    // As with SCAN, this is a barrier (it runs alone in its pipeline), so that a connection matches patterns against
+    // only one page at a time.
     Ok(CommandPlan::Barrier(command, answer))
 }

@@ -10,7 +10,7 @@ use crate::resp::wire::refused::Refused;
 /// The Redis version that Torc follows.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
-/// What INFO and HELLO call the node.
+/// The server mode that INFO and HELLO report.
 pub(crate) fn mode(call: &Call<'_>) -> &'static str {
     if call.host.discovery().is_cluster {
         "cluster"

@@ -114,7 +114,7 @@ fn row(spec: &CommandSpec, reply: &mut Writer<'_>) {
         .filter(|flag| spec.has(flag.0))
         .map(|flag| flag.1)
         .collect();
-    // Cluster clients find the keys of a command by these two.
+    // Cluster clients find the keys of a command by the flags `movablekeys` and `pubsub`.
     flags.extend(are_movable(spec.name).then_some("movablekeys"));
     flags.extend((spec.group == "pubsub").then_some("pubsub"));
     reply.set(flags.len());

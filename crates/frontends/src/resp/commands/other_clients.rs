@@ -51,7 +51,7 @@ fn clients(call: &mut Call<'_>, need: Need<'_>) -> Vec<Listed> {
     all.into_iter().filter_map(listed).collect()
 }
 
-/// Keeps the clients of the type at this word.
+/// Keeps only the clients of the type that argument `index` names.
 fn keep_type(clients: &mut Vec<Listed>, call: &Call<'_>, index: usize) -> Result<(), Refused> {
     match call.args.at(index).to_ascii_lowercase().as_slice() {
         word @ (b"normal" | b"pubsub") => clients.retain(|client| client.is_subscriber == (word == b"pubsub")),
@@ -160,7 +160,8 @@ pub(super) fn unblock(call: &mut Call<'_>) -> Result<(), Refused> {
     Ok(())
 }
 
-/// Gives an order to these clients, and says how many it concerns. Other nodes get it at most once.
+/// Sends an order (kill or unblock) to these clients, and returns how many it concerns. Other nodes get it at most
+/// once.
 fn send(call: &mut Call<'_>, order: ClientOrder, ids: Vec<u64>) -> Result<usize, Refused> {
     let found = ids.into_iter().map(|id| (id, call.session.shared.mailboxes.find(id)));
     let (here, elsewhere): (Vec<_>, Vec<_>) = found.partition(|(_, mailbox)| mailbox.is_some());

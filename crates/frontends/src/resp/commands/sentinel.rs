@@ -40,7 +40,7 @@ pub(crate) fn sentinel(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
                 write_primary(name, &discovery, reply);
             }
         }
-        // After nil a client asks the next Sentinel.
+        // Without a primary the reply is nil, which makes the client ask the next Sentinel.
         (b"get-master-addr-by-name", name) => match name.and(discovery.primary()) {
             Some(primary) => {
                 reply.array(2);

@@ -42,8 +42,9 @@ pub(crate) fn time(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     Ok(CommandPlan::Replied)
 }
 
-/// `WAIT numreplicas timeout`: every write before it has been acknowledged by its quorum, or failed; the answer is how
-/// many nodes beside one hold the last that was acknowledged. `WAITAOF` answers 1 before that.
+/// `WAIT numreplicas timeout`: waits until each earlier write of the connection is acknowledged by its quorum or has
+/// failed. The reply is the number of nodes that hold the last acknowledged write, minus one. `WAITAOF` replies with an
+/// array of 1 and that number.
 pub(crate) fn wait(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let is_of_disks = call.spec.name == "waitaof";
     call.args.integer(1)?;

@@ -28,7 +28,7 @@ pub(crate) enum Step {
     Reply(Bytes),
     /// Waits until all earlier commands are answered.
     Wait,
-    /// As `Wait`; then the reply to EXEC is whole.
+    /// As `Wait`; then the reply to EXEC is complete.
     EndOfTransaction,
     /// As `Wait`; then the effect of CLIENT REPLY SKIP ends.
     EndOfSkip,
@@ -58,7 +58,7 @@ impl Backlog {
         )
     }
 
-    /// True while the reply to EXEC is written in part.
+    /// True while only a part of the reply to EXEC has been written.
     pub(crate) fn is_in_transaction(&self) -> bool {
         self.is_in_transaction
     }

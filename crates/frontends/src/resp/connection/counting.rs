@@ -20,7 +20,8 @@ use crate::resp::table::needs::Needs;
 use crate::resp::table::{self, CommandSpec, DATA, READ};
 use crate::resp::wire::args::Args;
 
-/// What a handled command counts as. `None` if it is not about data, or if its job or its transaction counts for it.
+/// The operation under which the metrics count a handled command. `None` if it is not about data, or if it is counted
+/// through its job or its transaction.
 #[inline]
 pub(super) fn operation_of(spec: &CommandSpec, plan: Option<&CommandPlan>) -> Option<Operation> {
     match plan {
@@ -87,7 +88,7 @@ impl Session {
             return;
         };
         if let Some(operation) = operation {
-            // The replies of commands that ran as one are a line each.
+            // Pipelined HSETs that were merged into one update have one line of the reply each.
             for line in reply.split_inclusive(|byte| *byte == b'\n').take(1 + joined) {
                 self.count_request(operation, verdict_on(line));
             }

@@ -67,8 +67,8 @@ impl Connection {
         matches!(answer, Some(Answer::Walk(_) | Answer::Count(_)))
     }
 
-    /// The caller abandons the blocking command. If it has taken no element, the connection ends there without a reply:
-    /// workers end on an error that they don't know, but connect again after a close.
+    /// Records that the server abandons the blocking command, such as BLPOP. If that has popped nothing, the connection
+    /// is closed without a reply: queue workers exit on an error that they don't know, but reconnect after a close.
     pub fn give_up_wait(&mut self) {
         self.has_given_up = true;
     }
@@ -292,7 +292,8 @@ impl Connection {
 
     /// Writes the client's replies. Returns the job that must follow at the same position in the pipeline.
     fn on_replies(&mut self, run: JobRun, replies: &[Reply], protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
-        // Another client has taken the long element that memory was reserved for, so the command blocks again.
+        // A blocking command such as BLPOP was resubmitted with memory for a long element, but another client has taken
+        // that element. So the command gives up the reservation and blocks again.
         if matches!(replies[0], Reply::Nil | Reply::NilArray) && run.wait_ms > 0 && run.reply_bytes_min > 0 {
             return Some(JobRun {
                 reply_bytes_min: 0,

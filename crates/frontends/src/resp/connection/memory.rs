@@ -48,7 +48,7 @@ impl Connection {
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         let commands = self.pending.bytes() + self.batch_bytes() + self.queued_bytes() + self.parser.held_bytes();
-        // Messages count once they wait for the client.
+        // Pub/sub messages in the inbox count only while the client has output left to read.
         let waiting = |subscriber: &Subscriber| {
             if self.output.is_empty() {
                 0

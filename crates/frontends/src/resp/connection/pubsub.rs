@@ -28,8 +28,8 @@ impl Connection {
         subscriber.map_or(0, Subscriber::waiting_bytes)
     }
 
-    /// The bytes that the client has published to subscribers that were behind. The caller clears this when it waits
-    /// for them.
+    /// The bytes that the client has published to subscribers that were behind with reading. The server resets this
+    /// when it makes the publisher wait for them.
     pub fn lead_bytes(&mut self) -> &mut usize {
         &mut self.session.lead_bytes
     }

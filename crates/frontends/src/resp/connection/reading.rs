@@ -122,7 +122,7 @@ impl Connection {
     fn inline(&mut self, found: Option<Parsed>, input: &mut BytesMut, host: &mut dyn Host) {
         match found {
             Some(Parsed::Inline { arguments, .. }) if inline::is_http(&arguments) => {
-                // Whatever follows is the page's text, and would be run as commands.
+                // A web page may have sent this request through a browser, and its body would be run as commands.
                 self.speaks_http = true;
                 self.close("ERR this is HTTP, and this port speaks the Redis protocol");
             }

@@ -22,7 +22,8 @@ impl Connection {
         host: &mut dyn Host,
     ) {
         let bucket = self.session.readable_consistent_bucket(host);
-        // A follower could answer a value whose invalidation has come already.
+        // Tracking ends READONLY: a Raft follower could return an old value after its invalidation, and the client
+        // would keep that value cached.
         self.session.reads_stale = false;
         let Some(tracking) = &mut self.session.tracking else {
             return;

@@ -54,7 +54,8 @@ pub(crate) enum JobPurpose {
     /// WATCH, with its arguments: the reply is the bucket's revision (its write counter), which the session keeps for
     /// EXEC.
     Watch(OwnedArgs),
-    /// XREAD with `$`: the reply says which ids that means now, and the command then waits with those.
+    /// XREAD with `$`, the newest entry of a stream: this job resolves each `$` to an id, and a second job then blocks
+    /// with those ids.
     Pin(OwnedArgs),
 }
 
@@ -85,7 +86,7 @@ impl JobRun {
         }
     }
 
-    /// The job that waits with exactly these arguments.
+    /// The job of a blocking command, with its arguments as they are: a `$` is not resolved first.
     pub(crate) fn waiting(bucket: BucketId, words: &[Bytes]) -> Option<Self> {
         let wait_ms = torc_redis::wait_of(words)?;
         let mut builder = JobBuilder::pipeline();

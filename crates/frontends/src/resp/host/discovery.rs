@@ -125,7 +125,8 @@ impl Discovery {
         self.nodes.iter().find(|node| node.is_own)
     }
 
-    /// Publishes `+switch-master` at this node, if the primary is at another address than the one that was named last.
+    /// Publishes `+switch-master` at this node, if the primary's address differs from that of `before`, the primary
+    /// that was announced last.
     pub fn announce(&self, before: &RedisNode, channels: &Channels) {
         let Some(now) = self.primary().filter(|now| !now.is_at(before)) else {
             return;

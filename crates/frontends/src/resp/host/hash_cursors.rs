@@ -21,7 +21,7 @@ pub(crate) struct Walked {
 }
 
 impl Walked {
-    /// The hash under this key.
+    /// Identifies the Redis hash that is stored under this key.
     pub(crate) fn of(bucket: BucketId, key: &[u8]) -> Self {
         Self {
             bucket,
@@ -69,7 +69,7 @@ impl Default for HashCursors {
 impl HashCursors {
     /// Remembers the field whose cursor a client was given.
     pub(crate) fn remember(&self, hash: Walked, field: &[u8]) {
-        // A slice would keep the whole message that the name came in.
+        // Copy the name: a slice would keep in memory the whole message that it came in.
         let name = Bytes::copy_from_slice(field);
         let mut entries = self.entries();
         for id in [hash.key, hash.cursor(field)] {

@@ -14,7 +14,8 @@ use crate::resp::pubsub::grants::{need_of_channel, need_of_pattern};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
-/// A published message, shared by all inboxes. Its bytes count in `sum` until the last subscriber has taken it.
+/// A published message, shared by all inboxes. Its bytes count in `sum`, the node's total of unread bytes, until the
+/// last subscriber has taken it.
 #[derive(Debug)]
 pub(super) struct Content {
     channel: Box<[u8]>,

@@ -45,7 +45,7 @@ pub(crate) struct Session {
     /// RESP2 or RESP3.
     pub protocol: Protocol,
     pub replying: Replying,
-    /// TORC.QUORUM.
+    /// The options of the connection's commands: their timeout, and the quorums set by TORC.QUORUM.
     pub options: Options,
     /// READONLY: followers may answer its reads.
     pub reads_stale: bool,
@@ -185,7 +185,7 @@ impl Session {
         }
     }
 
-    /// The chosen bucket, if there is one that lists may show to this client.
+    /// The chosen bucket, if it exists and this client has the right to see it in listings.
     pub(crate) fn visible_bucket(&mut self, host: &dyn Host) -> Option<&Arc<Bucket>> {
         let bucket = self.bucket(host.catalog()).ok();
         bucket.filter(|bucket| host.identity().rights.may_see(&bucket.name))

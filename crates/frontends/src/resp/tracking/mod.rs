@@ -45,8 +45,8 @@ pub(crate) struct Tracking {
     buckets: Vec<BucketId>,
     /// The catalog (the cluster's buckets and databases) in which the connection's last command looked up its bucket.
     catalog: Arc<Catalog>,
-    /// The keys of unanswered commands. Each is answered once all commands with a ticket (a sequence number in the
-    /// connection) below its number are.
+    /// The keys of unanswered commands, each with a *ticket*, a command's sequence number in the connection. A key's
+    /// reply is written once all commands before that ticket are answered.
     running: VecDeque<(u64, Named)>,
     /// The keys of the command or transaction that is being dispatched.
     queued: Vec<Named>,
@@ -111,7 +111,8 @@ impl Tracking {
         self.caching.or(self.options.by_default).unwrap_or(true)
     }
 
-    /// Subscribes to a bucket's changes. If this returns a call, the call must be answered before the next read starts.
+    /// Subscribes to a bucket's changes. If this returns a command (the first poll of the bucket's leader), that must
+    /// be answered before the next read starts.
     pub(crate) fn follow(&mut self, bucket: BucketId) -> Option<Command> {
         if self.buckets.contains(&bucket) {
             return None;

@@ -90,7 +90,8 @@ struct Group {
     changed_at: u64,
 }
 
-/// A tracking client of a bucket. With BCAST it has `prefixes`, and its reads are not registered.
+/// A tracking client of a bucket. With the option BCAST it is told of every changed key under its `prefixes`, and its
+/// reads are not registered.
 #[derive(Debug)]
 struct Member {
     mailbox: Arc<Mailbox>,
@@ -331,7 +332,7 @@ impl Followed {
 
     /// Invalidates all keys of these slots, since any of them may have changed.
     fn invalidate_slots(&mut self, slots: SlotRange, now: u64) {
-        // The slots that a split has moved are the end of a group.
+        // The range may begin inside a group, because a split moves a group's last slots. So find that group's start.
         let first = self
             .groups
             .range(..=slots.first)

@@ -53,7 +53,8 @@ impl BucketChange {
                  the bucket '{TABLES_BUCKET}', which `torc bucket set {TABLES_BUCKET} --n N` changes"
             )));
         }
-        // The replication of the tables' bucket can be changed, but nobody creates that bucket by its name.
+        // The bucket that holds DynamoDB's tables can have its replication changed, but can't be created by this
+        // request.
         let is_tables_bucket = name == TABLES_BUCKET && !request.headers.contains_key(IF_NONE_MATCH);
         if !Bucket::is_name(&name) && !is_tables_bucket {
             return Err(Problem::bad_request(Flaw::Name.to_string()));
@@ -181,7 +182,8 @@ impl BucketSettings {
     /// # Errors
     /// 400 if `n` and `placement` disagree.
     pub fn wanted(&self, old: Wanted) -> Result<Wanted, Problem> {
-        // Beside `n_wanted`, `n` is only what GET showed: the number of replicas at that time.
+        // `n_wanted` wins if both are given: `n` is then only the actual number of replicas, sent back as GET showed
+        // it.
         let n = self.n_wanted.or(self.n);
         let spread = Wanted::Copies(n.unwrap_or(old.copies()));
         let wanted = match &self.placement {

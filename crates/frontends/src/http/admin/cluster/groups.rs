@@ -35,7 +35,7 @@ impl BucketGroupView {
             .then(|| format!("bucket '{}'{} is {}", self.bucket, self.part(), self.message))
     }
 
-    /// What follows the bucket's name to tell this group from its others.
+    /// The suffix for the bucket's name that tells this group from the bucket's others, such as ` (slots 0-8191)`.
     #[must_use]
     pub fn part(&self) -> String {
         (self.slots.as_ref()).map_or_else(String::new, |slots| format!(" (slots {slots})"))

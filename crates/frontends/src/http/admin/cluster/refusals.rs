@@ -121,7 +121,8 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
         Obstacle::TooFewNodes { wanted, left } => {
             let name_if_meant = |(bucket, _): &(Bucket, _)| match cluster.wanted_by(bucket.id)? {
                 its if its.copies() != wanted => None,
-                // Any node can hold a replica of it.
+                // Any node could hold this bucket's replicas, so if no node is left, the message does not single it
+                // out.
                 Wanted::Copies(_) if left == 0 => None,
                 Wanted::Copies(_) => Some(bucket.name.to_string()),
                 Wanted::ByDc(by_dc) => {

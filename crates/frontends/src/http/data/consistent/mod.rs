@@ -112,7 +112,8 @@ pub(crate) fn plan(
 ) -> Result<Option<Planned>, Problem> {
     let key = target(bucket, key, Bytes::new())?.key;
     let (_, id) = request_id(request.headers)?;
-    // A client that sends a context with a write believes that it protects the write.
+    // A write with a causal context is refused: only available buckets use contexts, and the client would wrongly
+    // believe that it protects the write.
     let has_context = matches!(endpoint, Endpoint::PutValue | Endpoint::DeleteValue)
         && request.headers.contains_key(&names::TORC_CONTEXT);
     let access = || {
