@@ -18,13 +18,13 @@ pub(crate) trait Command {
     fn mode(&self) -> Mode;
 
     /// The hash prefix of the first item that the command writes. Its stored reply gets the same prefix, and so lies in
-    /// the same slot.
+    /// the same slot (range of key hashes) and Raft group as the item.
     async fn hash_prefix(&self, _bucket: &Bucket) -> HashPrefix {
         HashPrefix::default()
     }
 
-    /// In a split bucket, adds the items that the command names to the plan by which its job is routed. It may stop at
-    /// an invalid item.
+    /// If the bucket is split over several Raft groups, adds the items that the command names to the plan by which its
+    /// job is routed. It may stop at an invalid item.
     async fn plan(&self, _bucket: &Bucket, _plan: &mut AccessPlan) -> Option<()> {
         None
     }

@@ -21,19 +21,21 @@ pub enum Mutant {
     FailedCheckIgnored,
     /// The next table gets the number of a dropped one whose items are still there.
     DroppedItemsKept,
-    /// A delivery writes an item's entry under a name that its keys no longer give.
+    /// The delivery of a queued index entry writes it under a name that does not match the item's current keys.
     DeliveryIgnoresKeys,
-    /// A group's sweep is not told of the background tasks and expiry records that cross-group transactions write.
+    /// A Raft group's background work is not told of the background tasks and expiry records that cross-group
+    /// transactions write.
     AdoptedUnheard,
     /// A group reports its backfill as done while some of the backfill's entries are still queued.
     ActiveBeforeDelivery,
     /// A background task ends as soon as one group has done its part.
     FirstShareEndsChore,
-    /// A shard stays open after its group was split.
+    /// A stream's shard stays open after its group was split.
     ShardStaysOpen,
-    /// After a rescue, every group resumes a background task from another group's cursor.
+    /// After a rescue (the forced restart of a group that lost its majority), every group resumes a background task
+    /// from another group's cursor.
     RescueKeepsCursors,
-    /// A repair writes no entries of global indexes.
+    /// The repair after a rescue writes no entries of global indexes.
     RepairAddsNoEntries,
     /// A repair leaves the entries whose items the rescue has lost.
     RepairKeepsOldEntries,
@@ -42,6 +44,7 @@ pub enum Mutant {
 }
 
 impl Mutant {
+    /// The bugs that need no split bucket.
     pub const ALL: &[Self] = &[
         Self::FirstAttemptUnchecked,
         Self::FailedRetryUnstored,
@@ -53,6 +56,7 @@ impl Mutant {
         Self::FailedCheckIgnored,
         Self::DroppedItemsKept,
     ];
+    /// The bugs that need a bucket that is split over several groups.
     pub const OF_SPLIT_POOL: &[Self] = &[
         Self::DeliveryIgnoresKeys,
         Self::AdoptedUnheard,

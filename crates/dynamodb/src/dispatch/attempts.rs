@@ -51,8 +51,9 @@ pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -
                 // SDKs retry these errors, and the retry must run.
                 Err(error) if error.kind.status() >= 500 => false,
                 Err(error) if matches!(error.kind, ErrorKind::LimitExceeded | ErrorKind::Throttling) => false,
-                // A retry's refusal is stored, so that a delayed earlier attempt can't apply after it. A clone's record
-                // is overwritten, so that later attempts don't get the clone's reply.
+                // A retry's refusal is stored, so that a delayed earlier attempt can't apply after it. A record that a
+                // cloned process stored under the same id is overwritten, so that later attempts don't get the clone's
+                // reply.
                 Err(_) => (is_retry && !active(Mutant::FailedRetryUnstored)) || record.is_some(),
             };
             let outcome = AttemptOutcome::of(result);
@@ -75,8 +76,8 @@ pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -
 }
 
 /// The name of the record that stores the reply to an attempt. It normally has the hash prefix of the request's first
-/// item. That prefix depends on the table's keys, so a request on several tables takes it from the attempt's id: it
-/// must find its record whatever has become of the first table.
+/// item, and so lies in the same Raft group. That prefix depends on the table's keys, so a request on several tables
+/// takes it from the attempt's id: it must find its record whatever has become of the first table.
 pub(crate) async fn name_of(bucket: &Bucket, request: &Request, attempt: Attempt) -> Name {
     let needs = request.needs();
     let hash_prefix = if needs.iter().all(|need| need.table == needs[0].table) {

@@ -24,7 +24,7 @@ commands! {
 /// The body of a job.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// Only writes carry their attempt, since only they must not apply twice.
+    /// Only writes carry the SDK's request id and attempt number, since only they must not apply twice.
     pub attempt: Option<Attempt>,
     pub request: Request,
 }
@@ -38,7 +38,7 @@ impl Envelope {
     }
 }
 
-/// A compiled request, ready to be authorized and sent to the tables' bucket.
+/// A compiled request, ready to be authorized and sent to the bucket that holds all tables.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub job: Job,

@@ -1,4 +1,5 @@
-//! The entry points by which the database plans and runs DynamoDB's jobs and its sweep. A job is one request.
+//! The entry points by which the database plans and runs DynamoDB's jobs and its sweep. A job is one request, and the
+//! sweep is the leader's background work, such as expiry and backfills.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

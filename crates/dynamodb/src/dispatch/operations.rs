@@ -37,7 +37,8 @@ enum Compiled {
     Request(Request),
 }
 
-/// How a valid request is served: with an immediate answer, or by a job for the tables' bucket.
+/// How a valid request is served: with an immediate answer, or by a job that runs at the leader of the bucket that
+/// holds all tables.
 #[derive(Clone, Debug)]
 pub enum RequestPlan {
     Answer(Response),

@@ -114,7 +114,7 @@ impl Condition {
     }
 
     /// Evaluates the condition; an absent item is passed as an empty one. Each test may read the whole item, so the job
-    /// may pause between tests, and fails once it has used up its work.
+    /// may pause between tests, and fails once it has used up its budget of estimated CPU time.
     pub(crate) async fn holds(&self, bucket: &Bucket, item: &Item) -> Result<bool> {
         let mut stack = Vec::new();
         for term in &self.terms {

@@ -1,5 +1,5 @@
-//! The records that store replies, and their cleanup. A reply is stored atomically by the job of its write, and is
-//! valid for ten minutes of the group's time. Numbers are LEB128.
+//! Stored replies, which keep an SDK's retry (attempt) or a repeated `ClientRequestToken` from applying twice. Each is
+//! stored atomically with its write, and is valid for ten minutes of the Raft group's time. Numbers are LEB128.
 //!
 //! ```text
 //! name:     SYSTEM | 'A' | hash prefix | 'A' for an attempt, or 'T' for a token | id (16)
@@ -59,14 +59,16 @@ pub(crate) fn on_record(bucket: &Bucket) {
     progress.reads_owed += READS_PER_RECORD;
 }
 
-/// The leader's progress in deleting expired replies. A new leader begins with a pass.
+/// The leader's progress in deleting expired replies (the sweep). A new leader begins with a pass.
 #[derive(Clone, Default)]
 struct SweepProgress {
     /// The name at which the running pass continues; `None` between passes.
     from: Option<Name>,
     /// The earliest expiry among the records that the running or last pass has left, and those stored since it began.
     first_expiry_ms: u64,
+    /// The earliest time at which the next pass may begin.
     rests_until_ms: u64,
+    /// How many records the pass has yet to read to keep up with those stored since it began.
     reads_owed: usize,
 }
 

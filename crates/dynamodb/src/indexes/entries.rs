@@ -31,10 +31,13 @@ pub(crate) async fn entry(
         Projected::Include(names) => names.len(),
         Projected::All | Projected::KeysOnly => 0,
     };
+    // Charge the job the estimated CPU time of the projection, in nanoseconds: a lookup for each attribute, and a pass
+    // over each byte of the entry. A job that has worked long yields here.
     (bucket.spend(item.len() * (VISIT_NS + included) + held.0.len() * PASSED_BYTE_NS)).await;
     Some(IndexEntry { name, item: held })
 }
 
+/// The record name of the item's entry; `None` in the same cases as for `entry`.
 pub(crate) fn entry_name(table: &Table, index: &Index, item: &Item, item_name: &Name) -> Option<Name> {
     fits(index, item).then(|| table.entry_name(index, item, item_name))?
 }

@@ -1,7 +1,7 @@
-//! Keeps global indexes up to date in a split bucket. A write that can't reach an entry's slot queues the entry's name
-//! in the item's slot. A *delivery* locks both slots, and derives the entry from the item as it is then. So deliveries
-//! need no order and can be repeated, and a split moves the queue with the items. A repair (`sweep::repair`) also
-//! queues in the entry's slot; the two slots are then swapped in the name.
+//! Keeps global indexes up to date in a split bucket. If an entry's slot (range of key hashes) is locked or in another
+//! group, a write queues the entry's name in the item's slot. A *delivery* locks both slots, and derives the entry from
+//! the item as it is then. So deliveries need no order and can be repeated, and a split moves the queue with the items.
+//! `sweep::repair` also queues in the entry's slot, with the two slots swapped in the name.
 //!
 //! ```text
 //! index | 'Q', or 'P' for a backfill | the item's slot, as a prefix | the entry's slot (2) | id (16)      both names
@@ -43,6 +43,7 @@ const PAUSE_MS_MAX: u64 = 2_000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Delivery(Vec<Queued>);
 
+/// One queued entry: the record names of its queue record (`name`), of the item, and of the index entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Queued {
     table: String,
@@ -58,9 +59,9 @@ struct Queues {
     names: BTreeSet<(Slot, Name)>,
     /// How many of those records each index's backfill has queued.
     of_backfills: BTreeMap<TableNumber, usize>,
-    /// Where the next delivery begins.
+    /// The position in `names` at which the next delivery begins.
     from: Option<(Slot, Name)>,
-    /// While a delivery is under way, the time at which the next may begin even so; otherwise 0.
+    /// While a delivery is under way, the time after which the next begins without waiting for it; otherwise 0.
     busy_until_ms: u64,
     /// How much time the last delivery was given.
     pause_ms: u64,
@@ -69,12 +70,13 @@ struct Queues {
     unsearched: BTreeMap<TableNumber, Name>,
     /// The schema at which a new leader's search for global indexes continues; empty at first.
     schemas_from: Name,
+    /// True once that search has read all schemas.
     knows_indexes: bool,
     search_due_ms: u64,
 }
 
-/// Writes or deletes an index entry of the given item. That happens at once if the job can reach the entry's slot, and
-/// otherwise through a queue.
+/// Writes or deletes an index entry of the given item. That happens at once if the job can write in the entry's slot,
+/// and otherwise through a queue.
 pub(crate) async fn set_or_queue(
     bucket: &Bucket,
     table: &Table,
@@ -90,8 +92,8 @@ pub(crate) async fn set_or_queue(
     enqueue(bucket, item, &name, queue, Slot::of(item), slot);
 }
 
-/// Queues an entry in its own slot. This is for a group that has the entry, but can't see whether the item still calls
-/// for it.
+/// Queues an entry in its own slot. This is for a group that has the entry, but can't see whether the item, which may
+/// lie in another group, should still have that entry.
 pub(crate) fn queue_at_entry(bucket: &Bucket, item: &Name, entry: &Name) {
     enqueue(bucket, item, entry, BACKFILL_QUEUE, Slot::of(entry), Slot::of(item));
 }
@@ -169,7 +171,7 @@ impl Queued {
 }
 
 impl Command for Delivery {
-    /// Only the sweep sends this, so it needs no grants.
+    /// Only the leader's background work (the sweep) sends this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }
@@ -219,8 +221,8 @@ impl Queues {
         }
     }
 
-    /// Notes the start of a delivery, and returns true if the last one has not ended. That one may still wait for
-    /// locks, for which the new one will compete, so each is given twice as long as the one before.
+    /// Notes the start of a delivery, and returns true if the last one has not ended. The last one may still wait for
+    /// locks, for which the new one will compete, so each delivery is given twice as long as the one before.
     fn begin_delivery(&mut self, now_ms: u64) -> bool {
         let has_failed = self.busy_until_ms > 0;
         let pause_ms = if has_failed { 2 * self.pause_ms } else { RETRY_MS };
@@ -238,7 +240,8 @@ impl Queues {
     }
 }
 
-/// Notes that a job has written or deleted a queue record. Returns true if the next delivery is due at once.
+/// Notes that a job has written or deleted a queue record. `is_adopted` says that a cross-group transaction or a split
+/// made the change. Returns true if the next delivery is due at once.
 pub(crate) fn on_record(bucket: &Bucket, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
     let queues = bucket.tx.memo::<RefCell<Queues>>();
     let mut queues = queues.borrow_mut();

@@ -184,6 +184,7 @@ impl Write {
             _ => keys::name_of_key(table, &given)?,
         };
         if let WriteAction::Update(_, update) = &self.action {
+            // Charge the estimated CPU time of `check_update` to the request, which may yield here.
             let comparisons = update.targets().count() * table.key_attributes().count();
             bucket.spend(comparisons * VISIT_NS).await;
             check_update(table, update)?;

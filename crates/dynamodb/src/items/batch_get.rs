@@ -1,4 +1,5 @@
-//! BatchGetItem. It leaves keys unprocessed once it has read too many bytes, or has done the work of a page.
+//! BatchGetItem. It leaves keys unprocessed once it has read too many bytes, or has used as much estimated CPU time as
+//! one page of a Query may.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,6 @@
-//! BatchWriteItem. A batch is one job. It leaves writes unprocessed only if they would not fit that job with their
-//! index entries, if the job has used up its work, or if they are puts and the disk is full.
+//! BatchWriteItem. A batch is one job (an atomic unit of work at the leader). It leaves writes unprocessed only if they
+//! would not fit that job with their index entries, if the job has used up its budget of CPU time, or if they are puts
+//! and the disk is full.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -26,7 +26,8 @@ impl ReturnUsage {
     }
 
     /// The metrics of the item collection that a written item belongs to. Only tables with a local index have them.
-    /// Collections are not counted one by one, so the upper bound is the size of all that were written in the group.
+    /// Collections are not counted one by one, so the upper bound is the size of all the table's collections that were
+    /// written in this Raft group.
     pub(super) async fn metrics(self, bucket: &Bucket, table: &Table, item: &Item) -> Option<Reply> {
         if !self.has_metrics || !table.indexes.iter().any(|index| matches!(index.scope, Scope::Local(_))) {
             return None;

@@ -200,7 +200,7 @@ impl<'a> ItemChange<'a> {
                 continue;
             }
             let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|entry| entry.item.size()));
-            // The backfill may not have reached this item, and has not counted it then.
+            // If the backfill has not reached this item yet, the old entry does not exist and was never counted.
             if let Some(IndexEntry { name, .. }) = old.as_ref().filter(|_| index.is_backfilling) {
                 old_size = bucket.tx.get(name).await.and(old_size);
             }
@@ -244,8 +244,8 @@ fn too_large(origin: ValueOrigin) -> Error {
     }
 }
 
-/// True if the index must be updated through the queues: its entries may lie in other groups than their items, or a
-/// restore may have brought queued entries.
+/// True if the index must be updated through `indexes::queues`: its entries may lie in other Raft groups than their
+/// items, or a restore may have brought queued entries.
 fn is_asynchronous(bucket: &Bucket, index: &Index) -> bool {
     matches!(index.scope, Scope::Global(_)) && (bucket.tx.is_split() || queues::may_have_entries(bucket))
 }

@@ -139,7 +139,8 @@ fn of_test<'a>(test: Test, operands: &[Operand], constants: &'a [Value], keys: &
     }
 }
 
-/// The comparisons of a key of which one holds if the test does; `None` if the test selects no ranges of keys.
+/// Turns a test into alternative comparisons of a key, at least one of which holds whenever the test does; `None` if
+/// the test selects no ranges of keys.
 fn comparisons<'a>(
     test: Test,
     operands: &[Operand],

@@ -1,5 +1,6 @@
 //! `NextToken`: where the next page of a SELECT begins. It is not signed, since it can only leave out a part of what
-//! the statement reads anyway: the leader checks that its bound lies in one of the statement's spans.
+//! the statement reads anyway: the leader checks that its bound lies in one of the statement's spans (the ranges of
+//! record names that it reads).
 //!
 //! ```text
 //! base64 of:  version | fingerprint of the statement (16) | number of the span | a bound of names

@@ -85,8 +85,8 @@ pub(super) async fn run(bucket: &Bucket, statement: &Statement, select: &Select,
         .with_some("NextToken", token))
 }
 
-/// Fills the page from the spans, beginning with `first`. If it ends early, returns the number of its last span and
-/// where it stopped in that.
+/// Fills the page from the spans (ranges of record names), beginning with the one at index `first`. If it ends early,
+/// returns the number of its last span and where it stopped in that.
 async fn read(
     bucket: &Bucket,
     reader: &Reader<'_>,

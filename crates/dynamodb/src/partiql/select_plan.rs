@@ -1,5 +1,6 @@
-//! Plans which spans a SELECT reads, and in which order. If every branch of its WHERE clause names a partition, it
-//! reads parts of those partitions; otherwise it scans everything.
+//! Plans which spans (ranges of record names) a SELECT reads, and in which order. Its WHERE clause is taken as an OR of
+//! *branches*, each an AND of tests. If every branch names a partition, it reads parts of those partitions; otherwise
+//! it scans everything.
 
 use std::cmp::Ordering;
 

@@ -88,8 +88,8 @@ impl Statement {
         written + compared.map(Value::size).sum::<usize>()
     }
 
-    /// An upper estimate of the work of finding the statement's keys: each of its branches may compute a span for each
-    /// test.
+    /// An upper estimate of the work of finding the statement's keys: each of its branches (the alternatives of its
+    /// WHERE clause) may compute a range of record names for each test.
     pub(super) fn work_ns(&self) -> usize {
         let Some(Condition { terms, constants }) = &self.condition else {
             return 0;

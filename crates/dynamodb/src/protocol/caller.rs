@@ -13,8 +13,8 @@ pub struct Caller<'a> {
     /// The request's `Host`.
     pub host: &'a str,
     pub attempt: Option<Attempt>,
-    /// Settings for backups, encryption and resource policies are stored and shown, though they have no effect.
-    /// Otherwise they are refused.
+    /// If true (the setting `dynamodb.lenient`), settings for backups, encryption and resource policies are stored and
+    /// shown, though they have no effect. Otherwise they are refused.
     pub is_lenient: bool,
     /// The tables that listings show; `None` for all.
     pub visible: Option<&'a [TableNames]>,

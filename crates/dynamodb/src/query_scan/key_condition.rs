@@ -58,7 +58,7 @@ impl<'a> Selection<'a> {
         self.span_in(source, &self.partition)
     }
 
-    /// The span that the same conditions on sort keys select in another partition.
+    /// The span (range of record names) that the same conditions on sort keys select in another partition.
     pub(super) fn span_in(&self, source: TableOrIndex<'_>, partition: &[&Value]) -> Span {
         Span::of_key(source, partition, &self.equal, self.test)
     }

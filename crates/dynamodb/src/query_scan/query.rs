@@ -89,8 +89,9 @@ impl Query {
         }
     }
 
-    /// The part of the query's span after `ExclusiveStartKey`. DynamoDB refuses a start key that no page of this query
-    /// can have ended on. It checks the key's shape before the key condition, and its sort keys before its partition.
+    /// The part of the query's span (range of record names) after `ExclusiveStartKey`. DynamoDB refuses a start key
+    /// that no page of this query can have ended on. It checks the key's shape before the key condition, and its sort
+    /// keys before its partition.
     fn span_after(&self, source: TableOrIndex<'_>, selection: Result<Selection<'_>>, key: &Item) -> Result<Span> {
         let name = start_key::name_of(source, key)?.ok_or_else(messages::invalid_start)?;
         let (selection, partition) = (selection?, start_key::values_in(key, &source.keys().partition));

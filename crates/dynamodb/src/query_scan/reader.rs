@@ -1,7 +1,8 @@
-//! Reads the items of one page.
+//! Reads the items of one page of a Query, Scan or SELECT from a *span*, which is a range of record names.
 //!
 //! A page ends at its `Limit` or after 1 MiB, both counted before filter and projection. It also ends at a limit on its
-//! work and on its scans of the store, because the job holds up all others, and would be stopped after a few seconds.
+//! work (estimated CPU time) and on its scans of the store, because the request holds up all others, and would be
+//! stopped after a few seconds.
 
 use bytes::Bytes;
 use torc_txn::limits::PAGE_RECORDS_MAX;

@@ -73,7 +73,7 @@ impl Span {
         Self { start, end }
     }
 
-    /// The slot in which the span begins.
+    /// The slot (range of key hashes) in which the span begins, which decides the Raft group that reads it.
     pub(crate) fn slot(&self) -> u16 {
         torc_txn::names::slot_in(&self.start)
     }

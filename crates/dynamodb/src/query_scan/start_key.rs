@@ -44,7 +44,7 @@ pub(super) async fn last_evaluated_key(bucket: &Bucket, source: TableOrIndex<'_>
     })
 }
 
-/// What is left of the span, if the start key is a position in it.
+/// What is left of the span (the range of record names to read), if the start key is a position in it.
 pub(super) fn resume(key: &Item, span: &Span, direction: Direction) -> Option<Span> {
     let Value::L(list) = key.get(POSITION).filter(|_| key.len() == 1)? else {
         return None;

@@ -1,5 +1,5 @@
-//! A job's access to the tables' bucket, and to the schemas in it. Schemas are records like any other, so a change of
-//! one is ordered with the writes to its table.
+//! How a job (one request, as the leader runs it) accesses the bucket that holds all DynamoDB tables, and the schemas
+//! in it. Schemas are records like any other, so a change of one is ordered with the writes to its table.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -1,7 +1,9 @@
-//! The counts of a table's items and bytes, and of those of its indexes. The counts are the sum, modulo 2^64, of the
-//! table's records in the space `C`, so a job may add to any of them that it can reach. An unsplit bucket has one such
-//! record for a table. A split one has about one in each group, since the sweep merges the others into the record in
-//! the group's first slot.
+//! The counts of a table's items and bytes, and of those of its indexes. They are a sharded counter: a table may have a
+//! record of counts in each slot (range of key hashes), and the totals are the sum of those records, modulo 2^64. So a
+//! job (a request that runs at the leader) may add to whichever record it can write without waiting for a lock or
+//! another Raft group. An unsplit bucket has one such record for a table. A bucket that is split over several groups
+//! has about one in each, since background work (`sweep::counts`) merges the others into the record in the group's
+//! first slot.
 
 use std::collections::BTreeMap;
 
@@ -90,7 +92,8 @@ impl Bucket {
     }
 
     /// Reads the record of counts that a job should add to when it writes the record `name`. That is the one in the
-    /// group's first slot if the job can reach it, and otherwise the one in the slot of `name`.
+    /// group's first slot if the job can write there without waiting for a lock, and otherwise the one in the slot of
+    /// `name`.
     pub(crate) async fn counts_near(&self, table: TableNumber, name: &[u8]) -> CountsRecord {
         let first = self.tx.slots().first;
         let name = names::counts(

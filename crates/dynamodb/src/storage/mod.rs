@@ -1,4 +1,5 @@
-//! How tables are stored in the tables' bucket: the names of records, schemas and counts, and a job's access to them.
+//! How DynamoDB tables are stored in the one bucket that holds them all: the names of records, schemas and counts, and
+//! a job's access to them.
 
 pub(crate) mod bucket;
 pub(crate) mod counts;

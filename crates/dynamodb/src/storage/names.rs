@@ -1,9 +1,10 @@
-//! The names of the records in the tables' bucket, as drawn in `docs/internals/dynamodb.md`. Numbers are big-endian.
+//! The names of the records in the bucket of all DynamoDB tables, as drawn in `docs/internals/dynamodb.md`. Numbers are
+//! big-endian.
 //!
 //! A name begins with the number of a table or global index (2 bytes), a *space* that tells the kind of record (1), and
 //! the first bytes of the hash of a partition key (5). The top 14 bits of that hash prefix are the *slot*. All records
-//! that a write of an item touches have the item's slot, except for global index entries and counts. So a group can
-//! take over a range of slots without renaming any record. Every group has a copy of the spaces in
+//! that a write of an item touches have the item's slot, except for global index entries and counts. So a Raft group
+//! can take over a range of slots without renaming any record. Every group has a copy of the spaces in
 //! [`torc_txn::names::SHARED_SPACES`].
 
 use std::hash::Hasher;

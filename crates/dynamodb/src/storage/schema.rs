@@ -20,13 +20,15 @@ use crate::value::{Item, Scalar, Value};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Table {
     pub name: String,
+    /// The id with which the names of the table's records begin.
     pub number: TableNumber,
     /// The number that the table was created with, if it has been restored since. The names of its index entries derive
     /// from that number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_number: Option<TableNumber>,
     /// The key of the hash function, so that no fixed list of partition keys crowds one slot in every table. A later
-    /// table of this name gets the same salt, so a retry still finds the record of its first attempt.
+    /// table of this name gets the same salt, so a retried write still finds its stored reply, whose name derives from
+    /// the hash of the item's key.
     pub salt: u64,
     /// One attribute in the partition key, and at most one in the sort key.
     pub keys: Keys,
@@ -66,6 +68,7 @@ pub(crate) struct Index {
     pub is_backfilling: bool,
 }
 
+/// Whether an index is local or global. A global index has a number of its own, like a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Scope {
     /// A local index, with its position among the table's local indexes.

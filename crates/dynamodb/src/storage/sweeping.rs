@@ -1,4 +1,5 @@
-//! What all kinds of background work share: the bounds of a turn, and reads that a damaged record does not abort.
+//! What all kinds of the leader's background work (the *sweep*) share: the limits of a *turn*, which is the bounded
+//! amount of one kind of work that is done at a time, and reads that a damaged record does not abort.
 
 use std::rc::Rc;
 
@@ -40,7 +41,7 @@ pub(crate) async fn table_of(bucket: &Bucket, number: TableNumber) -> Result<Opt
     record.map(|record| bucket.decode_schema(name, &record)).transpose()
 }
 
-/// Reads the table's record of counts in the group's first slot.
+/// Reads the table's record of counts in the first slot (range of key hashes) that this Raft group owns.
 pub(crate) async fn counts_of(bucket: &Bucket, table: &Table) -> Result<Counts> {
     match peek(bucket, &names::counts(table.number, Slot(bucket.tx.slots().first))).await {
         Some(record) => Counts::decode(&record).ok_or_else(damaged),

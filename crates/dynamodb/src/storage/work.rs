@@ -1,6 +1,6 @@
-//! Counts a job's work, in estimated nanoseconds. The count decides when the job yields to the node's other work, when
-//! a page or a batch ends, and when a request is refused because it would hold up all tables for too long. The
-//! estimates depend on the data alone, so all leaders decide alike.
+//! Counts the work of a job (one request, as the leader runs it), in estimated nanoseconds. The count decides when the
+//! job yields to the node's other work, when a page or a batch ends, and when a request is refused because it would
+//! hold up all tables for too long. The estimates depend on the data alone, so all leaders decide alike.
 
 use crate::limits::JOB_WORK_MAX;
 use crate::protocol::error::Result;
@@ -11,13 +11,13 @@ use crate::value::{Item, StoredItem, item_weight};
 
 /// The cost of building and dropping one value. Each of its bytes costs one more nanosecond.
 const BUILT_VALUE_NS: usize = 128;
-/// The cost of skipping over a stored byte, which may be a whole value.
+/// The cost of passing over one byte of an encoded item without building values. A single byte may be a whole value.
 pub(crate) const PASSED_BYTE_NS: usize = 4;
 /// The cost of finding a name or comparing a value, apart from its bytes.
 pub(crate) const VISIT_NS: usize = 16;
 
 impl Bucket {
-    /// Counts work, and pauses if that is due.
+    /// Adds `ns` of estimated CPU time to the job's work, and yields if the job has worked long since its last pause.
     pub(crate) async fn spend(&self, ns: usize) {
         let before = self.work();
         self.spent_ns.set(self.spent_ns.get() + ns);

@@ -125,7 +125,8 @@ impl Command for DescribeStream {
                 is_cut = true;
                 break;
             }
-            // `floor` is the first group's trim point, so it applies only to that group's open shard.
+            // `floor` is the revision up to which the first Raft group has trimmed the stream, so it applies only to
+            // that group's open shard.
             let first = shard
                 .start
                 .max(if shard.first == 0 && end.is_none() { floor } else { 0 })

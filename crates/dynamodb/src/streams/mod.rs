@@ -1,5 +1,5 @@
 //! DynamoDB Streams. A stream is a topic of the bucket's change feed, to which each write of an item appends a record.
-//! Each group has its own shard of a stream.
+//! Each Raft group of the bucket has its own shard of a stream.
 
 mod describe;
 mod iterator;

@@ -68,7 +68,7 @@ pub(super) fn records(request: &Json<'_>) -> Result<GetRecords> {
     Ok(GetRecords { iterator, limit })
 }
 
-/// A shard with the range of revisions that its group still has.
+/// A shard with the range of revisions (positions in the change feed) that its Raft group still has.
 struct OpenedShard {
     stream: Stream,
     shard: Shard,
@@ -76,7 +76,8 @@ struct OpenedShard {
     floor: u64,
     /// The shard's last revision, if a split has closed it.
     end: Option<u64>,
-    /// The floor of its topic, which the group's earlier and later shards share.
+    /// The revision up to which the stream's topic in the change feed is trimmed. The group's earlier and later shards
+    /// share that topic.
     topic_floor: u64,
 }
 

@@ -1,5 +1,5 @@
-//! Shards. A shard is what one group appends to a stream between two splits, so the shards follow from the bucket's
-//! splits alone. A split closes the parent's shard, and begins one in each half.
+//! Shards. A shard is what one Raft group appends to a stream between two splits (`Fork`s) of that group, so the shards
+//! follow from the bucket's splits alone. A split closes the parent's shard, and begins one in each half.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,10 @@ use crate::streams::stream::Stream;
 pub(super) struct Shard {
     /// The revision after which the shard's records begin.
     pub start: u64,
-    /// The first slot of the shard's group.
+    /// The first of the slots (ranges of key hashes) that the shard's group owns, which identifies the group.
     pub first: u16,
-    /// When the split that began the shard was made, if that split [is dated](Fork::is_dated).
+    /// When the split that began the shard was made, if that split [is dated](Fork::is_dated), which means that shard
+    /// ids include its time. A split is undated if a node of release 0.3.0 may have handed out ids without the time.
     began_ms: Option<u64>,
 }
 

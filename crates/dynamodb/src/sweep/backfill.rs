@@ -2,7 +2,7 @@
 //! Writes maintain those from the change on, so it does not matter on which side of the cursor they fall.
 //!
 //! A damaged item may yet be repaired, and would then be missing from the index. So a backfill waits before it skips
-//! one.
+//! one; `skips_damage` is true once it has waited long enough.
 
 use torc_txn::Name;
 
@@ -17,7 +17,7 @@ use crate::sweep::tasks::StepOutcome;
 use crate::ttl;
 use crate::value::{Item, StoredItem};
 
-/// A backfill waits while more than this many of its entries are queued.
+/// A backfill waits while more than this many of its entries are queued for delivery (`indexes::queues`).
 const QUEUED_MAX: usize = 512;
 
 /// The next items of a table, or entries of a global index.
@@ -27,6 +27,7 @@ pub(super) struct ItemPage {
     pub outcome: StepOutcome,
 }
 
+/// Backfills the global index with this number for one page of items, from the name `from` on.
 pub(super) async fn index(bucket: &Bucket, number: TableNumber, from: &[u8], skips_damage: bool) -> StepOutcome {
     let table = match table_of(bucket, number).await {
         Ok(Some(table)) => table,
@@ -66,6 +67,7 @@ pub(super) async fn index(bucket: &Bucket, number: TableNumber, from: &[u8], ski
     outcome
 }
 
+/// Updates the expiry records of one page of the table's items, from the name `from` on.
 pub(super) async fn expiries(bucket: &Bucket, number: TableNumber, from: &[u8], skips_damage: bool) -> StepOutcome {
     let table = match table_of(bucket, number).await {
         Ok(Some(table)) if table.number == number => table,

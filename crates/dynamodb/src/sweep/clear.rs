@@ -11,6 +11,8 @@ use crate::sweep::tasks::{StepOutcome, TaskProgress};
 use crate::ttl;
 use crate::value::StoredItem;
 
+/// Deletes the next page of the records whose names begin with `number`, the id of the table or index. It stops before
+/// `STAMP`, a record of the database's own that has the highest name.
 pub(super) async fn page_of(bucket: &Bucket, number: TableNumber, progress: &TaskProgress) -> StepOutcome {
     let Bounds { start, end } = names::bounds(&number.0.to_be_bytes());
     let start = start.max(Name::copy_from_slice(&progress.from));
@@ -21,7 +23,7 @@ pub(super) async fn page_of(bucket: &Bucket, number: TableNumber, progress: &Tas
             return StepOutcome::More(name);
         }
         bytes += name.len() + record.len();
-        // A damaged item's expiry record stays until it is due; the sweep then finds no item and deletes it.
+        // A damaged item's expiry record stays until it is due; `sweep::expiry` then finds no item and deletes it.
         if !progress.ttl_attributes.is_empty() && name.starts_with(&items) {
             let item = bucket.decode(&StoredItem(record)).await.unwrap_or_default();
             ttl::forget(bucket, &progress.ttl_attributes, &name, &item);

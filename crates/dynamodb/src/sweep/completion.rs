@@ -1,5 +1,6 @@
-//! Ends a background task in a split bucket. Each group that has done its part reports its slots again and again, and
-//! the report that covers the last missing slots ends the task in all groups.
+//! Ends a background task in a bucket that is split over several Raft groups. Each group that has done its part reports
+//! its slots (the range of key hashes that it owns) again and again, and the report that covers the last missing slots
+//! ends the task in all groups.
 //!
 //! ```text
 //! SYSTEM | 'Y' | prefix 0 | number (2) | kind (1)      the task's id and the ranges of slots that are done, as JSON
@@ -21,6 +22,7 @@ use crate::sweep::tasks::{BackgroundTask, TaskProgress};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CompletionReport {
     pub(super) task: BackgroundTask,
+    /// The id of this run of the task. A report for another run is ignored.
     pub(super) id: Option<u64>,
     pub(super) slots: SlotRange,
 }
@@ -46,7 +48,7 @@ impl Completion {
 }
 
 impl Command for CompletionReport {
-    /// Only the sweep sends this, so it needs no grants.
+    /// Only the leader's background work (the sweep) sends this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
         Vec::new()
     }

@@ -1,6 +1,7 @@
-//! The sweep's work on counts. In a split bucket it merges each table's records of counts into the one in the group's
-//! first slot. In an unsplit bucket it reports the size of the tables that have been written, so that the bucket is
-//! split in time.
+//! Background work on the counts of tables' items and bytes. A table may have a record of counts in each slot (range of
+//! key hashes). In a bucket that is split over several Raft groups, this merges a group's records of each table into
+//! the one in its first slot. In an unsplit bucket it reports the size of the tables that have been written, so that
+//! the bucket is split in time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -30,8 +31,8 @@ pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
     let records = &mut written.borrow_mut().records;
     let is_stray = record.is_some() && Slot::of(name).0 != bucket.tx.slots().first;
     if records.len() < WRITTEN_MAX && (is_stray || !is_split) {
-        // A split bucket keeps no slice of the write: one from a cross-group transaction could keep a whole job in
-        // memory.
+        // In a split bucket the name is copied and the value is not kept: a slice of a write from a cross-group
+        // transaction could keep a whole job in memory.
         let record = record.filter(|_| !is_split).cloned();
         records.insert(
             if is_split {

@@ -1,4 +1,5 @@
-//! Deletes expired items. It visits only the slots in which the [`ExpirySchedule`] says that something is due.
+//! Deletes expired items. It visits only the slots (ranges of key hashes) in which the [`ExpirySchedule`] says that
+//! something is due. An item with a TTL has an *expiry record*, whose name sorts by the second in which it expires.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -57,6 +58,7 @@ pub(super) async fn turn(bucket: &Bucket) -> bool {
     is_searching || schedule.borrow().is_due(turn.now)
 }
 
+/// One bounded run of deletions, with the budget that it has left and the schemas that it has read.
 struct Turn<'a> {
     bucket: &'a Bucket,
     schedule: &'a RefCell<ExpirySchedule>,
@@ -103,7 +105,7 @@ impl Turn<'_> {
         self.records_left = self.records_left.min(records_left - 1);
         let next = next?;
         let Expiry { second, item } = ttl::parse_record_name(&next)?;
-        // Item names can be long, so the position keeps one only if its second is due and may be partly done.
+        // Item names can be long, so the cursor keeps the item's name only if its second is due and may be partly done.
         let item = if second <= self.now { item } else { &[] };
         let item = Name::copy_from_slice(item);
         Some(ExpiryCursor { second, item })

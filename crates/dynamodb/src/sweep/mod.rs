@@ -1,7 +1,7 @@
-//! The sweep does the background work of the tables' bucket: it deletes expired items and stored replies, runs
-//! background tasks, delivers queued index entries, and merges counts. The leader runs it in *pieces* between jobs.
-//! Each piece gives each kind of work a bounded *turn*, and reads nothing while nothing is due. In a split bucket each
-//! group sweeps its own slots, and skips locked ones.
+//! The sweep does the background work of the bucket that holds all DynamoDB tables: it deletes expired items and stored
+//! replies, runs background tasks, delivers queued index entries, and merges counts. The leader runs it in *pieces*
+//! between jobs (requests). Each piece gives each kind of work a bounded *turn*, and reads nothing while nothing is
+//! due. In a split bucket each Raft group sweeps its own slots (ranges of key hashes), and skips locked ones.
 //!
 //! An abort may end a piece at any read. So work is made permanent with `Tx::settle` before it counts as done in
 //! memory. Aborted work is postponed for a while, so that what aborts every time does not hold up the rest.
@@ -64,7 +64,7 @@ pub(crate) async fn run_piece(bucket: &Bucket, submit: impl Fn(Request)) -> bool
 
 /// Implements [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep directly of the expiry
 /// records, tasks and replies that it writes, so those matter here only if they come from a cross-group transaction or
-/// a split.
+/// a split (`are_adopted`).
 pub(crate) fn on_writes(bucket: &Bucket, writes: &[Write], are_adopted: bool) -> bool {
     let mut is_due = false;
     for (name, record) in writes {

@@ -1,7 +1,8 @@
-//! The background task that follows a rescue of a split bucket. The groups agree on the schemas again, but a group's
-//! other records may be older than those, and than the records of other groups. So each group goes through all its
-//! records. It deletes those that have no owner, gives items their expiry records and global index entries, and has its
-//! entries checked against their items.
+//! The background task that follows a *rescue* in a bucket that is split over several Raft groups: the forced restart
+//! of a group that lost its majority, which may lose writes. The groups agree on the schemas again, but a group's other
+//! records may be older than the schemas, and than the records of other groups. So each group goes through all its
+//! records. It deletes those that belong to no table or index, gives items their expiry records and global index
+//! entries, and queues its index entries to be checked against their items.
 
 use torc_txn::feed::Topic;
 use torc_txn::names::STAMP;
@@ -19,6 +20,8 @@ use crate::sweep::clear;
 use crate::sweep::tasks::{StepOutcome, TaskProgress};
 use crate::ttl;
 
+/// Repairs one page of records, from the name `from` on. With `skips_damage`, damaged records are passed over instead
+/// of waited for.
 pub(super) async fn page_of(bucket: &Bucket, from: &[u8], skips_damage: bool) -> StepOutcome {
     let start = names::bounds(&names::space(SYSTEM, names::COMPLETIONS)).start;
     let first = page(bucket, start.max(Name::copy_from_slice(from)), STAMP, 1).await;
@@ -48,6 +51,7 @@ async fn of_system(bucket: &Bucket, name: &Name) -> StepOutcome {
     StepOutcome::More(names::after(name))
 }
 
+/// Repairs one page of the records of the table or global index that has this number (its id in record names).
 async fn of_number(bucket: &Bucket, number: TableNumber, from: &Name, skips_damage: bool) -> StepOutcome {
     if peek(bucket, &names::owner(number)).await.is_none() && !active(Mutant::RepairKeepsOrphans) {
         if may_be_used(bucket, number).await {
@@ -65,13 +69,13 @@ async fn of_number(bucket: &Bucket, number: TableNumber, from: &Name, skips_dama
             entries(bucket, &table, number, from, skips_damage).await
         }
         Err(_) if !skips_damage => StepOutcome::Damaged(None),
-        // The number is being cleared, or staged by a restore.
+        // The number's records are being deleted, or belong to a table that a restore has not made visible yet.
         Ok(_) | Err(_) => StepOutcome::Done,
     }
 }
 
-/// True if some schema may use the number. A table still works without its owner record, which damage may have taken,
-/// and a damaged schema may use any number.
+/// True if some schema may use the number. A table still works if damage has taken its owner record (which maps the
+/// number to the table's name), and a damaged schema may use any number.
 async fn may_be_used(bucket: &Bucket, number: TableNumber) -> bool {
     let Bounds { start, end } = names::bounds(&names::space(SYSTEM, names::SCHEMAS));
     let mut schemas = Walk::new(start, end, 100);

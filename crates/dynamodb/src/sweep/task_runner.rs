@@ -1,5 +1,6 @@
-//! Gives the background tasks their turns. A turn picks the next task that is due, does one page of its work, and
-//! stores its cursor. A new leader first searches for the tasks that earlier leaders have left.
+//! Gives the background tasks (backfills, deletion of dropped tables, repair) their turns. A turn picks the next task
+//! that is due, does one page of its work, and stores its cursor. A new leader first searches for the tasks that
+//! earlier leaders have left.
 
 use std::cell::RefCell;
 
@@ -14,7 +15,7 @@ use crate::sweep::completion::CompletionReport;
 use crate::sweep::tasks::{BackgroundTask, Delay, StepOutcome, TaskKind, TaskProgress, TaskSchedule, is_live};
 use crate::sweep::{backfill, clear, repair};
 
-/// The longest pause between two reports of a group, in milliseconds.
+/// The longest pause between a Raft group's repeated reports that its part of a task is done, in milliseconds.
 const REPORT_MS_MAX: u64 = 10_000;
 
 /// Works on the next task that is due. Returns true if more is due at once.
@@ -75,6 +76,8 @@ async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
     !schedule.is_complete
 }
 
+/// Does one page of a task. With `skips_damage`, the task passes over damaged records instead of waiting for their
+/// repair.
 async fn work(
     bucket: &Bucket,
     task: BackgroundTask,

@@ -1,6 +1,6 @@
 //! Background tasks: long work on the records of one table or global index, or of the whole bucket. Each task has a
 //! record with its cursor, which changes atomically with the work, so any leader continues where the last one stopped.
-//! In a split bucket every group has the record, with a cursor of its own.
+//! If the bucket is split over several Raft groups, each has the record, with a cursor of its own.
 //!
 //! ```text
 //! SYSTEM | 'W' | prefix 0 | number (2) | kind (1)      JSON
@@ -34,12 +34,14 @@ pub(super) enum TaskKind {
     Index = b'I',
     /// Gives a table's items the expiry records that its schema calls for, and no others.
     Expiries = b'X',
-    /// After a rescue, brings all records of the bucket in line with the schemas, and the indexes with their tables.
+    /// After a rescue (the forced restart of a group that lost its majority, which may lose writes), brings all records
+    /// of the bucket in line with the schemas, and the indexes with their tables.
     Repair = b'R',
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct BackgroundTask {
+    /// The id of the table or global index that the task works on; `SYSTEM` for a repair.
     pub number: TableNumber,
     pub kind: TaskKind,
 }
@@ -79,18 +81,22 @@ pub(super) enum StepOutcome {
 #[derive(Default)]
 pub(super) struct TaskSchedule {
     pub tasks: BTreeMap<BackgroundTask, Delay>,
+    /// The task that had the last turn.
     pub last: Option<BackgroundTask>,
     /// The name at which a new leader's search for tasks continues; empty at first.
     pub search_from: Name,
+    /// True once that search has found all tasks.
     pub is_complete: bool,
     pub search_due_ms: u64,
 }
 
+/// When a task is next worked on.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Delay {
     pub due_ms: u64,
+    /// Since when the task has waited for the repair of a damaged record.
     pub damaged_since_ms: Option<u64>,
-    /// The pause after the last report.
+    /// The pause after this group's last report that its part is done. It doubles with each repeat, up to a limit.
     pub report_ms: u64,
 }
 
@@ -195,8 +201,9 @@ pub(super) fn on_record(bucket: &Bucket, name: &[u8]) {
 }
 
 /// Implements [`Language::on_rescue`](torc_txn::Language::on_rescue): adds the repair task, and restarts every task
-/// under an id that no report has had. A task's cursor is valid for only one group, and a group that has reported may
-/// have lost its work.
+/// under a new id, so that earlier reports of completion don't count. `shared` holds records of which every group is
+/// about to get a copy. A task's cursor is valid for only one group, and a group that has reported may have lost its
+/// work.
 pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
     shared.insert(BackgroundTask::REPAIR.name(), Bytes::new());
     let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::TASKS));
@@ -214,8 +221,8 @@ pub(crate) fn on_rescue(shared: &mut BTreeMap<Name, Bytes>, id: u64) {
     }
 }
 
-/// True if a table uses the number. After a rescue, reconciling may take a schema from one group, and the task that
-/// clears its table from another; the schema then wins.
+/// True if a table uses the number. When the groups' shared records are merged after a rescue, a schema may come from
+/// one group, and the task that clears its table from another. The table is then kept.
 pub(super) async fn is_live(bucket: &Bucket, number: TableNumber) -> bool {
     matches!(table_of(bucket, number).await, Ok(Some(table)) if table.uses(number))
 }

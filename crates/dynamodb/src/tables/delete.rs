@@ -63,7 +63,7 @@ pub(super) async fn remove(bucket: &Bucket, table: &mut Table) -> Result<()> {
     streams::disable(bucket, table).await
 }
 
-/// The tables whose DeleteTable was aborted while it read their settings and counts.
+/// The tables whose DeleteTable was aborted while it read their settings and counts. The next try skips those reads.
 #[derive(Default)]
 struct Unread(RefCell<BTreeSet<TableNumber>>);
 

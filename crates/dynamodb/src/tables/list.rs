@@ -108,8 +108,8 @@ impl Command for Inventory {
         let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
         while let Some((name, record)) = listing.next(bucket).await? {
             let table = bucket.decode_schema(&name, &record)?;
-            // Counts are omitted once the job has used up its work, since a split bucket has to ask every group for
-            // each table.
+            // Counts are omitted once the request has used up its budget of work, since a split bucket has to ask every
+            // Raft group for each table.
             let counts = if bucket.check_work().is_ok() {
                 Some(bucket.counts(&table).await)
             } else {

@@ -1,5 +1,5 @@
 //! Operations on tables. Each is one job, and is complete when it is answered. Work that takes longer, such as a
-//! backfill, is left to the sweep as a background task.
+//! backfill, is left to a background task (`sweep::tasks`).
 
 mod create;
 mod definition;

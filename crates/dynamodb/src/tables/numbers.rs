@@ -1,5 +1,6 @@
-//! Allocates the numbers of tables and global indexes. A number is taken while it has an *owner* record, which holds
-//! the name of its table. The sweep deletes that record last, so a new table never finds the records of an old one.
+//! Allocates the numbers of tables and global indexes: the ids with which the names of their records begin. A number is
+//! taken while it has an *owner* record, which holds the name of its table. The background task that deletes a dropped
+//! table deletes that record last, so a new table never finds the records of an old one.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,8 @@ struct Allocator {
     /// The number to try next. Numbers are allocated round-robin, so that a new table seldom scans the tombstones of an
     /// old one.
     next: u16,
-    /// A random value, drawn when the first table is created. The salts of all tables derive from it.
+    /// A random value, drawn when the first table is created. The salts (keys of the hash function) of all tables
+    /// derive from it.
     salt: u64,
 }
 

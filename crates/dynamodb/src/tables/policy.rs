@@ -1,4 +1,4 @@
-//! Resource policies. Torc enforces none, so only a lenient caller may store one.
+//! Resource policies. Torc enforces none, so one may be stored only with the setting `dynamodb.lenient`.
 
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

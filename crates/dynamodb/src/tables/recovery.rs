@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::protocol::reply::{Reply, date};
 
-/// Point-in-time recovery, as a lenient caller has asked for it.
+/// Point-in-time recovery, as a caller has asked for it. That is accepted only with the setting `dynamodb.lenient`.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Recovery {
     pub since_ms: u64,

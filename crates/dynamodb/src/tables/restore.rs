@@ -1,6 +1,6 @@
-//! Restores tables from a copy of the records of another tables' bucket. Each table is *staged* under new numbers,
-//! where no request finds it. Its records are loaded unchanged but for those numbers, since the table keeps its salt
-//! and its first number. One job then installs all schemas.
+//! Restores tables from a copy of another bucket of DynamoDB tables. Each table is *staged* under new numbers (the ids
+//! that begin record names), where no request finds it. The rest of each name stays valid, since the table keeps its
+//! hash salt and `first_number`. One job then installs all schemas, which makes the tables visible.
 //!
 //! ```text
 //! SYSTEM | 'R' | prefix 0                        the restore's number and stage, as JSON
@@ -33,7 +33,7 @@ use crate::tables::definition::check_schema;
 use crate::tables::settings::Settings;
 use crate::tables::{delete, messages, numbers};
 
-/// The schemas among the records of a tables' bucket, by table name.
+/// The schemas among the records of a bucket of DynamoDB tables, by table name.
 #[derive(Clone, Debug, Default)]
 pub struct Schemas(pub BTreeMap<String, Bytes>);
 
@@ -54,11 +54,13 @@ pub enum RestoreStep {
         name: String,
         replaces: bool,
     },
-    /// Writes records of staged tables, with the stages of [`Loader`](torc_txn::feed::Loader).
+    /// Writes records of staged tables. `stage` orders the batches of a [`Loader`](torc_txn::feed::Loader): a late
+    /// batch, whose stage is below the last one loaded, is ignored.
     Load {
         stage: u64,
         writes: Vec<u8>,
     },
+    /// Makes the staged tables visible.
     Install,
     /// Drops the tables that are staged and not installed.
     Discard,
@@ -71,6 +73,7 @@ struct RestoreProgress {
     stage: u64,
 }
 
+/// A staged table or global index, with its new number. `table` is `None` for an index.
 #[derive(Serialize, Deserialize)]
 struct Staged {
     number: TableNumber,
@@ -277,7 +280,8 @@ async fn all_staged(bucket: &Bucket) -> Result<Vec<(Name, Staged)>> {
     let (mut walk, mut all) = (Walk::new(names::after(&name_of(None)), end, 100), Vec::new());
     while let Some((name, record)) = walk.next(&bucket.tx).await {
         let staged: Staged = serde_json::from_slice(&record).map_err(|_| damaged())?;
-        // Only the first group has these records, and its rescue may have lost that they were installed or discarded.
+        // Only the first Raft group has these records. A rescue (its forced restart after losing its majority) may have
+        // brought back some that were already installed or discarded.
         if bucket.tx.is_split() && !numbers::is_staged(bucket, staged.number).await? {
             bucket.tx.delete(name);
         } else {

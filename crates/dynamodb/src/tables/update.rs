@@ -1,5 +1,5 @@
-//! UpdateTable. All changes are in effect as soon as the request is answered, but a new index is `CREATING` until the
-//! sweep has backfilled it. The answer itself says `UPDATING` where AWS's does.
+//! UpdateTable. All changes are in effect as soon as the request is answered, but a new index is `CREATING` until a
+//! background task has backfilled it. The answer itself says `UPDATING` where AWS's does.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! UpdateContinuousBackups. It has no effect, so only a lenient caller may enable point-in-time recovery.
+//! UpdateContinuousBackups. It has no effect, so point-in-time recovery may be enabled only with the setting
+//! `dynamodb.lenient`.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! The names of expiry records, which order the items of each slot by the second in which they expire.
+//! The names of expiry records, which order the items of each slot (range of key hashes) by the second in which they
+//! expire.
 //!
 //! ```text
 //! SYSTEM | 'D' | the item's slot, as a prefix | second since 1970 (8) | the item's name      no value

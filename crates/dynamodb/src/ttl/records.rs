@@ -1,5 +1,5 @@
-//! Writes and deletes expiry records. Each item with a date in its table's TTL attribute has one, by which the sweep
-//! finds it.
+//! Writes and deletes expiry records. Each item with a date in its table's TTL attribute has one, by which the leader's
+//! background work (`sweep::expiry`) finds the item once it has expired.
 
 use bytes::Bytes;
 use torc_txn::Name;
@@ -35,6 +35,7 @@ pub(crate) fn forget<'a>(bucket: &Bucket, attributes: impl IntoIterator<Item = &
     }
 }
 
+/// Writes the item's expiry record, if it has a date in the table's TTL attribute.
 pub(crate) fn remember(bucket: &Bucket, table: &Table, name: &Name, item: &Item) {
     if let Some(second) = table.ttl.as_ref().and_then(|attribute| second_of(item, attribute)) {
         bucket.tx.put(record_name(Slot::of(name), second, name), Bytes::new());

@@ -1,5 +1,7 @@
-//! The leader's memory of where each slot's first expiry record may be. With it the sweep reads only the slots in which
-//! something is due, and does not scan the same tombstones twice.
+//! The leader's memory of where each slot's first expiry record may be. A slot is a range of key hashes, and its expiry
+//! records list its items by the second in which they expire. With this schedule the deletion of expired items (the
+//! sweep, which works in bounded turns) reads only the slots in which something is due, and does not scan the same
+//! tombstones twice.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,11 +53,12 @@ pub(crate) struct ExpirySchedule {
     /// The expiry records written since the last turn. The next turn handles that many more, to keep up with the
     /// writers.
     pub added: u32,
-    /// Since when each turn has left records that are due, in the group's time.
+    /// Since when the sweep has been behind, in the Raft group's time: every turn since has left due records unhandled.
     behind_since_ms: Option<u64>,
 }
 
 impl ExpirySchedule {
+    /// Lowers the slot's position to `position`, unless it is at or below that already.
     pub(crate) fn note(&mut self, slot: Slot, position: ExpiryCursor) {
         if self.firsts.get(&slot).is_some_and(|first| *first <= position) {
             return;
@@ -87,6 +90,7 @@ impl ExpirySchedule {
         Some(lag_ms.min(context.time_ms.saturating_sub(since_ms)))
     }
 
+    /// Takes the slot that has been due longest out of the schedule. `now` is in seconds since 1970.
     pub(crate) fn visit(&mut self, now: u64) -> Option<(Slot, ExpiryCursor)> {
         let (second, slot) = self.is_due(now).then(|| self.queue.pop_first())??;
         self.visiting = Some((slot, second));
@@ -99,6 +103,7 @@ impl ExpirySchedule {
         self.retry_ms = Some(self.retry_ms.unwrap_or(u64::MAX).min(until_ms));
     }
 
+    /// Postpones the slot of an aborted turn, and puts the postponed slots back once their retry is due.
     pub(crate) fn recover(&mut self, now_ms: u64) {
         if let Some((slot, second)) = self.visiting.take() {
             self.postpone(slot, second, now_ms + RETRY_MS);
