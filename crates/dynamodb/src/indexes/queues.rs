@@ -1,7 +1,7 @@
 //! Keeps global indexes up to date in a split bucket. If an entry's slot (range of key hashes) is locked or in another
-//! group, a write queues the entry's name in the item's slot. A *delivery* locks both slots, and derives the entry from
-//! the item as it is then. So deliveries need no order and can be repeated, and a split moves the queue with the items.
-//! `sweep::repair` also queues in the entry's slot, with the two slots swapped in the name.
+//! Raft group, a write queues the entry's name in the item's slot. A *delivery* locks both slots, and derives the entry
+//! from the item as it is then. So deliveries need no order and can be repeated, and a split moves the queue with the
+//! items. `sweep::repair` also queues in the entry's slot, with the two slots swapped in the name.
 //!
 //! ```text
 //! index | 'Q', or 'P' for a backfill | the item's slot, as a prefix | the entry's slot (2) | id (16)      both names
