@@ -1,8 +1,8 @@
 //! Eviction: a bucket above its size deletes keys before each job that may write, by one of Redis's policies.
 //!
-//! Heads are stored in the order of their hashes, so the next few are a fair sample. The policy picks the victims from
-//! that sample. A key's revision tells when it was written. Reads are known only to the leader, and only for recently
-//! used keys.
+//! Heads, the keys' main records, are stored in the order of their hashes, so the next few are a fair sample. The
+//! policy picks the victims from that sample. A key's revision tells when it was written. Reads are known only to the
+//! leader, and only for recently used keys.
 //!
 //! Each group of a split bucket keeps to its share of the size by itself. It evicts no key whose slot is locked.
 
@@ -24,7 +24,8 @@ use crate::tx::walk::Walk;
 const SAMPLES_PER_KEY: u64 = 5;
 const SAMPLE_KEYS_MIN: u64 = 16;
 const SAMPLE_KEYS_MAX: u64 = 500;
-/// What a writer may spend on sweeping trimmed elements, before it evicts a collection instead.
+/// What a writer may spend on sweeping trimmed elements (cut off a collection, but still stored), before it evicts a
+/// collection instead.
 const SWEEP_BUDGET: Budget = Budget {
     work: 5 * PIPELINE_WORK,
     written_bytes: 2 * PIPELINE_BYTES,
@@ -109,7 +110,8 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
         }
         // The sweep of a sorted set frees so little at a time that large writes would outrun it.
         let is_sweep_slow = tx.state().write_set.trims_work >= trims_work_max;
-        // The elements of deleted keys and trimmed ones count until they are swept.
+        // The elements of deleted keys and trimmed ones count until they are swept. A *note* is a stored reminder for
+        // the sweep to delete such elements.
         if has_notes(tx) && !is_sweep_slow {
             if follow_notes_now(tx).await {
                 continue;

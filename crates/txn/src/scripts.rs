@@ -108,8 +108,8 @@ impl Script {
     /// Reads a script in order to copy it to another group.
     pub(crate) async fn read(tx: &Tx, sha: Bytes) -> Option<Self> {
         let (shelf, text) = find(tx, &sha).await?;
-        // A rescue may have lost a flush that other groups have. It has raised the revisions above that flush's, so
-        // they accept the copy.
+        // A rescue (the refounding of a group that has lost its majority) may have lost a flush that other groups have.
+        // The rescue has raised the revisions above that flush's, so they accept the copy.
         let flushed = last_flush(tx).await.max(tx.state().revision_min());
         Some(Self {
             sha,

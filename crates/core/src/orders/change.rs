@@ -1,7 +1,9 @@
-//! Orders that change members, buckets or users. Their command names the state for which it was built, and is refused
-//! as stale if another decision comes first. The order then decides whether the command is built again.
+//! Operators' requests (*orders*) that change members, buckets or users through the cluster's Raft group. Their command
+//! names the state for which it was built, and is refused as stale if another decision comes first. The order then
+//! decides whether the command is built again.
 //!
-//! The driver builds the command, since that may take a plan, which must stay off the node's thread.
+//! The *driver*, the server or the simulator, builds the command, since that may mean planning partition moves, which
+//! must stay off the node's thread.
 
 use crate::access;
 use crate::base::mutants::{Mutant, active};

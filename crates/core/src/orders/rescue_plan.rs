@@ -1,5 +1,6 @@
 //! The plan of a rescue, which its operator must agree to: the members that are lost, and the groups of consistent
-//! buckets that have stopped.
+//! buckets that have stopped. A *rescue* founds a Raft group anew from its survivors after it has lost its majority for
+//! good.
 
 use std::sync::Arc;
 

@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Command, LinkSecurity, Refusal, Unready};
 pub enum NoSecuring {
     /// The cluster is secured already, or has changed since the operator looked.
     Refused(Refusal),
-    /// This member is not ready for secrets.
+    /// This member is not ready to be sent the cluster's secrets.
     Unready(NodeId, Unready),
 }
 

@@ -35,11 +35,12 @@ pub(crate) struct Boots {
     settled: bool,
     /// The write of `settling` waits until this node knows what was collected since the state that its disk holds.
     learning: bool,
-    /// This node keeps asking for GC generations, although it holds nothing that could be older.
+    /// This node keeps asking its peers for their GC generations, although it holds no record that could be older than
+    /// what they have collected.
     asks_generations: bool,
     /// What the last clean stop wrote, while its actor epoch may still resume.
     marker: Option<CleanMarker>,
-    /// Peers for whom the marker's boot was the last one.
+    /// The peers that have confirmed that the cleanly stopped boot of `marker` is the last one that they had seen.
     confirmed: BTreeSet<NodeId>,
     /// The peers that may confirm the marker's boot: those in the disk's ring. Every boot of this disk asks the same
     /// ones, whoever has joined since.
@@ -49,7 +50,7 @@ pub(crate) struct Boots {
     started: Time,
     /// What this node remembers of each peer's boots.
     peers: BTreeMap<NodeId, PeerMemory>,
-    /// Answers that wait until what they rest on is durable.
+    /// Replies to peers' greetings, each waiting until this node's record of that peer's boot is durable.
     replies: BTreeMap<Token, (NodeId, BootReply)>,
 }
 

@@ -23,14 +23,15 @@ const CHECK_AFTER_MS: u64 = 100;
 /// only costs the batching.
 pub(crate) const PROPOSAL_INTERVAL_MS: u64 = 500;
 /// The interval once no more steps are coming that could share the entry, in milliseconds. The last partitions of a
-/// move have six steps before them.
+/// move still have six steps to go.
 const LAST_STEPS_INTERVAL_MS: u64 = 50;
-/// Client traffic is at least this many requests between two housekeepings, half a second apart.
+/// The node counts as having client traffic if it takes part in at least this many requests between two housekeepings,
+/// half a second apart.
 const BUSY_REQUESTS_MIN: u64 = 25;
 /// A proposal that is not decided after this many milliseconds counts as lost.
 const LOST_MS: u64 = 1_000;
 
-/// True if this replica must read the data of one that leaves without a successor.
+/// True if this replica must read the data of a replica that leaves without being replaced.
 #[must_use]
 pub(crate) fn inherits(node: NodeId, part: &Part) -> bool {
     let shrinks = |change: Change| change.stage == Stage::Joining && change.target.is_none();
@@ -57,7 +58,7 @@ pub(crate) fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster)
     }
     let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Target;
     let Some(change) = part.change.filter(|_| !is_second) else {
-        // Replicas go without a successor when all targets have come.
+        // A replica that is not replaced leaves only after all new replicas have joined.
         let is_own = |(at, next): &(usize, Move)| next.target == Some(node) || (*at == 0 && next.target.is_none());
         part.goal.as_ref().filter(|goal| goal.contains(&node))?;
         let (_, Move { source, target, .. }) = cluster.moves(place).into_iter().enumerate().find(is_own)?;

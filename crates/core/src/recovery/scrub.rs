@@ -27,7 +27,7 @@ use crate::site::background::{Runs, ScrubNeeds};
 const PASS_HOURS: u64 = 20;
 /// Nothing is read this soon after a boot, when recovery, rebuilds and clients need the disk, in milliseconds.
 const BOOT_PAUSE_MS: u64 = 60_000;
-/// A pass that damage calls for begins at most this often, in milliseconds.
+/// A pass that is triggered by damage found outside the scrub begins at most this often, in milliseconds.
 const CALLED_PERIOD_MS: u64 = 60_000;
 /// How often the pass's position is persisted, in milliseconds.
 const SAVE_PERIOD_MS: u64 = 30_000;
@@ -133,7 +133,7 @@ impl Scrub {
         self.due = site.now.time.plus_ms(wait_ms.max(pause_ms));
     }
 
-    /// True while an operator's run is in progress.
+    /// True while a scrub that an operator has asked for is in progress.
     #[must_use]
     pub(crate) fn is_run_going(&self) -> bool {
         self.runs.is_going()

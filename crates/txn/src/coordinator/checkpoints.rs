@@ -1,4 +1,5 @@
-//! Brings all groups to one revision without a lock, to begin a watch or to make a [`Checkpoint`].
+//! Brings all groups to one revision without a lock, to begin a watch or to make a [`Checkpoint`]. Each group of a
+//! split bucket counts its own revisions, so a watch needs a checkpoint to know where it must start to miss no change.
 //!
 //! A checkpoint takes three steps. First, all groups *close* a revision, the checkpoint's `start`: they will make no
 //! further change at or below it. Only then are they asked for their revisions, and `since` is one above the highest,
@@ -35,7 +36,7 @@ pub(crate) async fn open(link: &Link, kept_ms: u64) -> Result<Opening, AlignErro
     if link.map().ranges().count() == 1 {
         return Ok(Opening::at(all.closed));
     }
-    // The feed is new, or no longer reaches back to the last checkpoint's start.
+    // The change feed is new, or no longer reaches back to the last checkpoint's start.
     if all.latest.start < all.floor {
         all = checkpoint(link, all).await?;
     }
@@ -110,7 +111,7 @@ async fn checkpoint(link: &Link, all: GroupRevisions) -> Result<GroupRevisions, 
     Ok(all)
 }
 
-/// Raises the groups until all have closed the highest revision that one of them had.
+/// Raises the groups' revisions until all have closed the highest revision that one of them had.
 async fn close(link: &Link, mut all: GroupRevisions) -> Result<GroupRevisions, AlignError> {
     let rise = Alignment {
         revision_min: all.revision,

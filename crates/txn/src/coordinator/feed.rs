@@ -1,8 +1,10 @@
-//! Answers the feed's [`Call`]s for a split bucket, so that watchers, backups and restores know nothing of groups.
+//! Answers the change feed's [`Call`]s for a split bucket, so that watchers, backups and restores know nothing of
+//! groups.
 //!
-//! A mark is a transaction over all slots, so watchers make none. A read merges the groups' feeds by revision, and
-//! returns the revisions that all groups have closed. A cursor for pages is the first slot of a group and a name, so it
-//! stays valid across splits.
+//! A *mark*, a consistent point in the bucket's history, costs a transaction over all slots, so watchers make none. A
+//! read merges the groups' feeds by revision, and returns the revisions that all groups have *closed*: no further
+//! change will get one of them. A cursor for pages is the first slot of a group and a name, so it stays valid across
+//! splits.
 
 use std::rc::Rc;
 

@@ -1,8 +1,9 @@
-//! Makes the groups agree again after a rescue, on their [shared records](crate::participant::shared_records) and their
-//! flushes. A rescued group is *unaligned* until then: it serves no client, so no shared record changes meanwhile.
+//! A *rescue* refounds a group that has lost its majority, and may lose writes. This task then makes the groups of the
+//! bucket agree again on their [shared records](crate::participant::shared_records) and their flushes. A rescued group
+//! is *unaligned* until then: it serves no client, so no shared record changes meanwhile.
 //!
 //! Each page of the records is a transaction over all slots, and the last one aligns the groups. The records are taken
-//! from the groups with the highest stamp, the *sources*.
+//! from the groups with the highest *stamp* (the revision of their last change of a shared record), the *sources*.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,6 @@
-//! Runs a group's recovery actions: finishes transactions whose coordinators have gone silent, releases retained
-//! copies, and restores what a rescue has lost.
+//! Runs a group's recovery actions: finishes transactions whose coordinators have gone silent, deletes the copies that
+//! a parent retains after a split once its children have no need of them, and restores what was lost in a *rescue*, the
+//! refounding of a group that has lost its majority.
 
 use std::rc::Rc;
 
@@ -60,7 +61,7 @@ impl CoordinatorTask {
                 drop(link.call(group, &Request::Forget(txn)).await)
             }
             RecoveryAction::ResendCommit { txn, others } => {
-                // The action comes from the leader's memory, where a decision shows before it is committed. So confirm
+                // This action comes from the leader's memory, where a decision shows before it is committed. So confirm
                 // it first.
                 let outcome = Request::Outcome(txn);
                 if active(Mutant::TellsUnconfirmed) || link.call(group, &outcome).await == Some(Reply::Done) {

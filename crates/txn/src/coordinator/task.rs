@@ -46,13 +46,13 @@ pub struct Outgoing {
 #[derive(Debug)]
 pub enum Report {
     Call(Outgoing),
-    /// This group has no slot from this one on.
+    /// The group owns no slot from the given slot on, because it has been split. The node's map must follow.
     Narrowed(GroupNumber, u16),
     /// From now on the job may take effect (true), or it has turned out that it did not (false).
     InDoubt(bool),
     /// The replies for the client. The task may still have work to do.
     Answer(Replies),
-    /// A channel and a message.
+    /// The job has published a message: the channel, and the message.
     Published(Bytes, Bytes),
     /// The group should be split at this slot.
     Median(u16),
@@ -61,7 +61,7 @@ pub enum Report {
     /// The bucket has a size limit, and a split would leave one half with a far larger share of the bytes than of the
     /// slots.
     Uneven,
-    /// The new group serves.
+    /// The split is done: the new group serves its slots.
     Split,
 }
 

@@ -1,4 +1,5 @@
-//! Makes and ends the [claims](crate::state::group::claims) of blocking jobs that run within one group.
+//! Makes and ends the [claims](crate::state::group::claims) of blocking jobs that run within one group. A claim
+//! reserves a key for a blocked client, as of `BLPOP`, so that clients who blocked later can't take its elements.
 
 use bytes::Bytes;
 

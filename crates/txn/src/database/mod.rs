@@ -33,7 +33,8 @@ use crate::state::group::recovery_action::RecoveryAction;
 use crate::tx::changed_keys::CHANGED_KEYS_SIGNAL;
 use crate::tx::{Tx, size};
 
-/// The size limit of the cache `Database::numbers`. A lane that is dropped from it costs one read.
+/// The size limit of the cache `Database::numbers`. A lane (a caller's sequence of calls, one in flight at a time) that
+/// is dropped from it costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
 
 /// Runs the jobs of one group, for one term of its leader. The database assumes that its writes take effect, so the
@@ -58,7 +59,7 @@ struct RunningCall {
 }
 
 impl Database {
-    /// Reads nothing yet: the first job loads the root.
+    /// Reads nothing yet: the first job loads the root, the record with the bucket's counters.
     pub fn new(languages: Languages) -> Self {
         Self {
             tx: Tx::new(languages.trim_sweepers()),
@@ -114,8 +115,8 @@ impl Database {
         self.tx.state().estimated_bytes
     }
 
-    /// In a split bucket: the size of the group's keys. `None` while it is being counted, or while an orphaned range is
-    /// being deleted.
+    /// In a split bucket: the size of the group's keys. `None` while it is being counted, or while the records of slots
+    /// that have moved to another group are being deleted.
     pub fn group_bytes(&self) -> Option<u64> {
         let state = self.tx.state();
         let is_settled = state
@@ -164,8 +165,8 @@ impl Database {
         self.tx.state().trims.on_corrupt(name);
     }
 
-    /// The name of the key's head, so that the driver can prefetch it. The name depends on the root, so it is only a
-    /// guess until the first job has run.
+    /// The name of the key's head (its main record), so that the driver can prefetch it. The name depends on the root,
+    /// so it is only a guess until the first job has run.
     pub fn name_of(&self, key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
         self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)])
     }
@@ -303,7 +304,7 @@ async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
     let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
     is_more |= !eviction::make_room_in_background(&tx).await;
     // A language's background work depends on the shared records, which say for instance which items expire. After a
-    // rescue they may be out of date.
+    // rescue (the refounding of a group that has lost its majority) they may be out of date.
     if !tx.state().awaits_reconciling() {
         is_more |= languages.sweep(&tx).await;
     }

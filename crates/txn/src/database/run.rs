@@ -1,4 +1,5 @@
-//! What every job does before its language runs it: it checks for a stored answer, loads the root, and makes room.
+//! What every job does before its language runs it: it checks for the stored answer of an earlier attempt, loads the
+//! root (the record with the bucket's counters), and evicts keys if the bucket is above its size.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -37,7 +38,8 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         let has_room = Box::pin(eviction::make_room(&tx)).await;
         let mut state = tx.state();
         state.settle();
-        // Otherwise a pipeline ends after its first command, so that writers don't outrun eviction.
+        // If eviction has not made room, its work stays on the job's account. A pipeline then ends after its first
+        // command, so that writers don't outrun eviction.
         if has_room {
             (state.write_set.work, state.write_set.work_at_pause) = (0, 0);
         }
@@ -60,8 +62,8 @@ fn names_foreign_key(language: &impl Language, tx: &Tx, job: &Job) -> bool {
     is_foreign
 }
 
-/// Prepares the state for a job, and loads the root if this is the first job of the term. It settles, so an abort does
-/// not roll this back.
+/// Prepares the state for a job, and loads the root if this is the first job of the term. It ends with a new savepoint
+/// (it *settles*), so an abort does not roll this back.
 pub(crate) async fn open(tx: &Tx) -> Result<()> {
     if tx.state().stored_root.is_none() {
         let root = match tx.get(&names::ROOT).await {

@@ -1,4 +1,4 @@
-//! What the driver can ask or tell a database between jobs, about its sweep, its locks and its splits.
+//! What the driver can ask or tell a database between jobs, about its expiry sweep, its locks and its splits.
 
 use crate::database::Database;
 use crate::model::slots::SlotRange;
@@ -57,12 +57,14 @@ impl Database {
         slots.filter(|slots| !slots.is_empty())
     }
 
-    /// True while a rescue keeps the group from serving its slots.
+    /// True while the group serves no client because of a rescue (a refounding after the loss of its majority): it must
+    /// first be reconciled with the bucket's other groups.
     pub fn awaits_reconciling(&self) -> bool {
         self.tx.state().awaits_reconciling()
     }
 
-    /// How much of [`Database::group_bytes`] is retained for new groups.
+    /// How much of [`Database::group_bytes`] is records that the group has given to new groups in splits, and retains
+    /// until those are fully replicated.
     pub fn retained_bytes(&self) -> u64 {
         self.tx.state().retained_bytes()
     }

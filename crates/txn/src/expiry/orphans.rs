@@ -1,5 +1,6 @@
 //! Deletes orphaned records: the elements of deleted keys, trimmed elements and flushed generations.
-//! [Notes](crate::model::notes) say where they are.
+//! [Notes](crate::model::notes) say where they are: to *follow* a note is to delete the records that it points to. A
+//! *generation* is all keys between two flushes, and a *piece* is one bounded run of the expiry sweep.
 
 use bytes::Bytes;
 

@@ -1,5 +1,5 @@
-//! Runs one piece of the expiry sweep: deletes expired keys, orphaned records and old stored answers. A page skips only
-//! a limited number of tombstones, so each scan resumes where the last one ended.
+//! Runs one *piece*, a bounded run, of the expiry sweep: deletes expired keys, orphaned records and old stored answers.
+//! A page skips only a limited number of tombstones, so each scan resumes where the last one ended.
 
 use bytes::Bytes;
 
@@ -34,7 +34,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     tx.note_swept(TimeIndex::Keys, expired, (may_expire && lag_ms > 0).then_some(lag_ms));
     let trims_work = tx.state().trims.take_work();
     if tx.is_split() {
-        // Expired keys may have added notes.
+        // Expired keys may have added notes, the stored reminders to delete their elements.
         cursors.notes_from.clone_from(&tx.state().sweep.notes_from);
         is_more |= follow_slotted_notes(tx, &mut cursors.notes_from, trims_work).await;
         is_more |= empty_flushed(tx, &mut cursors.flushed_from).await;

@@ -1,8 +1,9 @@
 //! Sweeps trims. A language that cuts a large part off a key leaves those records under the key's id, and writes a
-//! note. The sweep [calls the language back](crate::Language::sweep_trim) until it has deleted them.
+//! *note*, a stored reminder for the expiry sweep. The sweep [calls the language back](crate::Language::sweep_trim)
+//! until it has deleted them.
 //!
 //! These notes are stored among those of deleted keys, so splits, backups and eviction treat both alike. A trim that is
-//! not finished in one piece goes to the end of the queue, and so holds up no other.
+//! not finished in one *piece* (a bounded run of the sweep) goes to the end of the queue, and so holds up no other.
 
 use bytes::Bytes;
 

@@ -1,6 +1,7 @@
-//! Copies a consistent snapshot of a bucket, without locks: a mark, pages of records, a second mark, and the feed
-//! between the marks. A page shows each record as it was at some time between them, and the feed has every later write
-//! of it. So the pages, and then the feed, give the bucket at the second mark. A later copy needs only more feed.
+//! Copies a consistent snapshot of a bucket, without locks: a mark, pages of records, a second mark, and the change
+//! feed between the marks. A *mark* is a point in the bucket's history, with its revision. A page shows each record as
+//! it was at some time between them, and the feed has every later write of it. So the pages, and then the feed, give
+//! the bucket at the second mark. A later copy needs only more feed.
 //!
 //! Its driver sends [`Copier::job`] to the bucket until that is answered, and hands the replies back.
 

@@ -1,4 +1,5 @@
-//! Runs the feed's calls at the leader.
+//! Runs the calls of watchers, backups and restores at the leader of an unsplit bucket: they read the change feed or
+//! pages of records, load a backup, or take a *mark*, a point in the bucket's history.
 
 use std::rc::Rc;
 
@@ -106,7 +107,8 @@ pub(crate) async fn page(tx: &Tx, from: Name) -> Page {
     Page { records, next }
 }
 
-/// True if a restore's batch of this stage is to be applied; false if it is a late retry that must change nothing.
+/// A restore numbers its batches by rising *stages*. True if a batch of this stage is to be applied; false if it is a
+/// late retry that must change nothing.
 pub(crate) fn is_due(root: &Root, stage: u64) -> std::result::Result<bool, Refusal> {
     match root.restored {
         Restored { stage: 0, .. } if root.keys > 0 || root.flushes > 0 => Err(Refusal::Malformed),

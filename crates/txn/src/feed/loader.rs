@@ -1,4 +1,5 @@
-//! Restores a copy: gathers its pages and its feed into batches of writes, and tracks the mark that they lead to.
+//! Restores a bucket from a backup: gathers its pages of records and its change feed into batches of writes, and tracks
+//! the *mark*, the point in the bucket's history, that they lead to.
 //!
 //! A call that has timed out may still run, and two nodes may load one bucket. So each batch has a *stage*, which
 //! follows from the copy alone, and the bucket ignores batches below the stage that it has seen. Pages have stage 1,

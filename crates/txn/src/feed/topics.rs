@@ -1,4 +1,6 @@
-//! Opens, closes, appends to and reads the topics of the change feed.
+//! Opens, closes, appends to and reads the *topics* of the change feed: logs of records in the order of revisions. The
+//! bucket's topic has all writes; a language (a client protocol) may open others. A topic is complete above its
+//! *floor*, a revision.
 
 use bytes::Bytes;
 
@@ -48,7 +50,7 @@ impl Tx {
     /// The bucket's topic has all changes after this revision; `None` while it is off.
     pub(crate) async fn feed_floor(&self) -> Result<Option<u64>> {
         let topic = self.topic(Topic::BUCKET).await?;
-        // A rescue may have lost changes that a reader has seen.
+        // A rescue (the refounding of a group that has lost its majority) may have lost changes that a reader has seen.
         let open = topic.filter(|topic| topic.closed_ms.is_none());
         Ok(open.map(|topic| topic.floor.max(self.state().revision_min())))
     }

@@ -1,9 +1,10 @@
 //! Deletes the feed's old records, as a part of the expiry sweep. While no majority of the group has room on its disks,
 //! it keeps none, so that deletions free space.
 //!
-//! A reader of a language's topic may begin at the oldest record, and the floor does not tell it whether records were
-//! dropped early. So the last dropped record stays as a *stub*, without its payload, until its retention ends. The
-//! stub's wall-clock time says when it was dropped.
+//! A reader of a language's *topic* (a log within the feed) may begin at the oldest record, and the *floor*, the
+//! revision up to which records may be missing, does not tell it whether records were dropped early. So the last
+//! dropped record stays as a *stub*, without its payload, until its retention ends. The stub's wall-clock time says
+//! when it was dropped.
 
 use crate::model::context::JobContext;
 use crate::model::error::Result;
@@ -70,7 +71,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     });
     if topic == Topic::BUCKET && state.closed_ms.is_none() && feed.until_ms < context.time_ms {
         // While the feed is off, the sweep's deletions take no revision. Taking one here puts the floor above every
-        // earlier mark, so that a backup can't miss them.
+        // earlier mark (the point in history that a backup has reached), so that a backup can't miss them.
         let root = &mut tx.state().root;
         root.revision += 1;
         (root.feed.kept_ms, root.feed.until_ms) = (0, 0);

@@ -1,5 +1,5 @@
-//! A reader of the bucket's topic that turns its records into changes of keys. Its driver sends [`Watcher::job`] to the
-//! bucket until that is answered, by whichever leader, and hands the replies back.
+//! A reader of the bucket's change feed that turns the feed's records into changes of keys. Its driver sends
+//! [`Watcher::job`] to the bucket until that is answered, by whichever leader, and hands the replies back.
 
 use bytes::Bytes;
 
@@ -26,7 +26,7 @@ pub struct Commit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     pub key: Bytes,
-    /// The key's new head; `None` if the key was deleted, has expired or was evicted.
+    /// The key's new head (its main record); `None` if the key was deleted, has expired or was evicted.
     pub head: Option<Head>,
 }
 

@@ -31,11 +31,11 @@ pub struct JobContext {
     pub databases: u16,
     /// The leader's disk is full, so operations that add data are refused.
     pub is_full: bool,
-    /// The group can do without this leader's disk, so the feed stays although `is_full` is set.
+    /// The group can commit without this leader's disk, so the change feed keeps its records although `is_full` is set.
     pub majority_has_room: bool,
     /// Some member could not read a stream's consumer groups, or the expiry of a hash's fields.
     pub has_old_members: bool,
-    /// Some member would not keep the feed, so no topic may be opened.
+    /// Some member's release lacks the change feed, so no topic (a log within the feed) may be opened.
     pub lacks_feed: bool,
     /// No member is of a release before 0.4.0, which would misread the newer records and requests of split buckets.
     pub has_split_recovery: bool,
@@ -65,7 +65,7 @@ pub struct Asker {
     pub blocking: Blocking,
 }
 
-/// Whether a job's client blocks until there is an element.
+/// Whether a job's client blocks until a key has an element, as with `BLPOP`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Blocking {
     #[default]

@@ -1,5 +1,6 @@
-//! Estimates how many records a copy of a group has yet to send. A copy goes in the order of the names: the root comes
-//! early, then elements and heads by their hashes, and then expiries.
+//! Estimates how many records a copy of a group has yet to send. A copy goes in the order of the names: the root (the
+//! group's counters) comes early, then collections' elements and keys' main records (heads) by their hashes, and then
+//! the expiry index.
 
 use bytes::Bytes;
 
@@ -27,7 +28,7 @@ pub struct CopyProgress {
 
 #[derive(Clone, Copy, Debug)]
 struct ElementPlace {
-    /// The place of the last element, which all elements of its key share.
+    /// The place (the hash in the name) of the last element, which all elements of its key share.
     place: u64,
     /// How many elements have lower places.
     below: u64,

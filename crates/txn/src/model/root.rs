@@ -10,7 +10,8 @@ use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
 
 const VERSION: u8 = 4;
-/// Generations are used in turn. The expiry sweep empties one before it is used again.
+/// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in turn. The expiry sweep
+/// empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,13 +20,14 @@ pub(crate) struct Root {
     pub salt: u64,
     /// The last revision that was given out.
     pub revision: u64,
-    /// How many heads the current generation has.
+    /// How many keys the current generation has.
     pub keys: u64,
-    /// The last id that was given out.
+    /// The last id that was given out. A collection's elements are stored under such an id.
     pub id: u64,
     pub flushes: u64,
     pub flushes_swept: u64,
-    /// The notes from `notes_swept` up to this number wait for the expiry sweep.
+    /// The notes (stored reminders to delete unused records) from `notes_swept` up to this number wait for the expiry
+    /// sweep.
     pub notes: u64,
     pub notes_swept: u64,
     /// No key expires before this time of the group. It is stored only if it is not 0, or something follows.
@@ -44,7 +46,7 @@ pub(crate) struct Root {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Feed {
-    /// How many topics have a record.
+    /// How many topics (logs within the change feed) have a stored state.
     pub topics: u64,
     /// How long the bucket's topic keeps its records; 0 while it is off.
     pub kept_ms: u64,
@@ -58,9 +60,10 @@ pub(crate) struct Feed {
 /// The state of a restore. All zero in a bucket that does not come from a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Restored {
-    /// The highest stage that was loaded.
+    /// The highest stage that was loaded. A restore numbers its batches by stages, so that a late retry is ignored.
     pub stage: u64,
-    /// The first revision after the restore. The revisions of rescues are added to it.
+    /// The first revision after the restore. `JobContext::revision_min`, which rises when a group that has lost its
+    /// majority is refounded, is added to it.
     pub revision_min: u64,
     /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from. A split sets it
     /// too.

@@ -18,7 +18,7 @@ pub(crate) const TEXTS: u8 = b's';
 pub(crate) const SHELVES: u8 = b't';
 pub(crate) const NEW: u8 = b'u';
 
-/// Which command has stored a text.
+/// Which command has stored a script's text: `EVAL` or `SCRIPT LOAD`. Each has a part of the cache, a *shelf*.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Shelf {
     Evaluated = 0,

@@ -1,4 +1,5 @@
-//! Which records are sent between the groups of a split bucket, by transactions, splits and reconciling.
+//! Which records are sent between the groups of a split bucket, by transactions, by splits, and by the reconciling that
+//! follows when a group has lost its majority and was refounded.
 
 use bytes::Bytes;
 

@@ -23,7 +23,8 @@ use crate::state::group::Rebuild;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// The restore stage of a group that has loaded all records, and is rebuilding its key count and its expiry index.
+/// A restore passes through rising *stages*. This is the stage of a group that has loaded all records, and is
+/// rebuilding its key count and its expiry index.
 const REBUILDING: u64 = Restored::FINISHED - 1;
 /// A reply has about this many bytes of feed, plus the rest of the last revision. The reader holds one for each group.
 const TAIL_BYTES: usize = 128 << 10;

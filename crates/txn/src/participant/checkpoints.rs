@@ -1,5 +1,6 @@
-//! A group's part in [`Checkpoint`]s. It reports its revisions, raises them on request, and asks for a checkpoint while
-//! it has changes that none covers. The group of slot 0, which never changes, stores the checkpoints.
+//! A group's part in [`Checkpoint`]s, which tell a watch of a split bucket at which revision to start so that it misses
+//! no change. The group reports its revisions, raises them on request, and asks for a checkpoint while it has changes
+//! that none covers. The group of slot 0, which never changes, stores the checkpoints.
 //!
 //! ```text
 //! record:  0 | 'F' | place 0 | TOPIC (8) | since (8) | 0 (4)     start | the group's time
@@ -128,8 +129,8 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
 }
 
 /// True if the feed must not be turned on at this revision yet. A prepared transaction may be too large to log twice.
-/// Or a writer that holds all slots may be a mark, whose backup needs the feed from the revision of its grant on, while
-/// the group has risen beyond that, as it does when a split begins.
+/// Or a writer that holds all slots may be taking a backup's mark (its point in history). That backup needs the feed
+/// from the revision of its grant on, while the group has risen beyond that, as it does when a split begins.
 fn bars_feed(tx: &Tx, revision: u64) -> bool {
     let state = &mut *tx.state();
     let group = state.group();
@@ -193,8 +194,8 @@ pub(crate) fn take_turn(tx: &Tx) -> Reply {
     Reply::Done
 }
 
-/// True if the sweep is to ask for a checkpoint. The tables' bucket needs none: it has a feed for its backups, but no
-/// watchers.
+/// True if the sweep is to ask for a checkpoint. The bucket of the DynamoDB tables needs none: it has a feed for its
+/// backups, but no watchers.
 #[inline]
 pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     if !tx.is_split() || !tx.state().root.feed.is_on() {

@@ -2,9 +2,9 @@
 //! prepare, but decides the outcome.
 //!
 //! Grants and reads are answered at once, from records that may never be committed. That is safe, because every
-//! transaction later shows its tickets in a request that is answered only once all earlier writes are committed, and a
-//! majority has confirmed the leader. A primary that has lost the lock never grants its ticket again, so "aborted" is
-//! final.
+//! transaction later shows its *tickets*, the random ids of its grants, in a request that is answered only once all
+//! earlier writes are committed, and a majority has confirmed the leader. A primary that has lost the lock never grants
+//! its ticket again, so "aborted" is final.
 
 use std::collections::BTreeMap;
 
@@ -126,8 +126,8 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
             .ok_or(Reply::Lost);
     }
     let mut own = group.slots();
-    // After a rescue the group may have old records of other groups' slots. Only the split that copies them may lock
-    // them.
+    // After a rescue (a refounding after the loss of its majority) the group may have old records of other groups'
+    // slots. Only the split that copies them may lock them.
     if group.copy.as_ref().is_none_or(|copy| slots.ranges() != [copy.slots]) {
         own.end = own.end.min(mapped_end.unwrap_or(SLOTS));
     }

@@ -1,5 +1,6 @@
-//! Applies records that were made elsewhere: by a transaction, or by the parent of a split. A group gets heads and
-//! elements, and derives the rest itself: the key count, the expiry index, the deletions for `WATCH`, and the feed.
+//! Applies records that were made elsewhere: by a transaction, or by the parent of a split. A group gets heads (the
+//! keys' main records) and elements, and derives the rest itself: the key count, the expiry index, the deletions for
+//! `WATCH`, and the feed.
 
 use bytes::Bytes;
 
@@ -60,7 +61,9 @@ impl Effects {
         }
         tx.keep_feed(self.feed_kept_ms, self.revision).await?;
         let state = &mut *tx.state();
-        // A transaction that was prepared before the rescue has a lower revision, and must not align the group.
+        // A group that was rescued (refounded after losing its majority) serves again once a transaction over all slots
+        // has *aligned* it with the others. One that was prepared before the rescue has a lower revision, and must not
+        // align the group.
         let follows_rescue = self.revision >= state.revision_min() || active(Mutant::OldTransactionAligns);
         if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
             state.group().stored.aligned_min = state.context.revision_min;

@@ -100,7 +100,8 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Align(alignment) => checkpoints::align(tx, alignment).await?,
         Request::Rewind(revision) => Reply::Checkpoint(checkpoints::find(tx, revision).await),
         Request::HasScripts(shas) => script_copies::has_scripts(tx, &shas).await,
-        // A rescue may have lost a flush of the script cache, so the script may be one that was flushed.
+        // A rescue (the refounding of a group that has lost its majority) may have lost a flush of the script cache, so
+        // the script may be one that was flushed.
         Request::GetScript(_) if tx.state().awaits_reconciling() => Reply::Script(None),
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
         Request::KeepScript(script) => script_copies::keep_script(tx, &script).await,

@@ -4,8 +4,9 @@ use crate::model::names::{self, Owner};
 use crate::model::transfer::slotted_from;
 use crate::tx::Tx;
 
-/// Deletes one page of the records whose slots have moved away, except those of retained copies; true if more is due.
-/// It must be the last part of its job, because it turns the job's feed off.
+/// Deletes one page of the records whose slots have moved away, except those that the group retains until their new
+/// group is fully replicated; true if more is due. It must be the last part of its job, because it keeps the job's
+/// further writes out of the change feed.
 pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     let (slots, from) = match tx.state().scope.group() {
         Some(group) if group.stored.has_orphaned_range => (group.slots(), group.orphaned_from.clone()),

@@ -1,7 +1,9 @@
-//! The copies that a parent retains of the slots that it has given up. Until every replica of the child has their
-//! records, a rescue may refound the child from a replica that lacks some. The child then gets them again from here.
+//! The copies that the parent group of a split retains of the slots that it has given to the new group, its child.
+//! Until every replica of the child has their records, a *rescue* may refound the child, after the loss of its
+//! majority, from a replica that lacks some. The child then gets them again from here.
 //!
-//! A retained copy is read without a lock: no client writes to it, and only flushes and dropped tables delete from it.
+//! A retained copy is read without a lock: no client writes to it, and only flushes and dropped DynamoDB tables delete
+//! from it.
 
 use crate::feed::language::RESTORE_STEP;
 use crate::model::error::Result;
@@ -103,7 +105,8 @@ pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
 }
 
 /// Serves `Request::Resume`: the child takes its slots. If `is_copied`, it has the offered records, and otherwise what
-/// the rescue has left it. Either way its records are older than the shared ones, so it is unaligned.
+/// the rescue has left it. Either way its records are older than the shared ones, so it is *unaligned*: it serves no
+/// client until it has been reconciled with the other groups.
 pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Reply> {
     let Offer {
         mut inheritance, fork, ..
@@ -131,7 +134,8 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
     } else {
         0
     };
-    // Changes were lost, so the feed's floor rises, and no watch can continue.
+    // Changes were lost, so the feed's floor (the revision up to which changes may be missing) rises, and no watch can
+    // continue.
     let revision = inheritance.root().revision + step;
     inheritance.feed_floor = inheritance.feed_floor.map(|_| revision);
     inherit(tx, &inheritance, fork).await?;

@@ -1,6 +1,6 @@
-//! The records that all groups have, such as libraries and schemas. Every change of them locks all slots, so each group
-//! has seen a prefix of one sequence of changes. The *stamp*, the record [`names::STAMP`], says how long that prefix
-//! is.
+//! The records that all groups have, such as Redis function libraries and DynamoDB table schemas. Every change of them
+//! locks all slots, so each group has seen a prefix of one sequence of changes. The *stamp*, the record
+//! [`names::STAMP`], says how long that prefix is.
 
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range};
@@ -10,7 +10,8 @@ use crate::protocol::requests::Reply;
 use crate::tx::Tx;
 
 const SCAN_RECORDS_MAX: u32 = 100;
-/// Each table has a shared record among its items, so there may be many spaces. A page visits at most this many.
+/// Each table has a shared record among its items, so there may be many *spaces* (name prefixes). A page visits at most
+/// this many.
 const SPACES_MAX: usize = 256;
 
 /// Serves `Request::Shared`: the group's stamp, or 0 without one, and a page of its shared records.
@@ -52,7 +53,7 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
 }
 
 /// The end of the space that this name lies in. All names of a space are shared, or none is. Each kind of lasting
-/// record counts as a space.
+/// record (one that no flush deletes) counts as a space.
 fn end_of_space(name: &[u8]) -> Name {
     let length = if name.starts_with(b"\0\0L") { 8 } else { 3 };
     names::end_of(&name[..length.min(name.len())])

@@ -3,7 +3,8 @@
 //! narrows the parent, and another lets the child serve.
 //!
 //! The copy's progress lives in the leader's memory, so a new leader begins another *attempt*. Attempts are numbered by
-//! revisions of the parent. The child keeps only the records of the highest, and only the highest can be handed over.
+//! revisions of the parent. The child keeps only the records of the highest, and only the highest can be handed over. A
+//! *rescue*, the refounding of a group that has lost its majority, may lose any step of a split.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -132,7 +133,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
             .filter(|last| last.inheritance.slots.first == first)
             .map_or(Reply::Lost, |handover| handed(state, handover));
     }
-    // While the tables' bucket was unsplit, it wrote its schemas without stamps.
+    // While the bucket of the DynamoDB tables was unsplit, it wrote its schemas without a *stamp*: the revision of the
+    // last change of the records that all groups share. Reconciling after a rescue needs one.
     if state.context.may_split && own == SlotRange::ALL && !state.is_unaligned() {
         state.stamp();
     }
@@ -260,9 +262,9 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
     Ok(handed(state, handover))
 }
 
-/// The reply after a handover. A child of an unaligned parent is unaligned too: it lacks the flushes and shared records
-/// that the parent has lost. Nobody can lock all slots until the child has its own, so the parent is not reconciled
-/// meanwhile.
+/// The reply after a handover. A child of an *unaligned* parent (rescued, and not yet reconciled with the other groups)
+/// is unaligned too: it lacks the flushes and shared records that the parent has lost. Nobody can lock all slots until
+/// the child has its own, so the parent is not reconciled meanwhile.
 fn handed(state: &State, handover: SplitHandover) -> Reply {
     if state.awaits_reconciling() {
         Reply::HandedUnaligned(handover)

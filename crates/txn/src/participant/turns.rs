@@ -3,8 +3,8 @@
 //! attempt has the same transaction id, and so inherits that lock.
 //!
 //! If the job then meets a lock, it has to wait, or to give its own locks back. So from the end of one wait to the next
-//! it [claims](crate::state::group::claims) its keys. A job that meets an earlier client's claim gives up all its locks
-//! before it waits, since that client may need them.
+//! it [claims](crate::state::group::claims) its keys, which keeps clients who blocked later from taking their elements.
+//! A job that meets an earlier client's claim gives up all its locks before it waits, since that client may need them.
 
 use bytes::Bytes;
 

@@ -7,7 +7,8 @@ use crate::model::limits::{ITEM_BYTES, JobLimits, NUMBER_MAX};
 use crate::model::page::Write;
 use crate::model::transfer::are_shipped;
 
-/// This signal marks the last transaction of [reconciling](crate::coordinator::reconciling). No job waits for it.
+/// Signals wake the jobs that wait for them. This one only marks the last transaction of
+/// [reconciling](crate::coordinator::reconciling). No job waits for it.
 pub(crate) const RECONCILED: Bytes = Bytes::from_static(b"\xfb");
 
 /// What a transaction changes in one group.
@@ -22,7 +23,8 @@ pub(crate) struct Effects {
     /// A new value for [`Root::expiry_held_until_ms`](crate::model::root::Root::expiry_held_until_ms), in the group's
     /// time.
     pub expiry_held_until_ms: Option<u64>,
-    /// Turns the feed on or renews it, unless it is 0; see [`Call::Mark`](crate::feed::Call::Mark).
+    /// Turns the change feed on or renews it for this many milliseconds, unless it is 0; see
+    /// [`Call::Mark`](crate::feed::Call::Mark).
     pub feed_kept_ms: u64,
     /// The transaction's wall-clock time in the feed.
     pub wall_ms: u64,

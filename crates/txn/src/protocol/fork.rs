@@ -1,5 +1,5 @@
-//! The record of a split. A language's topics need the history of splits: their records stay in the group that wrote
-//! them, so the reader of a slot moves from group to group.
+//! The record of a split. The logs that a client protocol keeps in the change feed (its *topics*) need the history of
+//! splits: their records stay in the group that wrote them, so the reader of a slot moves from group to group.
 
 use serde::{Deserialize, Serialize};
 

@@ -26,18 +26,19 @@ pub(crate) struct Grant {
     pub wall_ms: u64,
     pub is_full: bool,
     pub is_behind: bool,
-    /// The group takes no transaction but the one that aligns it after a rescue.
+    /// The group may have lost writes in a rescue (a refounding after the loss of a majority). It takes no transaction
+    /// but the one that aligns it with the other groups again.
     pub is_unaligned: bool,
     /// The counts of the whole group. Those of expiring keys are filled in only for a reader of all its slots.
     pub statistics: Statistics,
-    /// Prefetched: the heads of the keys that the job names, and the other records that it will read.
+    /// Prefetched: the heads (main records) of the keys that the job names, and the other records that it will read.
     pub heads: Vec<Write>,
     #[serde(skip)]
     pub appendix: Appendix,
 }
 
 /// The fields of a grant that release 0.3.0 lacks. They are encoded after the reply, and left out if all are empty.
-/// They stay empty until all members can read them.
+/// They are not filled in until every node of the cluster runs a later release.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Appendix {
     /// For the [classes](crate::model::root::Root::class) of the job's keys: the revision of the last deletion.

@@ -1,5 +1,7 @@
 //! What coordinator tasks ask of groups, and what those reply. It is encoded with postcard, which names no fields: a
-//! later release may only add variants at the end, behind a feature bit.
+//! later release may only add variants at the end, behind a feature bit. A *rescue* refounds a group that has lost its
+//! majority, and may lose writes; the groups are then *reconciled*. A split moves slots from a *parent* to a new group,
+//! its *child*.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -144,7 +146,7 @@ pub(crate) enum Reply {
     Busy,
     /// The group no longer has that lock, or has begun another attempt.
     Lost,
-    /// The group has no slot from this one on.
+    /// The group owns no slot from the given slot on: a split has moved them.
     Moved(u16),
     Refused(Refusal),
     Granted(Box<Grant>),
@@ -160,7 +162,7 @@ pub(crate) enum Reply {
     More(Name),
     /// How many keys the new group has so far.
     Keys(u64),
-    /// The records are all that the group will ever have up to `closed`.
+    /// A part of the change feed. The records are all that the group will ever have up to the revision `closed`.
     Tail { slots: SlotRange, revision: u64, closed: u64, records: Vec<Record> },
     Revisions(GroupRevisions),
     Checkpoint(Checkpoint),

@@ -21,7 +21,8 @@ pub(crate) struct Piece {
     pub backlog: Option<u64>,
 }
 
-/// What a new group takes over from its parent beside the records: slots, time, feed floor and root.
+/// What a new group takes over from its parent beside the records: slots, time, the feed's floor (the revision after
+/// which the change feed is complete) and the root (the parent's counters).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Inheritance {
     pub slots: SlotRange,
@@ -31,14 +32,14 @@ pub(crate) struct Inheritance {
     pub root: Bytes,
 }
 
-/// The parent's state as of the log entry that narrowed it.
+/// The parent's state as of the log entry in which it gave up the child's slots.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SplitHandover {
     pub inheritance: Inheritance,
     pub fork: Fork,
 }
 
-/// What a group can give to another that a rescue has left without its slots.
+/// What a group can give to another that has lost its slots in a rescue (a refounding after the loss of a majority).
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Offer {
     pub inheritance: Inheritance,

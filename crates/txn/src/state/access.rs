@@ -26,8 +26,8 @@ impl State {
         self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
     }
 
-    /// Fails unless the group serves clients. A new group does not before it has its slots, nor a rescued one before it
-    /// is reconciled.
+    /// Fails unless the group serves clients. A new group does not before it has its slots, nor a rescued one
+    /// (refounded after losing its majority) before it is reconciled with the others.
     pub(crate) fn check_serving(&mut self) -> Result<()> {
         let obstacle = (self.awaits_slots() || self.awaits_reconciling()).then_some(Obstacle::Locked(SLOTS));
         let obstacle = obstacle.or(self.is_unaligned().then_some(Obstacle::Needs(Need::Alignment)));
@@ -54,7 +54,8 @@ impl State {
             }
             Owner::Everywhere => {
                 let is_allowed = self.check_bucket(Need::Bucket).is_ok();
-                // What the sweep writes in the shared spaces is the group's own progress, which needs no stamp.
+                // What the sweep writes in the shared spaces is the group's own progress, which does not count as a
+                // change of the shared records.
                 if is_allowed && !self.write_set.is_unchecked && is_shared(name) {
                     self.stamp();
                 }
@@ -95,7 +96,8 @@ impl State {
         Some(range.end.clone())
     }
 
-    /// Updates the stamp, because the job changes a shared record.
+    /// Updates the *stamp*, the revision of the last change of a record that all groups share, because the job changes
+    /// such a record. After a rescue the stamps tell which groups have the newest ones.
     pub(crate) fn stamp(&mut self) {
         if self.context.has_split_recovery {
             let stamp = Bytes::copy_from_slice(&self.revision().to_be_bytes());

@@ -1,5 +1,5 @@
-//! Puts a job's writes into the bucket's topic. An entry is made each time the job settles, because settled writes are
-//! never rolled back.
+//! Puts a job's writes into the bucket's change feed. An entry is made each time the job *settles* (makes its writes so
+//! far safe from an abort), because settled writes are never rolled back.
 
 use bytes::Bytes;
 

@@ -1,5 +1,7 @@
 //! What a group has and serves, by its own record and the cluster's map. The record decides which slots the group has.
-//! The map follows it, and overrules it only after a rescue has lost log entries.
+//! The map follows it, and overrules it only after a *rescue*, the refounding of a group that has lost its majority,
+//! has lost log entries. A rescued group is *unaligned* until it is *reconciled*: until it agrees with the bucket's
+//! other groups again on flushes and shared records. The *root* is the record with the group's counters.
 
 use bytes::Bytes;
 
@@ -12,8 +14,8 @@ use crate::state::leader::State;
 use crate::state::scope::Scope;
 
 impl State {
-    /// Starts the steady calendar, unless it has been started, the leader's clock is far off, or some member could not
-    /// read it.
+    /// Starts the steady calendar (a date that is set from the wall clock once, then follows the group's time), unless
+    /// it has been started, the leader's clock is far off, or some member could not read it.
     pub(crate) fn start_steady_calendar(&mut self) {
         let (context, serves) = (self.context, self.scope.group().is_some() && !self.awaits_slots());
         if serves && context.has_split_recovery && !context.is_wall_clock_skewed {
@@ -113,7 +115,8 @@ impl State {
             .saturating_sub(orphaned.map_or(0, |keys| keys.count) + retained)
     }
 
-    /// The copies that no flush has emptied.
+    /// The copies that the group retains of slots that it has given to new groups, except those that a flush has
+    /// emptied.
     pub(crate) fn unflushed_copies(&self) -> impl Iterator<Item = &RetainedCopy> {
         let all = self
             .scope
@@ -140,7 +143,7 @@ impl State {
         self.unflushed_copies().map(|retained| retained.bytes).sum()
     }
 
-    /// The last revision that the group has closed.
+    /// The last revision that the group has *closed*: no further change will get this revision or a lower one.
     pub(crate) fn closed(&mut self) -> u64 {
         let locked = self.group().locks.floor();
         if active(Mutant::ClosedIgnoresLocks) {

@@ -155,13 +155,14 @@ impl HeldLocks {
         heads
     }
 
-    /// True if some groups have had a flush that others lack. Either a rescue has lost the flush, or it is under way,
-    /// which only passing locks can see.
+    /// True if some groups have had a flush that others lack. Either a group has lost the flush when it was refounded
+    /// without its majority, or the flush is under way. Only passing locks, which block no writer, can see the latter.
     pub(crate) fn differ_in_flushes(&self) -> bool {
         self.each(|grant| grant.flushes).min() != self.each(|grant| grant.flushes).max()
     }
 
-    /// The root of the locked groups together, after the last flush that any of them has had.
+    /// The root (the counters of keys, revisions and flushes) of the locked groups together, after the last flush that
+    /// any of them has had.
     pub(crate) fn root(&self, salt: u64) -> Root {
         let flushes = self.each(|grant| grant.flushes).max().unwrap_or(0);
         let counted = if active(Mutant::OwnRevisionOnly) { 1 } else { usize::MAX };

@@ -1,4 +1,5 @@
-//! Writes and deletes heads, and keeps the key count, the expiry index and the sweep's notes consistent with them.
+//! Writes and deletes heads (the keys' main records), and keeps the key count, the expiry index and the notes
+//! consistent with them. A *note* is a stored reminder for the expiry sweep to delete records that no key uses.
 
 use std::collections::BTreeSet;
 

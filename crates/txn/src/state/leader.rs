@@ -18,7 +18,7 @@ use crate::state::scope::Scope;
 #[derive(Default)]
 pub(crate) struct State {
     pub root: Root,
-    /// The root before this job; `None` until it has been read.
+    /// The root (the record with the bucket's counters) before this job; `None` until it has been read.
     pub stored_root: Option<Root>,
     pub deletions: Deletions,
     pub sweep: SweepCursors,

@@ -1,4 +1,5 @@
-//! The running job's use of its group's slot locks and of blocked clients' claims.
+//! The running job's use of its group's slot locks and of blocked clients' claims. A *claim* reserves a key for a
+//! blocked client, as of `BLPOP`, so that clients who blocked later can't take its elements.
 
 use bytes::Bytes;
 
@@ -71,8 +72,8 @@ impl State {
         group.locks.release(txn, &mut self.write_set.plain_signals);
     }
 
-    /// Ends all passing locks, because the records that their jobs read are about to be deleted or moved. Those jobs
-    /// begin again.
+    /// Ends all passing locks (those of readers that block no writer), because the records that their jobs read are
+    /// about to be deleted or moved. Those jobs begin again.
     pub(crate) fn end_passing_locks(&mut self) {
         let held = self.scope.group().into_iter().flat_map(|group| &group.locks.held);
         let passing = held.filter(|(_, lock)| lock.mode == LockMode::Passing);

@@ -1,4 +1,5 @@
-//! Savepoints: rolls back a failed operation, or all that an aborted job has not settled.
+//! Savepoints: rolls back a failed operation, or all that an aborted job has not *settled*, that is, made safe from an
+//! abort.
 
 use crate::model::root::Root;
 use crate::state::job::write_set::Savepoint;

@@ -1,5 +1,5 @@
-//! Keeps the size in the root up to date: each job adds the bytes that it writes, and subtracts those of the records
-//! that it replaces.
+//! Keeps the size in the root (the record with the bucket's counters) up to date: each job adds the bytes that it
+//! writes, and subtracts those of the records that it replaces.
 
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
@@ -84,7 +84,8 @@ impl State {
         }
     }
 
-    /// Adds the writes of a finished job to the copy's size, where the copy has already passed their names.
+    /// Adds the writes of a finished job to the size of the copy that a split is sending to a new group, where that
+    /// copy has already passed their names.
     #[inline]
     pub(crate) fn update_size_of_copy(&mut self) {
         let Some(copy) = self.scope.group().and_then(|group| group.copy.as_ref()) else {

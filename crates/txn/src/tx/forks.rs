@@ -14,7 +14,7 @@ impl Tx {
     /// The splits in which the group with the first slot `first` took part, in order. With `None`, the splits of all
     /// groups, in which each split is listed twice.
     ///
-    /// With a slot, the job reads that group's topics from then on.
+    /// With a slot, the job reads that group's topics (its logs within the change feed) from then on.
     pub async fn forks(&self, first: Option<u16>) -> Result<Vec<Fork>> {
         if !self.is_split() {
             return Ok(Vec::new());
@@ -28,7 +28,8 @@ impl Tx {
         while let Some((_, record)) = walk.next(self).await {
             forks.push(read(&record).ok_or(Error::Damaged)?);
         }
-        // A transaction reads the topics of its first group. It locks other groups too only after a rescue.
+        // A transaction reads the topics of its first group. It locks other groups too only after a rescue, the
+        // refounding of a group that has lost its majority.
         let is_first = first.is_none_or(|first| self.slots().contains(first));
         is_first.then_some(forks).ok_or(Error::Unreadable)
     }

@@ -1,4 +1,5 @@
-//! A language's access to keys: reading, writing and deleting their heads.
+//! A language's access to keys: reading, writing and deleting their *heads*. A head is a key's main record; a
+//! collection's elements are further records under the *id* in its head.
 
 use bytes::Bytes;
 

@@ -1,8 +1,9 @@
 //! The size of a bucket that has a limit, and of a split bucket's group: the bytes of the names and records of its
 //! keys, before compression.
 //!
-//! The root holds the sum. Each job adds what it writes, less what it has found under the same names. When a bucket
-//! gets a limit, the expiry sweep counts what is there. A new leader begins an unfinished count anew.
+//! The root, the record with the bucket's counters, holds the sum. Each job adds what it writes, less what it has found
+//! under the same names. When a bucket gets a limit, the expiry sweep counts what is there. A new leader begins an
+//! unfinished count anew.
 
 use crate::model::error::{Error, Result};
 use crate::model::limits::PAGE_RECORDS_MAX;

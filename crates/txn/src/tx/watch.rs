@@ -21,7 +21,7 @@ impl Tx {
                 (state.deletions.last(class)).max(grant.map_or(0, |grant| grant.last_deletion(class)))
             }
         };
-        // A rescue or a restore may have lost what the client has read.
+        // A restore, or the refounding of a group that has lost its majority, may have lost what the client has read.
         let revision_min = grant.map_or(state.revision_min(), |grant| grant.revision_min);
         Ok((changed.max(revision_min)..=state.root.revision).contains(&revision))
     }

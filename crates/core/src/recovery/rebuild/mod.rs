@@ -61,7 +61,8 @@ struct Pulling {
     own_bytes: u64,
     /// The local read has shown that this node has no record in the range.
     is_empty: bool,
-    /// What the page was charged in advance against the share and against the ceiling, in microseconds.
+    /// What the page was charged in advance against the two pacers, `Rebuild::share` and `Rebuild::ceiling`, in
+    /// microseconds.
     share_us: u64,
     ceiling_us: u64,
 }
@@ -83,7 +84,7 @@ impl Pulling {
 /// A bucket's rebuild as a whole.
 #[derive(Clone, Copy, Debug)]
 struct Begun {
-    /// Places that are pulled.
+    /// How many of the bucket's places are fully pulled.
     done: usize,
 }
 
@@ -102,7 +103,8 @@ pub struct Rebuild {
     refused: BTreeMap<NodeId, Time>,
     /// Paces all pages to the capacity that the clients of both nodes leave.
     share: Pacer,
-    /// Keeps pages below the operator's ceiling, except for catching up: writes need both sides until that is done.
+    /// Keeps pages below the operator's ceiling, except for catching up: until a move's target has caught up, writes
+    /// need both the old and the new replicas.
     ceiling: Pacer,
     /// The rate that the source of the last page can bear.
     of_source: Option<u64>,

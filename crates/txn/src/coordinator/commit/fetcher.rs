@@ -1,7 +1,7 @@
 //! Fetches the records of a transaction's job from the groups that have granted its locks.
 //!
-//! A job that reads a little in each group, such as a table's counts, blocks the whole bucket meanwhile. So as it goes
-//! from one group to the next, the fetcher reads ahead in a growing number of groups at once.
+//! A job that reads a little in each group, such as a DynamoDB table's counts, blocks the whole bucket meanwhile. So as
+//! it goes from one group to the next, the fetcher reads ahead in a growing number of groups at once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -126,8 +126,8 @@ impl Failure {
     }
 }
 
-/// The range of all names that one group has in the space of `like`. `None` for the last group, where the job's range
-/// has its own end.
+/// The range of all names that one group has in the same key space (name prefix) as `like`. `None` for the last group,
+/// where the job's range has its own end.
 fn range_of_group(locks: &HeldLocks, index: usize, like: &Range) -> Option<Range> {
     let slots = locks.grants.get(index)?.grant.slots.bounds();
     let is_walk = (locks.is_bucket || locks.mode == LockMode::Passing) && like.direction == Direction::Forwards;

@@ -1,11 +1,11 @@
 //! Two-phase commit at the client's node. The coordinator locks slots, runs the job on records that it fetches, and
 //! commits. It keeps no state that others need: if it dies, its locks expire, and prepared groups ask the primary
-//! participant for the outcome.
+//! participant (the first group, which decides) for the outcome.
 //!
-//! It first asks all groups for locks at once, without waiting. If one is busy, it keeps only the locks on lower slots
-//! and waits for that group, so nothing deadlocks. Then it asks twice as many groups in each round, until the next is
-//! busy. It also keeps the lower locks if a group has been split: the tables' bucket may split faster than all its
-//! groups can be locked.
+//! The coordinator first asks all groups for locks at once, without waiting. If one is busy, it keeps only the locks on
+//! lower slots and waits for that group, so nothing deadlocks. Then it asks twice as many groups in each round, until
+//! the next is busy. It also keeps the lower locks if a group has been split: the bucket of the DynamoDB tables may
+//! split faster than all its groups can be locked.
 
 pub(crate) mod fetcher;
 pub(crate) mod passing_locks;
@@ -45,7 +45,7 @@ pub(crate) struct Coordinator {
     /// waited long in one group before it learnt that it needs others.
     since_ms: Option<u64>,
     renewed_ms: u64,
-    /// The locks that the next attempt inherits, if the last one has waited for an element.
+    /// The locks that the next attempt inherits, if the last one has blocked on empty keys, as `BLPOP` does.
     turn: Option<Turn>,
     /// The client's position in the groups' queues, if the job blocks to take an element.
     position: Option<QueuePosition>,
@@ -123,7 +123,8 @@ impl Coordinator {
         let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
         while let Some(asked) = parts.chunks(at_once).next() {
             let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
-            // Waiting can't deadlock for the lowest missing lock, nor for passing locks, which block nobody.
+            // Waiting can't deadlock for the lowest missing lock, nor for passing locks: those are for reads that need
+            // no snapshot, and block nobody.
             let may_wait = asked.len() == 1 || is_passing;
             let send = |(group, slots): &(GroupNumber, SlotSet)| {
                 let reads = reads.within(slots, *group == primary);
@@ -146,7 +147,8 @@ impl Coordinator {
             for ((group, slots), reply) in asked.iter().zip(replies) {
                 match reply {
                     Some(Reply::Granted(_)) if has_gap && active(Mutant::WaitsInAnyOrder) => {}
-                    // Not `End`: a late copy of that would abort what this attempt prepares there later.
+                    // A lower group has not granted its lock, so give this one back. Use `Confirm`, which ends only
+                    // this grant: a delayed copy of `End` would abort what this attempt later prepares in the group.
                     Some(Reply::Granted(grant)) if has_gap => {
                         let ticket = grant.ticket;
                         link.tell(*group, &Request::Confirm(LockHandle { txn, ticket }));
@@ -244,7 +246,8 @@ impl Coordinator {
         }
     }
 
-    /// Gives up the job's inherited locks and its claims, once it waits for no element any more.
+    /// Gives up the job's inherited locks and its claims (the keys that it has reserved against clients who blocked
+    /// later), once the job stops blocking.
     fn leave(&mut self) {
         if let Some(turn) = self.turn.take() {
             turn.give_up(&self.link);
@@ -276,7 +279,8 @@ impl Coordinator {
             .for_each(|group| self.link.tell(group, &Request::End { txn, is_committed }));
     }
 
-    /// If one of the groups has yet to be reconciled, releases the locks, pauses, and returns true.
+    /// If one of the groups has lost its majority, was refounded, and has yet to be reconciled with the others:
+    /// releases the locks, pauses, and returns true.
     pub(crate) async fn yields_to_reconciling(&self, locks: &HeldLocks) -> bool {
         let yields = locks.is_unaligned() && self.link.state().context.has_split_recovery;
         if yields {

@@ -85,7 +85,8 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
 }
 
 /// True if every group answers and has its slots. A transaction over all slots asks this first, so that it locks
-/// nothing while a group is down, or is being refilled after a rescue.
+/// nothing while a group is down, or is getting its records again after a rescue (the refounding of a group that has
+/// lost its majority).
 pub(crate) async fn all_answer(link: &Link) -> bool {
     let map = link.map();
     let replies = link.call_all(map.ranges().map(|(group, _)| (group, Request::Serves)));

@@ -34,9 +34,9 @@ use crate::state::held_locks::HeldLocks;
 use crate::state::scope::Scope;
 
 impl CoordinatorTask {
-    /// Runs one operation as a transaction. It may wait for an element for `wait_ms`, and is stopped when it has run
-    /// for `job_ms_max`. `since_ms` is when its client began, by the clock of [`Self::advance`]: older jobs go first in
-    /// the lock queues.
+    /// Runs one operation as a transaction. It may block on empty keys, as `BLPOP` does, for `wait_ms`, and is stopped
+    /// when it has run for `job_ms_max`. `since_ms` is when its client began, by the clock of [`Self::advance`]: older
+    /// jobs go first in the lock queues.
     pub fn transaction(
         map: Rc<Map>,
         context: JobContext,
@@ -66,7 +66,7 @@ impl CoordinatorTask {
             {}
             let takes_turns = wait_ms > 0 && job.may_write() && context.has_split_recovery;
             let position = takes_turns.then(|| QueuePosition::new(&link, since_ms));
-            // A wait for an element gives no precedence for locks.
+            // The time that a client has spent blocked on empty keys must not move it ahead in the lock queues.
             let since_ms = since_ms.filter(|_| wait_ms == 0);
             let mut transaction = Transaction {
                 page,
@@ -97,7 +97,8 @@ struct Transaction {
     needs: Needs,
     /// See [`Language::listed_page`](crate::Language::listed_page).
     page: Option<ListedPage>,
-    /// The scripts that the last run did not find, and that have not yet been searched for on behalf of its primary.
+    /// The scripts (by SHA-1) that the last run did not find in its first group, the primary participant, and that have
+    /// not yet been searched for in other groups on that group's behalf.
     missed: Vec<Bytes>,
     sought: BTreeSet<(GroupNumber, Bytes)>,
     waits_until_ms: u64,
@@ -121,8 +122,8 @@ impl Transaction {
         if self.coordinator.yields_to_reconciling(&locks).await {
             return false;
         }
-        // This happens only while a member runs release 0.3.0, which can't reconcile. The transaction then aligns the
-        // groups itself.
+        // This happens only while a member runs release 0.3.0, which can't reconcile the groups after one has lost its
+        // majority and was refounded. The transaction then aligns them itself, by locking all slots.
         if locks.is_unaligned() && !locks.meets(Need::Alignment) {
             self.needs.add(Need::Alignment);
             self.coordinator.release(&locks);
@@ -254,7 +255,8 @@ impl Transaction {
         link.report(Report::Answer(replies));
     }
 
-    /// Runs the job on a temporary database, and returns its result and the root after it. `None` if a lock was lost.
+    /// Runs the job on a temporary database, and returns its result and the bucket's counters (the root) after it.
+    /// `None` if a lock was lost.
     async fn run(&mut self, locks: &mut HeldLocks) -> Option<(Done, Root)> {
         let link = self.coordinator.link.clone();
         let mut fetcher = Fetcher::new(link.clone(), locks);

@@ -1,5 +1,6 @@
-//! The coordinator's side of a job that blocks on keys of several groups. [`crate::participant::turns`] describes the
-//! protocol.
+//! The coordinator's side of a job that blocks on keys of several groups, as `BLPOP` may. Blocked clients are served in
+//! order. While a client is out of a group's queue, it *claims* its keys so that later ones can't overtake it.
+//! [`crate::participant::turns`] describes the protocol.
 
 use bytes::Bytes;
 
@@ -13,10 +14,12 @@ use crate::state::held_locks::HeldLocks;
 /// The locks that groups may have granted again to a waiting transaction, or may still grant.
 pub(crate) struct Turn {
     pub txn: TxnId,
-    /// Where the next attempt's rounds begin, so that it gets new tickets.
+    /// The first `LockRequest::round` of the next attempt. It is above all earlier ones, so the groups give the locks
+    /// new tickets (ids of grants), and a delayed release of an old grant can't end them.
     pub round: u32,
     pub groups: Vec<GroupNumber>,
-    /// The next attempt claims its keys. Later ones don't, so that claims expire while a group is down.
+    /// True directly after a wait for elements: the next attempt then claims its keys. Later attempts don't, so that
+    /// claims expire while a group is down.
     pub follows_wait: bool,
 }
 

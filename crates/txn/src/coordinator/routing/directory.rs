@@ -1,5 +1,5 @@
-//! Finds the slots of a job that has no keys. They follow from records that all groups have, such as a table's schema,
-//! and a node caches those. A stale copy costs a redirect, and is then fetched again.
+//! Finds the slots of a job that has no keys. They follow from records that all groups have, such as a DynamoDB table's
+//! schema, and a node caches those. A stale copy costs a redirect, and is then fetched again.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

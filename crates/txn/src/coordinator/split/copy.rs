@@ -44,7 +44,7 @@ pub(crate) async fn split(link: &Link, parent: GroupNumber, child: GroupNumber, 
     let activation = match link.call(parent, &Request::Begin(first)).await? {
         Reply::Lost => return Some(Child::LacksSlots),
         Reply::Begun { attempt, slots } if slots.is_valid() => {
-            // The child serves, and a rescue has made the parent forget that.
+            // The child may serve already: a parent that was refounded after losing its majority can forget a split.
             if clear(link, child, attempt).await? == Child::Serves {
                 return Some(Child::Serves);
             }

@@ -1,4 +1,5 @@
-//! Repeats a split that a rescue has lost, so that the child gets its slots again.
+//! Repeats a split that was lost in a *rescue*, the refounding of a group that has lost its majority. The split's new
+//! group, the *child*, so gets its slots again.
 
 use crate::coordinator::split::copy::{Child, clear, split};
 use crate::coordinator::task::Link;

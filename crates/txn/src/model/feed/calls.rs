@@ -15,8 +15,8 @@ use crate::model::root::Root;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
-    /// Turns the bucket's topic on, or renews it: for `kept_ms` it stays on, and retains each record. With 0 the topic
-    /// stays as it is. Answers a [`Mark`].
+    /// Turns the bucket's topic (the change feed of all its writes) on, or renews it: for `kept_ms` it stays on, and
+    /// retains each record. With 0 the topic stays as it is. Answers a [`Mark`].
     Mark { kept_ms: u64 },
     /// Answers [`Records`] of the bucket's topic. The call may wait until there are some.
     Read(Position),
@@ -62,7 +62,7 @@ pub struct Mark {
     /// The group's time.
     pub time_ms: u64,
     pub wall_ms: u64,
-    /// The bucket's root record.
+    /// The bucket's root record, which holds its counters.
     pub root: Bytes,
 }
 

@@ -1,5 +1,5 @@
-//! The payload of the bucket's topic. An *entry* has the writes of one command, transaction or script. A record has
-//! the entries of one job, or a part of them, and is named by the revision of its last one.
+//! The payload of the change feed's records of a bucket's writes. An *entry* has the writes of one command, transaction
+//! or script. A record has the entries of one job, or a part of them, and is named by the revision of its last one.
 //!
 //! ```text
 //! payload:  entry … | 0 | the root after the job, in its last record

@@ -1,8 +1,8 @@
 //! Estimates the backlog of the expiry sweep. The estimate uses only what the sweep and the writers read anyway, so it
 //! costs no read at any size. A new leader learns it anew.
 //!
-//! The sweep runs one piece in each round of the leader, and a round may create more garbage than a piece deletes. So
-//! while there is a backlog, writers earn *credit* for the sweep, which buys further pieces.
+//! The sweep runs one *piece*, a bounded run, in each round of the leader, and a round may create more garbage than a
+//! piece deletes. So while there is a backlog, writers earn *credit* for the sweep, which buys further pieces.
 
 use crate::model::limits::PIPELINE_WORK;
 use crate::model::root::Root;
@@ -72,7 +72,8 @@ impl Behind {
 pub(crate) struct Backlog {
     /// When the last piece began.
     pub now_ms: u64,
-    /// How many notes wait in a split bucket. Its notes are not numbered, so the root can't tell.
+    /// How many notes (stored reminders to delete unused records) wait in a split bucket. Its notes are not numbered,
+    /// so the counters in the root record can't tell.
     pub notes: u64,
     pub trimmed_elements: u64,
     pub flushed_keys: u64,

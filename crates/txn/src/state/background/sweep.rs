@@ -5,7 +5,8 @@ use bytes::Bytes;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::Name;
 
-/// How many expired keys a piece deletes. Each costs a read, and clients wait meanwhile.
+/// How many expired keys a *piece*, one bounded run of the sweep, deletes. Each costs a read, and clients wait
+/// meanwhile.
 pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
 
 /// Where the expiry sweep stands. A new leader begins at the start.
@@ -17,9 +18,11 @@ pub(crate) struct SweepCursors {
     pub expiries_added: u32,
     pub answers_due_ms: u64,
     pub answers_from: Bytes,
-    /// In a split bucket: no note lies below this name, and none at all if it is `None`.
+    /// In a split bucket: no note (a stored reminder to delete unused records) lies below this name, and none at all if
+    /// it is `None`.
     pub notes_from: Option<Name>,
-    /// In a split bucket: the oldest flushed generation has nothing below this name.
+    /// In a split bucket: the oldest flushed generation (the keys that one flush has deleted) has nothing below this
+    /// name.
     pub flushed_from: Name,
 }
 

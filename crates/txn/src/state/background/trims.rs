@@ -1,4 +1,6 @@
-//! What a leader remembers about sweeping trimmed elements: how much work is due, and which attempts have failed.
+//! What a leader remembers about sweeping trimmed elements: how much work is due, and which attempts have failed. A
+//! *trim* cuts elements off a collection, and leaves a *note* so that the expiry sweep deletes them later, in bounded
+//! runs called *pieces*.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -18,7 +18,7 @@ pub(crate) struct Lock {
     /// Identifies this grant. It is random and not derived from the term, because a leader that repairs damage loses
     /// its memory within a term.
     pub ticket: u64,
-    /// The round of the request that got the ticket.
+    /// The `LockRequest::round` of the request that got the ticket. Only a request of a later round gets a new one.
     pub round: u32,
     pub mode: LockMode,
     pub slots: SlotSet,
@@ -56,7 +56,8 @@ struct Waiting {
 pub(crate) struct LockTable {
     pub held: BTreeMap<TxnId, Lock>,
     waiting: Vec<Waiting>,
-    /// The transactions that wait for elements, and are to get their locks back then.
+    /// The transactions that are blocked on empty keys, as in `BLPOP`, and are to get their locks back when an element
+    /// comes.
     pub waiters: BTreeMap<TxnId, Waiter>,
     pub claims: Claims,
     /// The nodes whose connections have broken since the last sweep.

@@ -1,4 +1,5 @@
-//! A parent's progress in copying slots to its child during a split.
+//! A parent's progress in copying slots to its child during a split. The records go in batches, called *pieces*, while
+//! clients still write to the slots.
 
 use std::collections::BTreeSet;
 

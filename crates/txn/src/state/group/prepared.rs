@@ -83,7 +83,8 @@ impl PreparedTransactions {
         self.large.extend(effects.is_large().then_some(index));
     }
 
-    /// True if the feed must stay off, because a prepared transaction is too large to be logged twice.
+    /// True if the change feed, which logs each write a second time, must stay off, because a prepared transaction is
+    /// too large to be logged twice.
     pub(crate) fn bars_feed(&self) -> bool {
         !self.large.is_empty()
     }

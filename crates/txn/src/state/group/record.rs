@@ -1,4 +1,7 @@
-//! The stored record of a split bucket's group: its slots, and what its splits have left to do.
+//! The stored record of a split bucket's group: its slots, and what its splits have left to do. A split moves slots
+//! from a *parent* group to a new *child*. A *rescue* refounds a group that has lost its majority, and may lose writes,
+//! so the groups then *reconcile*: they agree again on their flushes and on the records that all have. The *root* is
+//! the record with the group's counters, such as its key count and its size.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -18,7 +21,7 @@ pub(crate) const UNALIGNED: u64 = u64::MAX;
 /// The record [`names::GROUP`], without its leading version byte.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct GroupRecord {
-    /// Empty in a new group.
+    /// The hash slots that the group owns. Empty in a child until its parent has handed them over.
     pub slots: SlotRange,
     /// In a new group: the split attempt whose records it has.
     pub attempt: u64,
@@ -26,16 +29,17 @@ pub(crate) struct GroupRecord {
     pub handover: Option<SplitHandover>,
     /// The group has records to delete, of slots that have moved to another group.
     pub has_orphaned_range: bool,
-    /// The keys among those records, which the root still counts.
+    /// How many keys those records hold. The root's key count includes them until they are deleted.
     pub orphaned_keys: OrphanedKeys,
-    /// The [`JobContext::revision_min`](crate::JobContext::revision_min) of the last rescue after which the groups have
-    /// been reconciled.
+    /// The [`JobContext::revision_min`](crate::JobContext::revision_min) that the group had when it was last
+    /// reconciled. Each rescue raises `revision_min`, so while this field is lower, the group has yet to be reconciled
+    /// and serves no client.
     pub aligned_min: u64,
     #[serde(skip)]
     pub recovery: SplitRecovery,
 }
 
-/// How many keys an orphaned range has.
+/// The key count of an *orphaned range*: the records, yet to be deleted, of slots that have moved to another group.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct OrphanedKeys {
     pub count: u64,
@@ -43,7 +47,8 @@ pub(crate) struct OrphanedKeys {
     pub flushes: u64,
 }
 
-/// What lets a split survive a rescue. It stays empty until all members can read it.
+/// What lets a split survive a rescue. It is not written until every node of the cluster supports version 2 of the
+/// record.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SplitRecovery {
     /// The copies that the group retains for its children. Their slots don't overlap.
@@ -61,7 +66,7 @@ pub(crate) struct RetainedCopy {
     /// The group's count of flushes at the split. The next flush deletes the copy's keys.
     pub flushes: u64,
     pub keys: u64,
-    /// The copy's share of the size in the root.
+    /// How many bytes of the group's size, as the root counts it, belong to this copy.
     pub bytes: u64,
 }
 

@@ -1,4 +1,6 @@
-//! Unfinished work that a group's leader has found, and that takes calls to other groups.
+//! Unfinished work that a group's leader has found, and that takes calls to other groups. A *rescue* refounds a group
+//! that has lost its majority, and may lose log entries. The *map* is the cluster's record of which group has which
+//! slots.
 
 use crate::protocol::locks::{GroupNumber, TxnId};
 

@@ -29,14 +29,15 @@ pub(crate) struct WriteSet {
     pub events: Vec<KeyEvent>,
     pub feed_buffer: FeedBuffer,
     pub deleted: Deleted,
-    /// If the size is counted: the lengths that the records which the job has read had before it.
+    /// If the bucket's size is counted: for each record that the job has read, its length before the job.
     pub lengths: BTreeMap<Name, usize>,
     pub is_out_of_room: bool,
     /// The signals that the job waits for.
     pub waits: Vec<Bytes>,
     /// The keys that the job has found expired.
     pub expired: Vec<(Bytes, Traces)>,
-    /// The last two heads that came from the driver. An operation reads a head again when it writes it.
+    /// The last two heads (main records of keys) that came from the driver. An operation reads a head again when it
+    /// writes it.
     pub heads: [(Name, Option<Bytes>); 2],
     pub last_page: LastPage,
     /// The savepoint to which an abort rolls back.
@@ -51,7 +52,7 @@ pub(crate) struct WriteSet {
     pub held_bytes: usize,
     pub work: usize,
     pub work_at_pause: usize,
-    /// The share of `work` that went into the sweep of trims.
+    /// The share of `work` that went into deleting elements that were trimmed off collections.
     pub trims_work: usize,
     pub draws: u64,
     /// In a split bucket: why the job can't continue.
