@@ -5,8 +5,9 @@
 use crate::base::limits::{CLOCK_AHEAD_MS_MAX, CLOCK_SKEW_MS_MAX};
 use crate::base::mutants::{Mutant, active};
 
-/// A node that starts forgets its last reading if that is further ahead of the wall clock, in milliseconds. Two days
-/// cover every wrong time zone, and a restart of all nodes still ends the lead of clocks that were wrong by years.
+/// A starting node forgets its last hybrid clock reading if that is more than this many milliseconds ahead of the wall
+/// clock. Two days cover every wrong time zone, and a restart of all nodes still ends the lead of clocks that were
+/// wrong by years.
 const RESUMED_AHEAD_MS_MAX: u64 = 48 * 3_600_000;
 /// What a hybrid clock gains in a microsecond while it is ahead: about half speed, so the wall clock catches up.
 const AHEAD_STEPS_PER_US: u64 = 32;
@@ -159,8 +160,8 @@ impl HlcClock {
         self.last.max(self.stopped_at)
     }
 
-    /// A reading above the wall clock, every earlier reading and `floor`. A floor that is far ahead concerns one
-    /// record: what is stamped above it leaves the clock where it was.
+    /// A reading above the wall clock, every earlier reading and `floor`. A floor that is far ahead concerns only one
+    /// record, so the reading above it is returned without advancing the clock.
     pub fn stamp(&mut self, wall: Wall, floor: Hlc) -> Hlc {
         let own = Hlc::at(wall).max(self.last.next());
         let reading = own.max(floor.possible().next());
@@ -200,7 +201,8 @@ impl HlcClock {
         self.observe(wall, self.stopped_at);
     }
 
-    /// Time passes. Clocks that are ahead must go on, to order the writes of nodes that don't hear each other.
+    /// Advances a clock that is ahead of the wall clock by the time that has passed. It must keep moving, to order the
+    /// writes of nodes that don't hear each other.
     #[inline]
     pub(crate) fn pass_us(&mut self, us: u64) {
         if self.is_ahead && !active(Mutant::ClockAheadStandsStill) {

@@ -88,7 +88,7 @@ pub struct Call {
     pub job: Job,
     /// How long a job of one blocking command (BLPOP, for example) may wait for an element, in milliseconds; else 0.
     pub wait_ms: u64,
-    /// The deadline. The wait does not count for it.
+    /// The timeout. Time spent blocked (`wait_ms`) does not count towards it.
     pub options: Options,
 }
 

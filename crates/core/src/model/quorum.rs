@@ -85,8 +85,8 @@ impl QuorumSize {
         )
     }
 
-    /// [`Self::need`] for replicas that have changed since the request was checked: all of them if it asks for more.
-    /// With no replicas it is never met.
+    /// Like [`Self::need`], for replicas that have changed since the request was checked. A quorum that is too large
+    /// for them needs all of them instead of failing. With no replicas it is never met.
     #[must_use]
     pub(crate) fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
         let need = self.need(replicas, local).ok().filter(|_| !replicas.is_empty());

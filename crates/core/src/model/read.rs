@@ -24,7 +24,7 @@ pub enum ReadWant {
         records_max: u32,
         /// Most payload bytes.
         bytes_max: u32,
-        /// Records without a clock above this are left out: the asker knows of a delete or a clear that hides them.
+        /// Records without a clock above this are left out: the asker knows of a delete or a FLUSHDB that hides them.
         above: Hlc,
         /// The answer is to be a summary with this detail. Needs [`crate::base::features::UPKEEP`].
         summary: Option<Detail>,
@@ -32,7 +32,7 @@ pub enum ReadWant {
 }
 
 impl ReadWant {
-    /// These records, unless they are much longer than usual.
+    /// A read of these records, whose answer may have `RECORD_BYTES_EXPECTED` bytes for each of them on average.
     #[must_use]
     pub fn records(keys: Vec<RecordKey>) -> Self {
         let bytes_max = (keys.len() * RECORD_BYTES_EXPECTED) as u32;

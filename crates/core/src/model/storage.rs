@@ -256,8 +256,8 @@ pub struct Generation {
     pub pinned: u64,
     /// The last one under which it has collected something.
     pub collected: u64,
-    /// The partition's epoch at that time: a node that became a replica later need not have pinned anything. At a node
-    /// that keeps hints for the partition, the epoch since which it does.
+    /// The partition's epoch (its version in the ring) at that time: a node that became a replica later need not have
+    /// pinned anything. At a node that keeps hints for the partition, the epoch since which it does.
     pub epoch: Epoch,
 }
 
@@ -298,8 +298,8 @@ pub struct PeerMemory {
     pub nonce: u64,
     /// The highest incarnation heard of before that boot.
     pub before: u64,
-    /// Nonces of boots that the peer's disk must know of, or it is not the disk it had; 0 marks an empty slot. Usually
-    /// there is only one.
+    /// Nonces of boots that the peer's disk must remember, or it was wiped or replaced by an older copy; 0 marks an
+    /// empty slot. Usually there is only one.
     pub heard: [u64; HEARD_MAX],
 }
 

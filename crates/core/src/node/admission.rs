@@ -28,8 +28,8 @@ impl Node {
         self.site.memory_budget.set_bytes_max(bytes_max);
     }
 
-    /// Says whether clients hold all the memory that they may. Then no read with long answers begins, even if it is the
-    /// only one.
+    /// Says whether the server's memory limit for clients is reached. Then no read with long answers begins, even if it
+    /// is the only one.
     pub fn set_memory_spent(&mut self, is_spent: bool) {
         self.site.memory_budget.is_spent = is_spent;
     }

@@ -23,7 +23,7 @@ const CHECK_MS: u64 = 100;
 /// How often it checks the leaders of database 0's groups, which may be thousands, in milliseconds.
 const OWNERS_CHECK_MS: u64 = 500;
 
-/// What a node keeps once it serves clients.
+/// The state of client routing, which exists from `serve_clients` on.
 #[derive(Debug)]
 pub(super) struct Clients {
     registry: RegistryReplication,

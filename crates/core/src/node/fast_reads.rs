@@ -28,7 +28,7 @@ impl Node {
     /// Answers a read without a call of `step`, if this node alone holds what it asks for, and `storage` has it at
     /// hand. `None`: make it an `Input::Request`, whose outcome is the same.
     pub fn answer_now(&mut self, now: Now, command: &Command, storage: &mut impl AtHand) -> Option<Outcome> {
-        // A clock that jumped is judged by a step, before anything expires by it.
+        // After a jump of the wall clock, `Node::step` must check the clock's health before any key expires by it.
         if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
             return None;
         }
@@ -146,7 +146,7 @@ fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage:
     Some(Outcome::View(Box::new(seen), ALONE))
 }
 
-/// [`alone`] for a target.
+/// Like [`alone`], with bucket, key and sort key taken from `target`.
 pub(super) fn alone_at<'a>(
     target: &Target,
     asked: Option<QuorumSize>,

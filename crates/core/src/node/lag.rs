@@ -9,7 +9,8 @@ use crate::protocol::message::Message;
 use crate::raft::Lag;
 
 impl Node {
-    /// Bytes have come from a peer. If its link lags, the peer is told: it waits for answers to what has not arrived.
+    /// Bytes have come from a peer. If its link lags, the peer is told so, because it is waiting for answers to
+    /// messages that have not arrived yet.
     pub(super) fn on_arriving(&mut self, from: NodeId) {
         let now = self.site.now.time;
         let progress = self.site.peers.progress_of(from);

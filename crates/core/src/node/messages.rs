@@ -53,7 +53,8 @@ impl Node {
         self.on_ring_number(from, epoch.number);
         self.site.observe_hlc(hlc);
         if self.site.peers.observe(from, session, wall.0, hlc, self.site.now) {
-            // A node that starts with a wrong clock is to know it before it stamps by it, not half a second later.
+            // A node that starts with a wrong clock is to know that before it gives a write a timestamp, and not only
+            // at the next periodic check, half a second later.
             self.site.judge_clock();
         }
         self.gossip.on_direct(from, self.site.now.time);
@@ -236,7 +237,7 @@ impl Node {
 
     fn on_forward(&mut self, from: NodeId, forward: message::Forward) {
         // A duplicate of a command that was run or refused. Not even a refusal may be sent: the sender would try
-        // elsewhere.
+        // another replica, and the command could run twice.
         if !self.site.peers.note_forward(from, forward.number) {
             return;
         }

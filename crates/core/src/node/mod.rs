@@ -86,7 +86,7 @@ pub struct Node {
     local_replica: LocalReplica,
     /// The store says that its syncs are slow.
     has_slow_syncs: bool,
-    /// Writes have waited long to be stamped: the node calls itself slow until then.
+    /// The node reports itself as slow until this time, because writes have queued for long at the local replica.
     behind_until: Time,
     boots: Boots,
     rebuild: Rebuild,
@@ -99,7 +99,8 @@ pub struct Node {
     moves: Moves,
     /// Commands that wait for this node to act on the newest ring.
     postponed: Vec<(Origin, Box<Command>, Time)>,
-    /// Until the first housekeeping after this, the node answers nothing alone unless peers have confirmed its ring.
+    /// Set after a start, while the ring from the disk may be outdated. Commands that one node could answer alone wait
+    /// until the peers have confirmed the ring, or until this time has passed (`confirm_ring`).
     doubts_ring_until: Option<Time>,
     /// The last commit that was asked for before this node heard of the newest ring.
     asked_before_ring: CommitId,
@@ -115,7 +116,7 @@ pub struct Node {
     pulls: BTreeMap<Token, Giving>,
     /// The node is about to stop.
     is_leaving: bool,
-    /// What the driver has measured last.
+    /// This node's disk usage and readiness, as the driver last measured them.
     usage: Option<Usage>,
     /// Peers that may not know yet that this node leaves.
     uninformed: Vec<NodeId>,
@@ -282,7 +283,7 @@ impl Node {
             )
     }
 
-    /// Begins a command for somebody: here, or at a replica if this node may not run it.
+    /// Begins a command whose outcome goes to `origin`: here, or at a replica if this node may not run it.
     fn begin(&mut self, origin: Origin, command: Command, deadline: Time, runs_at: RunsAt) {
         if let Command::Call(call) = command {
             return self.consistent.call(origin, call, deadline, &mut self.site);
@@ -320,8 +321,8 @@ impl Node {
         }
     }
 
-    /// The replicas to try for a write, if this node is not the one to run it. Commands that fail their checks run
-    /// here, to say so.
+    /// The replicas to try for a write, if this node is not the one to run it. An invalid command runs here, so that
+    /// its client gets the error.
     fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Replica>> {
         let site = &self.site;
         if let Command::Put(put) = command {
@@ -364,7 +365,7 @@ impl Node {
         let Some(reply) = self.local_replica.on_stored(token, reply, &mut self.site) else {
             return;
         };
-        // The scrub may wait for a write of a group, too.
+        // The scrub must see this reply too: before it discards a file, it may wait for a Raft group's write.
         let is_done = reply == StoreReply::Done;
         let unclaimed = self.consistent.on_stored(token, reply, storage, &mut self.site);
         let Some(reply) = unclaimed.or((is_done && self.scrub.is_discarding_any()).then_some(StoreReply::Done)) else {
@@ -388,7 +389,7 @@ impl Node {
                 if !self.hints.on_stored(token, is_done, &mut self.site) {
                     self.boots.on_stored(token, is_done, &mut self.site);
                 }
-                // Hints share the same backlog.
+                // Hints and local writes share one backlog limit, so a stored hint may make room for a waiting write.
                 self.local_replica.stamp_waiting(&mut self.site);
             }
         }

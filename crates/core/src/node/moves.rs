@@ -25,8 +25,8 @@ impl Node {
     pub(super) fn follow_places(&mut self, before: &Ring) {
         let ring = Arc::clone(self.ring());
         let has_lost_member = before.members().iter().any(|member| ring.member(member.id).is_none());
-        // A new bucket is empty, so its replica is complete at once. That does not hold after a disk was lost, which
-        // may have known the bucket.
+        // A new bucket is empty, so its replica is complete at once. That does not hold after the loss of a disk: the
+        // bucket may only look new, and have had records on that disk.
         let remembers_all = !self.site.is_unsettled && self.site.replica_states.buckets_rebuilding().next().is_none();
         for place in ring.places() {
             let is_new = before.part(place).is_none();
@@ -88,7 +88,7 @@ impl Node {
             .is_some_and(|part| inherits(self.site.id, part) && !active(Mutant::ShrinkUnread))
     }
 
-    /// Begins what this node's role in a place asks for, given what it holds there.
+    /// Starts the copy, rebuild or cleanup that a place needs, given this node's role there and its replica state.
     pub(super) fn take_up(&mut self, place: Place) {
         self.rebuild.forget(place);
         let has_copied = self.moves.copied.remove(&place);

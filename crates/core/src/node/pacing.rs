@@ -5,8 +5,8 @@ use super::Node;
 use crate::protocol::message::{Message, WriteRecords};
 use crate::protocol::work::Work;
 
-/// The time estimate of a rebalancing plan assumes that moves go at most this fast, in bytes a second. On an idle node
-/// the budget says little.
+/// The time estimate of a rebalancing plan assumes that moves go at most this fast, in bytes a second. An idle node's
+/// budget grows far beyond what a move would reach.
 const PLANNED_RATE_MAX: u64 = 32 << 20;
 
 impl Node {

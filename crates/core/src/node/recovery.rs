@@ -136,7 +136,8 @@ impl Node {
         }
     }
 
-    /// The group copies the record from another member, and shows that it lacks records until then.
+    /// Repairs a record of a consistent bucket: this node's Raft member copies it from another member, and reports that
+    /// it lacks records until then.
     fn repair_in_group(&mut self, key: &RecordKey) {
         let name = key.to_bytes();
         let repaired = if self.consistent.can_copy(&name, &name) {
@@ -148,9 +149,9 @@ impl Node {
         self.site.damage.on_repaired(key, repaired, self.site.now.time);
     }
 
-    /// A store file is corrupt. The replicas that may have records in it stop counting, and once that is durable the
-    /// store discards the file. Older versions may then show, whose dots must not be continued, so the node begins a
-    /// new actor epoch.
+    /// A store file is corrupt. The replicas that may have records in it stop counting for reads, and once that is
+    /// durable the store discards the file. Older versions of records may then reappear, and counting on from them
+    /// would reuse write ids (dots). So the node takes a new writer id (actor epoch).
     pub(super) fn give_up(&mut self, corrupt: Corruption) {
         let (places, can_rebuild) = scrub::touched(&corrupt, &self.site);
         let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);

@@ -57,7 +57,7 @@ impl Node {
         }
     }
 
-    /// Begins a put that this node may stamp; `None`: nothing was done.
+    /// Gives a put its timestamp and commits it on the fast path. `None`: nothing was done, it needs the normal path.
     fn put_alone(
         &mut self,
         origin: Origin,
@@ -84,7 +84,7 @@ impl Node {
         Some(())
     }
 
-    /// When a client gives its command up. The first command of a batch says it for all.
+    /// When a client gives its command up. A batch has the timeout of its first command.
     pub(super) fn deadline_of(&self, command: &Command) -> Time {
         let first = match command {
             Command::Batch(batch) => batch.commands.first().unwrap_or(command),

@@ -84,8 +84,8 @@ impl Node {
     }
 
     /// True for a command that one node could answer alone, while this node's ring may be an old one: that of a
-    /// restored disk, or one that a peer with such a disk has given it. A replica that has left long ago would miss
-    /// writes, and clear new ones out.
+    /// restored disk, or one that a peer with such a disk has given it. If this node has long ceased to be the replica,
+    /// its reads would miss writes, and its cleanup would later delete the writes that it accepts.
     pub(super) fn waits_for_ring(&self, command: &Command) -> bool {
         if self.doubts_ring_until.is_none() || active(Mutant::WritesOnOldRing) {
             return false;

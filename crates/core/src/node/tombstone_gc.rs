@@ -97,7 +97,7 @@ impl Node {
         }
     }
 
-    /// Places of which this node can't say what was collected.
+    /// The places whose GC generation this node may not know: all of its own in quarantine, else those being rebuilt.
     pub(super) fn unsure_of(&self) -> Vec<Place> {
         if self.quarantine.is_open() {
             return self.site.routing.own_places();
@@ -112,7 +112,8 @@ impl Node {
         };
         let was_behind = self.site.is_unsettled;
         if was_behind {
-            // This comes first: after a restart with the new generations, they would pass for current hints.
+            // Old hints are dropped before the new generations are stored, or after a restart they would pass for
+            // current ones.
             let quarantine = &self.quarantine;
             self.hints
                 .drop_old(|place| quarantine.is_collected(place), &mut self.site);

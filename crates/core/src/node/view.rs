@@ -31,7 +31,7 @@ use crate::site::stats::Stats;
 const LONG_CONTEXT_MS: u64 = 10 * 60 * 1_000;
 
 impl Node {
-    /// The Merkle tree checkpoint that a clean stop writes with the marker.
+    /// The Merkle tree checkpoint that a clean stop writes together with `clean_marker`.
     #[must_use]
     pub fn checkpoint(&self) -> Vec<u8> {
         // The next boot has the newer ring, on which trees may stand for other buckets.
@@ -77,7 +77,7 @@ impl Node {
         &self.site.background
     }
 
-    /// True while a run that an operator asked for is not over.
+    /// True while a full pass of this background work that an operator asked for is not over.
     #[must_use]
     pub fn is_run_going(&self, work: Work) -> bool {
         match work {
@@ -104,7 +104,7 @@ impl Node {
         self.anti_entropy.progress(&self.site)
     }
 
-    /// True while this node, whose disk is older than what the others know of it, puts aside what was deleted since.
+    /// True while this node, whose disk was restored from an older copy, quarantines the records deleted since.
     #[must_use]
     pub fn is_settling(&self) -> bool {
         self.site.is_unsettled
@@ -130,7 +130,8 @@ impl Node {
         self.site.peers.ring_number_of(node)
     }
 
-    /// The members that a rescue of the cluster group would remove for good: all that are out of reach.
+    /// The members that a rescue would remove for good: all that are out of reach. A *rescue* founds the cluster's Raft
+    /// group anew after it has lost its majority.
     ///
     /// # Errors
     /// Why there is no rescue.
@@ -297,7 +298,7 @@ impl Node {
         self.gossip.timeout_factor()
     }
 
-    /// The current actor epoch, for `/v1/status`.
+    /// The current actor epoch (the random id under which this node numbers its writes), for `/v1/status`.
     #[must_use]
     pub fn actor_epoch(&self) -> ActorEpoch {
         self.site.stamper.actor_epoch()
@@ -315,7 +316,7 @@ impl Node {
         self.site.peers.clock_skew_ms(self.site.now)
     }
 
-    /// False while this node's clock is too far off its peers': it neither stamps nor lets keys expire.
+    /// False while this node's clock is too far off its peers': it neither gives writes versions nor lets keys expire.
     #[must_use]
     pub fn is_clock_healthy(&self) -> bool {
         self.site.is_clock_healthy()

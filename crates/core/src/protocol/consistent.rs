@@ -66,7 +66,7 @@ pub struct Header {
     pub era: u64,
     /// The group's time.
     pub time_ms: u64,
-    /// From a leader: see [`raft::Raft::held`].
+    /// From a leader: a majority of members with all records has the log up to here ([`raft::Raft::held`]).
     pub held: u64,
     /// From a leader: every member has the log up to here.
     pub shared: u64,

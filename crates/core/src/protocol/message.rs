@@ -375,8 +375,7 @@ pub struct Refused {
 /// Why a message was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// The receiver knows another ring, or another change of the partition than that with which the message was
-    /// planned.
+    /// The receiver's ring, or its epoch of the partition, differs from the one with which the message was planned.
     WrongEpoch,
     /// The receiver is no replica of the key.
     NotReplica,
@@ -388,7 +387,7 @@ pub enum Refusal {
     CannotStamp,
     /// The receiver's disk is full.
     DiskFull,
-    /// The receiver does not know yet whether the sender's disk is the one that it had.
+    /// The receiver does not know yet whether the sender's disk was wiped or replaced by an older copy.
     NotIntroduced,
 }
 
@@ -401,8 +400,8 @@ pub struct Boot {
     pub nonce: u64,
     /// The nonces of the sender's boots that its disk remembers, this one included.
     pub lineage: Vec<u64>,
-    /// The sender knows that its disk is not the one it had, and has recorded that on the disk: earlier boots may be
-    /// forgotten.
+    /// The sender knows that its disk was wiped or replaced by an older copy, and has recorded that on the disk:
+    /// earlier boots may be forgotten.
     pub settled: bool,
     /// The sender asks for the receiver's `Boot` in return.
     pub asks: bool,
@@ -464,7 +463,7 @@ pub struct PullReply {
     /// Where the next page begins; `None` at the end.
     pub next: Option<Bytes>,
     /// What the peer holds may not be all that it has acknowledged: its own replica is being rebuilt, or a record in
-    /// the range of the page is damaged. The records are good, but the exchange proves nothing.
+    /// the range of the page is damaged. The records are valid, but the peer does not count as a complete source.
     pub partial: bool,
     /// The page is not to be relied on: the peer's store could not read it.
     pub failed: bool,

@@ -1,5 +1,5 @@
 //! Which messages carry secrets of the cluster: the key of the clients' CA, and users' keys or their hashes. A driver
-//! sends those only over links that are fit for them (`LinkSecurity::is_fit_for_secrets`), and drops them otherwise.
+//! sends those only over links that are secure enough (`LinkSecurity::is_fit_for_secrets`), and drops them otherwise.
 
 use bytes::Bytes;
 

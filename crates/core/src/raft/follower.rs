@@ -172,8 +172,8 @@ impl Raft {
 
     /// Begins a snapshot transfer from a member that has all records. `start` is what the first page reflects, or what
     /// this member had applied if that is less and only some of its records are transferred. Until `on_copied` the log
-    /// is kept from there on, and keeps growing. A log that ends before `start` restarts there, which the result
-    /// reports.
+    /// is kept from there on, and keeps growing. A log that does not reach `start` restarts there, and then the result
+    /// is true.
     pub fn copy(&mut self, start: Start, out: &mut Vec<Effect>) -> bool {
         if start
             .at
@@ -219,8 +219,8 @@ impl Raft {
         self.log.trim(self.log.unloaded().min(on_disk_after));
     }
 
-    /// Entries after this one must stay. During a member's snapshot transfer, a lost disk could take the only other
-    /// copy of the records with it.
+    /// The last index that may be trimmed. Entries that a snapshot transfer needs must stay: during a member's snapshot
+    /// transfer, a lost disk could take the only other copy of the records with it.
     #[must_use]
     pub(crate) fn trimmable(&self) -> u64 {
         let is_voter = self.log.voters().contains(&self.member_id);

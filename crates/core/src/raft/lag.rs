@@ -1,6 +1,6 @@
 //! Lagging links: heartbeats and their answers may wait behind a large message for much longer than an election
-//! timeout. The node says so, and the member waits on. Only elections are put off, so none of this affects what is
-//! committed.
+//! timeout. The node reports such a lag to its Raft member, which then extends its timeouts. Only elections are put
+//! off, so none of this affects what is committed.
 
 use crate::base::id::NodeId;
 use crate::base::time::Time;
@@ -16,7 +16,7 @@ pub(crate) enum Lag {
 }
 
 impl Raft {
-    /// To be called again and again while the link to a node lags.
+    /// Counts the lag as a sign of life from the node's member. Call this repeatedly while the link lags.
     pub(crate) fn on_lag(&mut self, now: Time, node: NodeId, lag: Lag) {
         match (&mut self.role, lag) {
             _ if self.is_quiescent => {}

@@ -202,12 +202,12 @@ impl Raft {
             return;
         };
         let is_new = leadership.confirmed == 0 && now < leadership.began_at.plus_ms(ABANDONED_MS);
-        // After a pause the answers may wait in this node's own sockets.
+        // If this process was paused, the followers' answers may be unread in its sockets, so it waits longer.
         let is_late = now >= self.deadline.plus_ms(HEARTBEAT_MS);
         let timeout_ms = if is_late { ABANDONED_MS } else { ELECTION_TIMEOUT_MS };
         if !is_new && !leadership.hears(self.log.voters(), timeout_ms, now) {
-            // Clients are better served by an error, and by whichever leader the others elect. If those still hear this
-            // member, its pre-vote tells them to wait no longer.
+            // No majority answers, so the leader steps down: clients are better served by an error, and by whichever
+            // leader the others elect. If those still hear this member, its pre-vote tells them to wait no longer.
             self.give_up();
             self.try_to_lead(now, out);
             return;

@@ -40,7 +40,8 @@ impl Raft {
             return;
         }
         // A node's old member id is removed before its new one is added, or the node's next failure would cost two
-        // votes. The exception is a removal after which writes need fewer disks than now, and fewer than are wanted.
+        // votes. The exception is a removal that would make the majority smaller than both the current and the wanted
+        // one.
         let may_purge = voters.len().saturating_sub(1) / 2 >= voters.len().min(wanted.len()) / 2;
         let awaits_purge = |new: &MemberId| may_purge && voters.iter().any(|old| old.node == new.node);
         // A member that has not caught up gets no vote: a majority that includes it could be one in name only.
@@ -123,7 +124,7 @@ impl Raft {
         }
     }
 
-    /// False if this member is to hand over, should it lead.
+    /// False if this member must not stay leader: it is to be removed, is no voter, or lacks records.
     pub(crate) fn may_stay(&self) -> bool {
         self.is_wanted(self.member_id) && self.log.voters().contains(&self.member_id) && self.copying.is_none()
     }

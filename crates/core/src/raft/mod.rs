@@ -92,7 +92,7 @@ pub struct Read {
 /// Why nothing was done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Refusal {
-    /// This member does not lead. It follows this one.
+    /// This member does not lead. The value is its leader, if it knows one.
     NotLeader(Option<MemberId>),
     /// Too much waits to be committed, or another member is about to lead.
     Busy,

@@ -26,9 +26,9 @@ pub(crate) struct Timing {
 struct Voter {
     member_id: MemberId,
     entries: Stopwatch,
-    /// A heartbeat is answered without the disk, so this is the time of the network.
+    /// Times the voter's answers to heartbeats. They need no disk, so this is the network's round trip.
     heartbeats: Stopwatch,
-    /// Compared with this voter, all of the leader's saves have been slow since then.
+    /// Since when all of the leader's disk writes (saves) have been slow compared with this voter's.
     faster_since: Option<Time>,
 }
 

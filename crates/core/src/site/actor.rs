@@ -27,8 +27,9 @@ const SUCCESSOR: u64 = 0x9e37_79b9_7f4a_7c15;
 pub(crate) enum Lineage {
     /// This node is a replica: its record names all that it ever stamped for the key.
     Record,
-    /// This node is a fallback, and this is the last dot that it remembers stamping for the key. Its hints may have
-    /// been delivered, deleted, and come back in part through other nodes' hints, so only this dot can be trusted.
+    /// This node is a fallback (it keeps writes as hints for a replica that is down), and this is the last dot that it
+    /// remembers stamping for the key. Its hints may have been delivered, deleted, and come back in part through other
+    /// nodes' hints, so only this dot can be trusted.
     Kept(Option<Dot>),
 }
 
@@ -110,7 +111,7 @@ impl Stamper {
         true
     }
 
-    /// What a clean stop writes.
+    /// The state that a clean stop writes to disk, from which `resume` continues after the next start.
     #[must_use]
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
         // Neither the collected key epochs nor records in memory survive a stop, and a client's context may bring back
@@ -217,7 +218,7 @@ impl Stamper {
         self.key_epoch > 0
     }
 
-    /// A record was collected: the actors that stamped it stamp no more.
+    /// Notes that tombstone GC has removed a record. This node's actors in it must never stamp again.
     pub(crate) fn note_collected(&mut self, record: &Record) {
         let Record::Siblings(record) = record else { return };
         let actors = record.seen.vector().iter().map(|entry| entry.0);

@@ -21,8 +21,8 @@ const SLOT_US: u64 = 16_000;
 /// Bounds on the retry delay that a shed client is told.
 const RETRY_AFTER_MS_MIN: u64 = 100;
 const RETRY_AFTER_MS_MAX: u64 = 5_000;
-/// So many forwarded commands may run for each client request that may. Further ones are refused: they never wait here,
-/// or two nodes could wait for each other.
+/// The limit on running commands that other nodes have forwarded is `running_max` times this. Further ones are refused:
+/// they never wait here, or two nodes could wait for each other.
 const FORWARDED_PER_RUNNING: usize = 2;
 
 /// The bounds, each named in docs/operations/overload.md.
@@ -231,8 +231,8 @@ impl<R> Admission<R> {
         entry.since.plus_ms(self.waiting_ms_max(entry.since))
     }
 
-    /// A queue that has not been empty for a while is no burst, and waiting in it helps nobody, so its time limit is
-    /// shorter.
+    /// The longest wait of a request that was queued at `since`. A *standing* queue, one that has not been empty for a
+    /// while, means overload rather than a burst. Waiting in it helps nobody, so its limit is shorter.
     fn waiting_ms_max(&self, since: Time) -> u64 {
         let is_standing = self
             .standing_since

@@ -24,7 +24,7 @@ const SCRUB_FLOOR: u64 = 512 << 10;
 const GC_DOUBLINGS_MAX: u64 = 3;
 /// The rate of a scrub that is in no hurry, in bytes a second.
 const SCRUB_LEISURE: u64 = 4 << 20;
-/// Against a rate, removing a record counts as its size divided by this.
+/// For pacing, the removal of a record is charged the record's size divided by this.
 pub(crate) const REMOVAL_PARTS: u64 = 2;
 
 /// Work is done in pages of records, sized so that about this many fit into a second at its rate.
@@ -137,7 +137,7 @@ impl Runs {
         self.is_going
     }
 
-    /// Nothing new is to be begun.
+    /// True if no new work may begin: the work is paused, and no operator's run overrides the pause.
     #[must_use]
     pub fn is_paused(&self, pace: &Pace) -> bool {
         pace.paused && !self.is_going
@@ -153,7 +153,7 @@ impl Runs {
         self.is_whole = false;
     }
 
-    /// A run is going that needs a pass.
+    /// True if an operator's run is in progress, and needs a new pass to be complete.
     #[must_use]
     pub(crate) fn needs_pass(&self) -> bool {
         self.is_going && !self.is_whole
@@ -196,8 +196,8 @@ pub struct Background {
     /// The backlog of tombstone GC when its floor was last doubled.
     gc_raised_at_records: u64,
     trends: [Trend; Work::ALL.len()],
-    /// The backlog of the expiry sweep in the groups that this node leads. The sweep takes turns with their clients,
-    /// and so has no pace.
+    /// The backlog of the expiry sweep in the groups that this node leads. The sweep deletes expired keys in turns with
+    /// the groups' client requests, and so needs no `Pace`.
     pub(crate) sweep: Trend,
 }
 
@@ -287,8 +287,8 @@ impl Background {
         TRANSFERS_FLOOR << u64::from(self.restores_redundancy)
     }
 
-    /// Work that restores redundancy may take the whole budget, and so goes first. Other work gets as much when it runs
-    /// alone, because the budget grows until clients wait.
+    /// Sets the rate of each kind of work from the budget. Work that restores redundancy may take the whole budget, and
+    /// so goes first. Other work gets as much when it runs alone, because the budget grows until clients wait.
     fn share_out(&mut self) {
         let budget = self.controller.budget();
         self.transfers.share = budget.max(self.transfers_floor());

@@ -17,7 +17,7 @@ pub(crate) const JOB_BYTES: usize = 512;
 pub enum Account {
     /// Writes that wait for their records to be loaded.
     Loading,
-    /// Writes that this node has stamped, until the store answers.
+    /// Writes to which this node has given a version (dot or timestamp), until the store answers.
     Stamped,
     /// Records that this node merges or keeps as hints, until the store answers.
     Merged,
@@ -35,7 +35,7 @@ const ACCOUNTS: usize = Account::Forwarded as usize + 1;
 
 #[derive(Debug)]
 pub struct Backlog {
-    /// The bound of the largest accounts.
+    /// The limit of the accounts `Merged`, `Copied` and `Forwarded`. The others get a half or a quarter of it.
     pub bytes_max: usize,
     held: Rc<[Cell<usize>; ACCOUNTS]>,
 }

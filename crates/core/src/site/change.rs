@@ -15,8 +15,8 @@ use crate::model::outcome::Failure;
 pub enum Change {
     /// Merge another replica's record.
     Merge(Arc<Record>),
-    /// Merge what another replica has stamped for a client's put: a context that is too long is pruned here as it was
-    /// there. Otherwise the next comparison would bring back what the put had dropped.
+    /// Merge the record that another replica has stamped for a client's put. A version vector (context) that is too
+    /// long is pruned here as it was there, or anti-entropy would bring back the entries that the put had dropped.
     TakePut(Arc<Record>),
     /// Stamp a new version.
     Put(Box<PutToStamp>),
@@ -51,7 +51,7 @@ impl Change {
             PutKind::Lww { .. } => true,
             PutKind::ClearPartition { .. } => false,
         };
-        // Only the damaged record could tell whether a request was answered before.
+        // A put with a request id needs the old record, which alone shows whether the request was answered before.
         is_blind && put.base.is_none() && put.request.is_none()
     }
 }
@@ -96,13 +96,14 @@ pub enum PutKind {
         floor: Hlc,
         /// Clear the fields of the key too (it is a head).
         is_head: bool,
-        /// When a lookup found the request unanswered. The put is ordered at that time, however long the disk takes:
-        /// its client may have retried elsewhere meanwhile, and then deleted the value.
+        /// The clock reading at which a lookup of the put's request id found no earlier attempt. The put is ordered at
+        /// that time, however long the disk takes: its client may have retried elsewhere meanwhile, and then deleted
+        /// the value.
         looked_up: Option<Hlc>,
     },
     /// Clears the partition, by raising `cleared_at` in the one record that stands for all of it.
     ClearPartition {
-        /// No record of the partition that was acknowledged before is above it.
+        /// A clock reading at or above those of all records of the partition that were acknowledged before.
         floor: Hlc,
     },
 }
@@ -140,7 +141,7 @@ pub enum Changed {
 pub enum Stamped {
     /// Nothing: the change was a merge.
     Nothing,
-    /// A dot; the context that the client gets is what it sent and this.
+    /// The write's new dot, and the context for the client: the one that it sent, plus this dot.
     Dot(Dot, Context),
     /// Nothing: the request was answered before, and this is its answer.
     Repeat(Context),

@@ -93,7 +93,7 @@ impl Circuit {
         us.max(SLOW_FACTOR * self.least_us().unwrap_or(0))
     }
 
-    /// After how long without an answer it is stalled.
+    /// After how many microseconds without an answer the peer counts as stalled.
     fn stall_us(&self) -> u64 {
         self.slow_us(PEER_STALL_MS * 1_000)
     }
@@ -165,7 +165,7 @@ pub struct Circuits {
 }
 
 impl Circuits {
-    /// All closed.
+    /// A closed circuit for each peer: reads avoid none of them.
     #[must_use]
     pub fn new(peers: impl Iterator<Item = NodeId>, now: Time) -> Self {
         Self {
@@ -229,7 +229,7 @@ impl Circuits {
         self.circuits.get(&node).and_then(Circuit::least_us)
     }
 
-    /// The peer refused what an operation asked: it answers, but that says nothing of how soon it reads.
+    /// Notes a refusal. It shows that the peer is not stalled, but is no sample of its read latency.
     pub(crate) fn on_refused(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit

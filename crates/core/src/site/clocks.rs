@@ -12,12 +12,13 @@ use crate::site::clock_offset::STEADY_MS;
 
 /// A wall clock that moves this much more or less than the monotonic one has jumped.
 const CLOCK_JUMP_MS: i64 = 500;
-/// The mark of a node that commits nothing stays this near to its hybrid clock, in milliseconds. That is well within
-/// the minute by which a reading may lead those of a majority.
+/// The stored mark of a node that commits nothing lags its hybrid clock by at most this many milliseconds. Nodes follow
+/// a reading that is up to 60 s ahead of the majority's, so after a restart the highest mark is still followed.
 const MARK_LAG_MS_MAX: u64 = 10_000;
 
 impl Site {
-    /// A step begins. If the wall clock jumped, its health is judged anew before anything is stamped by it.
+    /// Sets the current time; call this before handling each input. If the wall clock has jumped, its health is judged
+    /// anew before any write gets a timestamp from it.
     pub fn enter(&mut self, now: Now) {
         let jumped = self.has_jumped(now);
         self.clock.pass_us(now.time.0.saturating_sub(self.now.time.0));
@@ -28,7 +29,7 @@ impl Site {
         }
     }
 
-    /// True if the wall clock has diverged from the monotonic one since the last step.
+    /// True if the wall clock has diverged from the monotonic one since the last call of `enter`.
     #[must_use]
     pub(crate) fn has_jumped(&self, now: Now) -> bool {
         let offset = |now: Now| now.wall.0 as i64 - (now.time.0 / 1_000) as i64;
@@ -41,7 +42,8 @@ impl Site {
         (self.jumped_at).is_some_and(|at| self.now.time < at.plus_ms(2 * STEADY_MS))
     }
 
-    /// Compares the clock with those of the peers; a node with an unhealthy one stamps nothing and lets nothing expire.
+    /// Compares the clock with those of the peers; a node with an unhealthy one gives writes no versions and lets
+    /// nothing expire.
     pub(crate) fn judge_clock(&mut self) {
         let is_healthy = self.peers.is_clock_healthy(self.now);
         if self.clock_healthy && !is_healthy {
@@ -85,8 +87,8 @@ impl Site {
         self.clock_healthy
     }
 
-    /// True if this node may date a request id. An id that a slow clock has dated looks expired to the other replicas
-    /// as soon as they outvote that clock, and they would apply a retry again.
+    /// True if this node may record a client's request id with the time of its wall clock. An id recorded by a slow
+    /// clock looks expired to the other replicas once they are the majority, and they would apply a retry again.
     #[must_use]
     pub(crate) fn can_date_request_ids(&self) -> bool {
         !self.peers.may_clock_be_outvoted(self.now) || active(Mutant::DisputedClockDatesRequests)

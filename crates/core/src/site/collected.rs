@@ -16,7 +16,7 @@ use crate::model::key::RecordKey;
 use crate::site::Site;
 
 /// A record is remembered for one or two such spans, in milliseconds. The other replicas have removed it within
-/// seconds, and a page of anti-entropy is void after five.
+/// seconds, and anti-entropy discards a page of records that is more than five seconds late.
 const SPAN_MS: u64 = 15_000;
 /// A span ends early with so many records, which take 2.4 MB.
 const SPAN_RECORDS_MAX: usize = 200_000;
@@ -39,7 +39,7 @@ impl Collected {
         }
     }
 
-    /// Leaves out of a repair what would undo a removal.
+    /// Removes from the `records` of a repair those that were just collected here, so that they don't come back.
     pub(crate) fn drop_from(&self, records: &mut Vec<(RecordKey, Arc<Record>)>) {
         if (self.current.is_empty() && self.previous.is_empty()) || active(Mutant::CollectedRepaired) {
             return;
@@ -52,9 +52,10 @@ impl Collected {
 }
 
 impl Site {
-    /// Remembers that these records of one place, each with its hash, are being collected. Records that a replica
-    /// removes because it leaves or starts over are not remembered. Nor is anything while nodes of release 0.3.0
-    /// remain, where one record's wait holds up no other.
+    /// Remembers that these records of one place (a partition of a bucket), each with its hash, are being collected.
+    /// Records that a replica removes because it leaves or starts over are not remembered. Nothing is remembered while
+    /// nodes of release 0.3.0 remain: then each record has its own grace period, and one that comes back delays no
+    /// other.
     pub(crate) fn note_collected(&mut self, records: &[(RecordKey, u128)]) {
         let is_served = |place| self.routing.is_replica(self.id, place) && self.replica_states.is_complete(place);
         let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));

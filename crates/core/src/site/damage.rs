@@ -64,7 +64,7 @@ impl Damage {
         true
     }
 
-    /// Something is damaged, and nobody can tell which records: a scrub must find out.
+    /// Notes damage whose records are unknown. A scrub, which verifies everything on disk, must find them.
     pub(crate) fn note_somewhere(&mut self) {
         self.is_pressing = true;
     }

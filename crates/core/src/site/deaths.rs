@@ -23,8 +23,8 @@ pub(crate) const EXPIRED_HEAD_MS: u64 = 10 * 60 * 1_000;
 const GARBAGE_PART: u128 = 8;
 /// A slice with less garbage waits for as long as a scan of all slices would take at this rate.
 const DELAY_BYTES_PER_SECOND: u64 = 1 << 20;
-/// Some deaths are not expected, such as that of a field which arrives after its key's delete. So any slice is scanned
-/// again after this long, in milliseconds.
+/// The histograms miss some deaths, such as that of a field which arrives after its key's delete. So any slice is
+/// scanned again after this long, in milliseconds.
 const UNEXPECTED_MS: u64 = 24 * 3_600_000;
 /// A place is one slice until it has this many bytes, so that many small buckets take little memory.
 const SLICED_FROM_BYTES: u64 = 2 << 20;
@@ -205,7 +205,7 @@ impl Deaths {
         garbage
     }
 
-    /// A record of this size is garbage from then on.
+    /// Notes that a record of this size becomes garbage at `at`.
     pub(crate) fn expect(&mut self, key: &RecordKey, bytes: u64, at: Time) {
         if let Some(slice) = self.slice_mut(key) {
             slice.expect(at, 1, bytes);
@@ -219,7 +219,7 @@ impl Deaths {
         }
     }
 
-    /// Keeps ordinary scans out of a place until then.
+    /// Postpones the scans of a place until `until`, except for those that an operator asks for.
     pub(crate) fn rest(&mut self, place: Place, until: Time) {
         if let Some(expected) = self.places.get_mut(&place) {
             expected.rests_until = expected.rests_until.max(until);
@@ -255,7 +255,7 @@ impl Deaths {
         })
     }
 
-    /// A scan leaves a record, which is garbage from `garbage_at` on.
+    /// Counts a record that a scan has not removed. It becomes garbage at `garbage_at`; `None`: never.
     pub(crate) fn on_left(&mut self, key: &RecordKey, bytes: u64, garbage_at: Option<Time>) {
         let Some(slice) = self.slice_mut(key) else { return };
         slice.records += 1;
@@ -306,7 +306,7 @@ impl Deaths {
         slices.get_mut(at)
     }
 
-    /// All records of a place are garbage from then on.
+    /// Notes a FLUSHDB: all records of the place become garbage at `at`.
     fn on_cleared(&mut self, place: Place, at: Time) {
         for slice in self
             .places
@@ -321,13 +321,13 @@ impl Deaths {
 }
 
 impl Site {
-    /// When a record that is written now, and dies then, can be collected.
+    /// When tombstone GC may collect a record that is written now and dies at `dies_at`: after the grace period.
     pub(crate) fn garbage_at(&self, dies_at: Wall) -> Time {
         let lives_ms = dies_at.0.saturating_sub(self.now.wall.0);
         self.now.time.plus_ms(lives_ms).plus_ms(self.aged_after_ms())
     }
 
-    /// Notes what a commit gives tombstone GC to do.
+    /// Adds the tombstones and expiring records of a commit to the estimates of their slices.
     pub(crate) fn expect_deaths(&mut self, writes: &[Write]) {
         let soon = self.garbage_at(Wall(0));
         for Write { key, record, .. } in writes {

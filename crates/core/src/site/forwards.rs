@@ -27,7 +27,8 @@ impl ForwardsSeen {
         let seen = self.now.entry(from).or_default();
         let is_new = seen.insert(number);
         if seen.ranges() > FORWARD_GAPS_MAX {
-            // What is missing there was lost on its way, or is so late that its sender has given it up.
+            // The numbers in the lowest gap count as seen from here on. Their commands were lost, or are so late that
+            // the sender has given them up.
             seen.close_lowest_gap(NUMBERS_OF_A_BOOT_MAX);
         }
         is_new

@@ -49,9 +49,9 @@ impl LinkProgress {
         self.steps.push_back(Step { sent_ms, arrived_at });
     }
 
-    /// Call this while bytes arrive. If the link lags, returns a time: a timer that has waited for the peer only since
-    /// then should be extended, as the lag explains the silence. A silence that began earlier has lasted for an
-    /// election timeout by the peer's own clock.
+    /// Call this while bytes arrive. If the link lags, returns a cutoff. A timer that has waited for the peer only
+    /// since the cutoff should be extended, as the lag explains the silence. A silence that began earlier is real: it
+    /// has lasted for an election timeout by the peer's own clock.
     pub(crate) fn lag_excuses_since(&self, now: Time) -> Option<Time> {
         let (first, last) = self.steps.front().zip(self.steps.back())?;
         let since = if active(Mutant::LagExcusesForEver) {

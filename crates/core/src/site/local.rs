@@ -25,7 +25,7 @@ pub enum Origin {
     Bulk(RequestId),
     /// Another node, which forwarded a client's command.
     Forwarder(NodeId, OpId),
-    /// A batch of this node.
+    /// A batch operation of this node, and the index of this command in the batch.
     Child(OpId, usize),
     /// A coordinator task of this node, which works on a split bucket, and which of its calls this is.
     CoordinatorTask(u64, u32),
@@ -42,7 +42,7 @@ pub enum RunsAt {
     Anywhere,
     /// At this node, a replica of its key.
     Here,
-    /// At this node as a fallback, since no replica can stamp it.
+    /// At this node as a fallback, since no replica can stamp the write (give it its version).
     Fallback,
 }
 
@@ -60,7 +60,7 @@ pub enum Local {
     Event(OpId, Event),
     /// A local operation asks this node, as a replica's fallback, to stamp a put on its hint.
     StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
-    /// Begin a command for somebody.
+    /// Begin a command, with this deadline. Its outcome goes to the `Origin`.
     Begin(Origin, Box<Command>, Time, RunsAt),
     /// Another replica is to run a command that had no effect here, for this reason.
     HandOver(Refusal, Origin, Box<Command>, Time),

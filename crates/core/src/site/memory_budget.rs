@@ -17,7 +17,7 @@ pub(crate) type WaitingRead = (OpId, OpId);
 pub struct MemoryBudget {
     /// Longer answers need a reservation.
     pub short_bytes_max: usize,
-    /// Clients hold all the memory that they may.
+    /// The server's memory limit for clients is reached, so even a lone read gets no more than `bytes_max`.
     pub is_spent: bool,
     bytes_max: usize,
     taken: Rc<Cell<usize>>,
@@ -57,7 +57,7 @@ impl MemoryBudget {
         (self.waiting.borrow().is_empty() && self.has(bytes)).then(|| self.hold(bytes))
     }
 
-    /// A read waits for its turn.
+    /// Queues a read. It keeps its position until the returned `Turn` is dropped.
     #[must_use]
     pub fn wait(&self, read: WaitingRead) -> Turn {
         self.waiting.borrow_mut().insert(read);

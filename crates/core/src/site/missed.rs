@@ -1,7 +1,7 @@
-//! The names of the records that this node wrote while another replica could not take them. With them anti-entropy
-//! sends just those records. Merkle trees would find them too, but only by reading every leaf that holds one, which has
-//! a thousand records at a billion keys. So nothing relies on the names: they are lost at a restart, and beyond a
-//! bound. A *place* is one partition of one bucket.
+//! The names (keys) of the records that this node wrote while another replica could not take them. With them
+//! anti-entropy sends just those records. Merkle trees would find them too, but only by reading every leaf that holds
+//! one, which has a thousand records at a billion keys. So nothing relies on the names: they are lost at a restart, and
+//! beyond a bound. A *place* is one partition of one bucket.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ const TRAILER_BYTES: usize = 3;
 const HINTS_PARTS: usize = 2;
 /// A list grows by this part of its length, so that little of the bound goes to unused capacity.
 const GROWTH_PARTS: usize = 8;
-/// A replica has probably missed what it is sent after so many milliseconds of silence, and so many writes since. An
-/// idle one is silent too, but answers the first of those writes.
+/// Writes to a replica count as missed once it has been silent for `SILENT_MS` milliseconds, and has been sent more
+/// than `SILENT_WRITES` writes since. An idle one is silent too, but answers the first of those writes.
 const SILENT_MS: u64 = 200;
 const SILENT_WRITES: usize = 256;
 

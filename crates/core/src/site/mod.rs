@@ -83,7 +83,7 @@ pub(crate) fn is_of_a_write(attempt: u16) -> bool {
     (1..=WRITE_ATTEMPTS_MAX).contains(&attempt)
 }
 
-/// A context above its bound, for operators.
+/// A key whose context (version vector) has more entries than its limit, for operators.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LongContext {
     pub key: RecordKey,
@@ -121,7 +121,8 @@ pub struct Site {
     pub memory_budget: MemoryBudget,
     /// The memory that unfinished work holds.
     pub backlog: Backlog,
-    /// The store's health as the driver last reported it; also slow while writes queue for long.
+    /// The store's health as the server or the simulator last reported it. `slow` is also set while writes queue for
+    /// long.
     pub health: StoreHealth,
     /// A commit failed: no write is taken until the node is restarted.
     pub out_of_service: bool,
@@ -174,13 +175,13 @@ pub struct Site {
     jumped_at: Option<Time>,
     /// The nodes that have last reported a lack of disk space, this one included.
     full_disks: BTreeSet<NodeId>,
-    /// The snapshot transfers that this node receives share one pace, which allows no further page until then.
+    /// No Raft snapshot transfer to this node asks for a page before this time: they all share one rate limit.
     pub(crate) snapshots_paid_until: Time,
     /// When the latest snapshot transfer to this node began.
     pub(crate) snapshot_began_at: Time,
-    /// The pages that this node serves to other members share one pace, which allows no further page until then.
+    /// This node serves no page of a Raft snapshot before this time: all its receivers share one rate limit.
     pub(crate) snapshots_given_until: Time,
-    /// The removals of replicas that this node has given up share one pace, which allows no further page until then.
+    /// No further page of a former Raft replica is deleted before this time: all such removals share one rate limit.
     pub(crate) clearing_paid_until: Time,
     /// The last number that `next_attempt` gave.
     attempts: u16,
@@ -439,8 +440,8 @@ impl Site {
         })
     }
 
-    /// A request names the partition's epoch (its version in the ring) that it was planned with. The simulator's
-    /// deliberate bug names the node's newest instead.
+    /// Returns `attempt` unchanged: a request must name the partition's epoch (its version in the ring) that it was
+    /// planned with. Only the simulator's planted bug puts in the newest epoch that the node knows.
     fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Routing) -> Epoch) -> Attempt {
         if active(Mutant::EpochOfNode) {
             let epoch = newest(&self.routing);
@@ -475,8 +476,9 @@ impl Site {
     }
 
     /// Persists a place's epoch (its version in the ring) before this node stores its first hint for it, or begins to
-    /// copy it. Tombstone GC under this epoch or a later one needs this node's promise, or its confirmation that it has
-    /// cleaned up. So a disk that has the data without that promise was restored from an older copy.
+    /// copy it. Under this epoch or a later one, tombstone GC collects only once this node has stored the round's
+    /// number (generation), or has confirmed that it has cleaned up. So a disk that has the data but not that
+    /// generation was restored from an older copy.
     pub(crate) fn begin_keeping(&mut self, place: Place) {
         let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
         if own.epoch != epoch {
@@ -591,7 +593,7 @@ impl Site {
         self.out.push(Effect::Notice(notice));
     }
 
-    /// A put has met a context above its bound, and dropped these actors' entries of it.
+    /// Reports that a put has met a version vector above its limit, and has pruned the entries of the `dropped` actors.
     pub(crate) fn note_long_context(&mut self, key: &RecordKey, entries: usize, dropped: Vec<ActorId>) {
         self.long_context = Some(LongContext {
             key: key.clone(),

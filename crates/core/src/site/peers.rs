@@ -15,7 +15,8 @@ use crate::site::lag::LinkProgress;
 
 /// How long one window of clock samples lasts, in milliseconds.
 const CLOCK_WINDOW_MS: u64 = 20_000;
-/// A peer whose clock is more than this many milliseconds later would forget request ids noticeably early.
+/// A peer whose clock is more than this many milliseconds ahead of ours disputes it: the peer would expire the client
+/// request ids that this node records noticeably early.
 const DISPUTED_FROM_MS: i64 = 60_000;
 /// Wall clocks are clamped to this: the year 10889, as wrong as a clock can be and small enough for arithmetic.
 const WALL_MS_MAX: u64 = 1 << 48;
@@ -36,7 +37,7 @@ struct Peer {
     since: Time,
     /// The session token in its last message.
     session: u64,
-    /// The ring that its last message named.
+    /// The version of the ring that the peer's last message named.
     ring_number: u64,
     /// How many commands were forwarded to it.
     forwarded: u64,
@@ -100,7 +101,7 @@ impl Peers {
         }
     }
 
-    /// The ring that a peer's last message named.
+    /// The version of the ring that a peer's last message named.
     #[must_use]
     pub fn ring_number_of(&self, node: NodeId) -> u64 {
         self.peers.get(&node).map_or(0, |peer| peer.ring_number)
@@ -309,8 +310,8 @@ impl Peers {
         *readings.select_nth_unstable(self.peers.len() / 2).1
     }
 
-    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. Of two in
-    /// the middle the earlier clock counts: nothing expires too soon by it.
+    /// How far our wall clock is off the median of all (ours included), in milliseconds; positive is ahead. With an
+    /// even number of clocks the median is the earlier of the middle two, so that nothing expires too soon.
     #[must_use]
     pub fn clock_skew_ms(&self, now: Now) -> i64 {
         let skews = self.skews(now);
@@ -318,7 +319,8 @@ impl Peers {
     }
 
     /// What to take off our wall clock before a time to live is counted from it: 0 if it is near enough to the median.
-    /// Of two in the middle the later clock counts here, so that a value lives too long rather than too short.
+    /// Here the median of an even number of clocks is the later of the middle two, so that a value lives too long
+    /// rather than too short.
     #[must_use]
     pub(crate) fn clock_error_ms(&self, now: Now) -> i64 {
         let skews = self.skews(now);
@@ -371,7 +373,7 @@ impl Peers {
         peers.filter_map(|peer| peer.offset.estimate())
     }
 
-    /// True if this node's clock is near enough to its peers' for stamping and expiring.
+    /// True if this node's clock is near enough to its peers' to give writes timestamps and to expire keys.
     #[must_use]
     pub fn is_clock_healthy(&self, now: Now) -> bool {
         is_near(self.clock_skew_ms(now))

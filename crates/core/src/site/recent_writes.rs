@@ -1,7 +1,7 @@
-//! Proves that this replica has held a record for as long as tombstone GC must wait, without a list of records. For
-//! each *place* (one partition of one bucket) it keeps the lowest clock of all records written meanwhile, so a record
-//! with a lower clock is none of them. That holds whatever the clocks say: a late hint or an import only lowers the
-//! bound. Writes are grouped into windows of time, each of which goes through these states:
+//! Proves that this replica has held a record for as long as tombstone GC must wait (*the wait*), without a list of
+//! records. For each *place* (one partition of one bucket) it keeps the lowest clock of all records written meanwhile,
+//! so a record with a lower clock is none of them. That holds whatever the clocks say: a late hint or an import only
+//! lowers the bound. Writes are grouped into windows of time, each of which goes through these states:
 //!
 //! ```text
 //! open ──a sixteenth of the wait──▶ closed ──its commits are answered──▶ settled ──the wait──▶ forgotten
@@ -83,9 +83,9 @@ pub struct RecentWrites {
     open: FastMap<Place, Written>,
     opened_at: Time,
     closed: VecDeque<Window>,
-    /// When the last forgotten window settled.
+    /// The clocks and the ring when the last forgotten window settled. They mark the start of the wait.
     horizon: Option<Settled>,
-    /// The clears of forgotten windows.
+    /// For each place, the clock of the last FLUSHDB in the forgotten windows, which is older than the wait.
     old_clears: BTreeMap<Place, Hlc>,
 }
 
@@ -109,7 +109,7 @@ impl Age {
         clock < self.below && (!has_lost_fields || active(Mutant::HeadGoesWithFields))
     }
 
-    /// The partition's clear as it was before the wait, given the current one.
+    /// The clock of the partition's last FLUSHDB before the wait began, given that of its latest, `cleared`.
     pub(crate) fn clear_before(&self, cleared: Hlc) -> Hlc {
         if cleared < self.below {
             return cleared;
@@ -191,7 +191,8 @@ impl Site {
         recent.forget(age_ms(grace_ms), now);
     }
 
-    /// `None` unless this node has run throughout the wait, and the place has had one epoch.
+    /// Says which records of a place are old enough. `None` unless this node has run throughout the wait, and the
+    /// place's epoch (its version in the ring) has not changed meanwhile.
     pub(crate) fn age_at(&self, place: Place) -> Option<Age> {
         let recent = &self.recent_writes;
         let horizon = recent.horizon.as_ref()?;

@@ -31,7 +31,7 @@ impl ReplicaStates {
         self.of(place) == Some(ReplicaState::Complete)
     }
 
-    /// True if that is so of all partitions that a range touches.
+    /// True if the local replicas of all partitions that a range touches are complete.
     #[must_use]
     pub(crate) fn are_complete(&self, range: &Range, partitions: Partitions) -> bool {
         partitions.places(range).all(|place| self.is_complete(place))

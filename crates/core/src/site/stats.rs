@@ -9,7 +9,8 @@ pub struct Stats {
     pub peer_requests: u64,
     /// Requests turned away because too many were in flight.
     pub busy: u64,
-    /// Jobs that this node has answered from its own records as a follower.
+    /// Jobs (batches of commands for a consistent bucket) that this node has answered from its own records as a
+    /// follower.
     pub stale_reads: u64,
     /// Jobs over several groups that this node has coordinated.
     pub transactions: u64,
@@ -31,11 +32,11 @@ pub struct Stats {
     pub remote_reads: u64,
     /// Reads that left out a slow replica.
     pub reads_held_back: u64,
-    /// Slow replicas that were asked after all.
+    /// Slow replicas that a read had left out, and then had to ask after all.
     pub slow_replicas_called: u64,
     /// Strict reads that wrote back before they answered.
     pub write_backs: u64,
-    /// Puts and updates stamped anew above a timestamp that they had not seen.
+    /// Puts and updates that got a new timestamp, because they had lost to one that they had not seen.
     pub restamps: u64,
     /// Updates coalesced with another of the same key.
     pub updates_carried: u64,
@@ -85,9 +86,9 @@ pub struct Stats {
     pub entropy_records_counted: u64,
     /// Records removed because all replicas had agreed to.
     pub collected_records: u64,
-    /// Records put aside because the other replicas had collected what this disk still held.
+    /// Records quarantined because the other replicas had collected what this disk still held.
     pub quarantined_records: u64,
-    /// Records whose contexts dropped the entries of ended actor epochs.
+    /// Records whose contexts (version vectors) dropped the entries of writer ids that no node uses any more.
     pub folded_contexts: u64,
     /// Entries dropped from contexts that had grown too long.
     pub context_entries_pruned: u64,

@@ -23,7 +23,7 @@ pub struct ContextLimits {
     pub spare: usize,
     /// With more entries than this a context records when each last grew.
     pub timed_from: usize,
-    /// With more entries than this a context is worth the proof that folding takes.
+    /// A context with more entries than this is folded. A shorter one is not worth asking all replicas.
     pub folded_from: usize,
 }
 

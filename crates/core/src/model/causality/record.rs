@@ -66,7 +66,7 @@ impl Record {
         let replaced = marks.replaced().iter().map(ReplacedRequest::at);
         let stamped = marks.as_slice().iter();
         match self {
-            // A retry is answered with the `order` of its mark, so that counts too.
+            // A retried request is answered with the clock reading in its mark (`order`), so the marks count too.
             Self::Lww(record) => stamped
                 .map(|mark| mark.order.wall())
                 .chain(replaced)

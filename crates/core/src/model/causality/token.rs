@@ -66,8 +66,8 @@ impl From<Malformed> for TokenError {
     }
 }
 
-/// True if [`decode`] takes the token of this context, also after a few more nodes have written the key. No put and no
-/// import lets the context of a record grow beyond that.
+/// True if this context's token is short enough for [`decode`], even after a few more nodes have written the key. No
+/// put and no import lets the context of a record grow beyond that.
 #[must_use]
 pub fn fits(context: &Context) -> bool {
     const SPARE_BYTES: usize = 512;

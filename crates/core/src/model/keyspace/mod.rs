@@ -47,8 +47,8 @@ pub enum Want {
     AllFields(Position),
 }
 
-/// The cursor of a read of all fields of a key, which comes in parts. All parts are judged by the head that the first
-/// one has found.
+/// The cursor of a read of all fields of a key, which comes in parts. The head that the first part has found decides
+/// which fields are visible in all parts.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Position {
     /// The name of a field's record; `None`: at the head.

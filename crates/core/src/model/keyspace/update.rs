@@ -311,8 +311,8 @@ impl Key<'_> {
                 self.write_head(hash_head(timestamp, None));
             }
             Kind::Expired => {
-                // The new timestamp ends the expiry that hides the old fields: they must go by clock. The fields' own
-                // timestamps are stamped after this one.
+                // The new head cancels the expiry that hides the old fields, so `cleared_at` must hide them instead.
+                // The fields' own timestamps are stamped after this one.
                 let timestamp = self.timestamps.stamp();
                 self.write_head(LwwRecord {
                     cleared_at: timestamp.hlc,

@@ -26,10 +26,11 @@ use crate::site::local::{Origin, RunsAt};
 
 /// The least rate while requests don't queue, in bytes a second, also where round trips are too long for the window.
 const FLOOR: u64 = 2 << 20;
-/// The *window*: beside clients, a request begins only while those that run cost less than this: a millisecond or two
-/// of each node.
+/// The *window*: while there are clients, a request begins only if the running ones cost fewer bytes than this. That is
+/// a millisecond or two of work for each node.
 const WINDOW_BYTES: u64 = 32 << 10;
-/// A request has met a queue if it takes so many times as long as usual. It may wait for two syncs without one.
+/// A request has met a queue if it takes so many times as long as usual. Even without a queue it may wait for two
+/// syncs.
 const QUEUED_FACTOR: u64 = 3;
 /// The bytes that a command costs beyond its payload: the time that small ones take depends on their number.
 const COMMAND_BYTES: usize = 128;
@@ -60,7 +61,7 @@ pub(super) struct Bulk {
     /// How long a request takes without a queue, in microseconds.
     usual_us: Option<u64>,
     rooms: Rooms,
-    /// When the next request may begin at the controllers' rate, and when at [`FLOOR`].
+    /// When the next request may begin at the lowest rate that any node allows; `floor_until` is the same at [`FLOOR`].
     paced_until: Time,
     floor_until: Time,
     /// No waiting request can begin before this.

@@ -28,7 +28,7 @@ const YIELDING_MS: u64 = 1_000;
 /// The usual sync time is the least of one or two windows of this length, in milliseconds.
 const USUAL_WINDOW_MS: u64 = 5 * 60 * 1_000;
 
-/// The least budget, in bytes a second. All work is at its floor by then.
+/// The least budget, in bytes a second. At this budget each kind of work runs at its guaranteed minimum rate.
 const BUDGET_MIN: u64 = 2 << 20;
 const BUDGET_AT_START: u64 = 32 << 20;
 /// The largest budget: more than a node's thread can handle.
@@ -57,7 +57,8 @@ struct Syncs {
 }
 
 impl Syncs {
-    /// A commit waits for the sync before it and for its own, so twice the usual time is no delay.
+    /// By how much a sync asked for at `since` is overdue. A commit waits for the sync before it and for its own, so
+    /// twice the usual time is no delay.
     fn excess_us(&self, since: Time, now: Time) -> u64 {
         let usual_us = self.usual_us.iter().flatten().min();
         let took_us = now.0.saturating_sub(since.0);
@@ -91,8 +92,9 @@ pub struct Controller {
     syncs: Syncs,
     requests_before: u64,
     has_clients_until: Time,
-    /// Until then, a node from which this one pulls has clients. That is kept apart from `has_clients_until`, or nodes
-    /// that pull from one another would report their clients back and forth for ever.
+    /// Until this time, a node from which this one pulls (copies partitions) counts as having clients. That is kept
+    /// apart from `has_clients_until`, or nodes that pull from one another would report their clients back and forth
+    /// for ever.
     source_has_clients_until: Time,
     is_yielding_until: Time,
 }

@@ -48,7 +48,7 @@ pub(crate) struct Trend {
     span: Option<Sample>,
     /// The lowest backlog in the span before.
     low_before: Option<u64>,
-    /// The backlog when it last failed to grow.
+    /// The baseline from which growth is measured: the last sample at which the backlog was found not to grow.
     level: Option<Sample>,
 }
 

@@ -24,7 +24,7 @@ pub(super) struct OutdatedTrees {
 }
 
 impl OutdatedTrees {
-    /// Takes on a tree that was exact until now. [`Self::on_dropped`] must follow.
+    /// Adds a tree that was exact until one of its buckets was dropped. [`Self::on_dropped`] must follow.
     pub(super) fn insert(&mut self, id: TreeId, tree: Tree) {
         let dropped = BTreeSet::new();
         self.trees.insert(id, Outdated { tree, dropped });

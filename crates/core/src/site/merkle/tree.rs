@@ -78,7 +78,7 @@ impl Tree {
     }
 }
 
-/// The leaf of a record. A partition's own record is in the first.
+/// The leaf of a record. The record that holds a partition's FLUSHDB clock is in the first leaf.
 #[must_use]
 pub(crate) fn leaf_of(key: &RecordKey, partitions: Partitions) -> u16 {
     let fraction = (u128::from(key.hash64()) * u128::from(partitions.count())) as u64;

@@ -78,10 +78,10 @@ pub struct Trees {
     uncounted: BTreeSet<TreeId>,
     /// Single leaves of counted trees that must be counted again.
     stale: BTreeSet<(TreeId, u16)>,
-    /// Uncounted trees as they were before the drop of a bucket. One is back when that bucket's cleanup ends, unless
-    /// its scan ends first.
+    /// Uncounted trees as they were before the drop of a bucket. Such a tree counts as exact again once cleanup has
+    /// removed that bucket's records, unless a scan rebuilds it first.
     outdated: OutdatedTrees,
-    /// The records of the tree of each group that was counted last.
+    /// For each group, the number of records in its most recently counted tree: an estimate for the others.
     records_per_tree: BTreeMap<TreeSet, usize>,
     groups: BTreeMap<BucketId, TreeSet>,
     /// What each commit in flight will change once it is durable.
@@ -251,7 +251,7 @@ impl Trees {
         }
     }
 
-    /// A commit is asked for.
+    /// Notes a commit that was handed to the store. Its `deltas` are applied once it is durable.
     pub(crate) fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<[Delta; 1]>) {
         if deltas.is_empty() {
             return;
@@ -324,7 +324,8 @@ impl Trees {
         }
     }
 
-    /// A file is discarded, and may take records of dropped buckets with it that cleanup has not seen.
+    /// Drops all outdated trees, because a corrupt file is discarded. It may hold records of dropped buckets, whose
+    /// hashes cleanup could then never take out.
     pub(crate) fn forget_outdated(&mut self) {
         self.outdated.retain(|_| false);
     }
