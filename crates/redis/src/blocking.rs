@@ -1,7 +1,7 @@
 //! Blocking commands (BLPOP, BLMOVE, BZPOPMIN, XREAD and their kin): how they wait, and what wakes them.
 //!
-//! A blocking command that finds nothing calls [`wait`]. The leader parks its job (`blocked_jobs.rs` in the
-//! core), and runs it again from the start once another command calls [`wake`] for one of its keys:
+//! A blocking command that finds nothing calls [`wait`]. The leader parks the request (`blocked_jobs.rs` in the core),
+//! and runs it again from the start once another command calls [`wake`] for one of its keys:
 //!
 //! - any command that leaves a list, sorted set or stream longer than it was (`Collection::save`);
 //! - RENAME, COPY, RESTORE and imports, which put a whole value at a key;

@@ -69,7 +69,7 @@ pub enum Goal {
 /// Why a script has stopped.
 #[derive(Debug)]
 pub enum Stop {
-    /// The script has used up a slice of work, and the job may pause before the next.
+    /// The script has used up a slice of work, and its caller may let the node do other work before the next.
     Pause,
     /// The script calls this command, which has at least a name, and waits for the reply.
     Command(Vec<Bytes>),

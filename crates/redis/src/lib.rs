@@ -1,8 +1,9 @@
 //! The commands of consistent buckets: Redis's keys and types, laid over ordered records.
 //!
-//! They form the language [`Redis`] of `torc-txn`, which runs their jobs. A command is an `async fn` that serves as a
-//! coroutine, without a runtime. A job enters at `jobs::language`, `dispatch` runs each of its commands, and the
-//! handlers are in `commands`. `docs/internals/transactions.md` shows the records.
+//! They plug into `torc-txn` as the language [`Redis`]. That crate runs *jobs*: pipelines or transactions of commands.
+//! A command is an `async fn` that serves as a coroutine, without a runtime. A job enters at `jobs::language`,
+//! `dispatch` runs each of its commands, and the handlers are in `commands`. `docs/internals/transactions.md` shows the
+//! records.
 
 #![warn(unreachable_pub)]
 mod backup;

@@ -1,8 +1,10 @@
-//! The limits of commands, each with its reason. Those of all jobs are in [`torc_txn::limits`].
+//! The limits of commands, each with its reason. A *job* is a pipeline or transaction, as the leader runs it; the
+//! limits of all jobs are in [`torc_txn::limits`].
 
 pub use torc_txn::scripts::SCRIPTS_KEPT_MAX;
 
-/// Words of one command, and watched keys of one transaction. Each takes 32 bytes while the command runs.
+/// Words (name and arguments) of one command, and watched keys of one transaction. Each takes 32 bytes while the
+/// command runs.
 pub(crate) const WORDS_MAX: usize = 1 << 20;
 /// Words of a job that are searched for keys to prefetch. The search can't pause, so it must be short.
 pub(crate) const PREFETCH_WORDS_MAX: usize = 4096;
@@ -26,8 +28,8 @@ pub(crate) const LEAF_BYTES: usize = 1024;
 pub(crate) const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest to a new tree instead, if the rest is at most this large.
 pub(crate) const REBUILD_BYTES_MAX: usize = 4 << 20;
-/// After a trim that removes at least one in this many members of a sorted set, the sweep scans all members instead of
-/// looking up the trimmed ones.
+/// After the removal of a range with at least one in this many members of a sorted set, the background cleanup scans
+/// all members instead of looking up the removed ones.
 pub(crate) const MEMBERS_PER_TRIMMED_MAX: u64 = if cfg!(test) { 4 } else { 16 };
 /// Expired fields that one command removes from a hash. Each may rewrite three nodes. If more are due, they stay until
 /// the expiry sweep reaches them.
@@ -54,5 +56,5 @@ pub(crate) const SHEBANG_BYTES_MAX: usize = 1024;
 pub(crate) const LIBRARIES_BYTES_MAX: usize = 8 << 20;
 /// The name of a library or function is part of the name of a record.
 pub(crate) const FUNCTION_NAME_BYTES_MAX: usize = 256;
-/// The work that a library may do to register its functions: half a second, as in Redis.
+/// The work, in estimated microseconds, that a library may do to register its functions: half a second, as in Redis.
 pub(crate) const REGISTER_WORK_MAX: usize = 500_000;

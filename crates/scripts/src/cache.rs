@@ -49,8 +49,8 @@ impl Cache {
             },
         };
         if bytes <= CACHE_BYTES_MAX / 2 {
-            // A copy, since the text may be a part of a large job. What the cache frees is not credited to the script's
-            // memory budget.
+            // A copy, since the text may be a slice of a large request, which it would keep in memory. What the cache
+            // frees is not credited to the script's memory budget.
             let key = (text.len(), source, Bytes::copy_from_slice(text));
             meter::measure(&mut 0, || self.0.borrow_mut().add(key, chunk.clone(), bytes));
         }

@@ -1,4 +1,11 @@
 //! The bounds of a script, each with its reason.
+//!
+//! The time limit is not among them, since this crate reads no clock. It is `JOB_MS_MAX` in `core/src/base/limits.rs`,
+//! and bounds the whole *job*: the pipeline or transaction that runs the script. While the script is paused,
+//! `core/src/consistent/leader/service.rs` aborts a job that is past it. For stale reads
+//! `core/src/consistent/reads/stale.rs` does so, and for a job over several Raft groups
+//! `txn/src/coordinator/commit/transaction.rs`. Loading a library is also bounded by `REGISTER_WORK_MAX` in
+//! `redis/src/limits.rs`.
 
 /// The memory of a script: its values, its syntax tree and its reply together. A node runs one script at a time for
 /// each bucket that it leads.
@@ -8,7 +15,7 @@ pub(crate) const MEMORY_BYTES_MAX: usize = 64 << 20;
 /// tree.
 pub(crate) const STEPS_PER_US: usize = 50;
 
-/// A script reports its work after so many steps, and the job decides whether to pause.
+/// After so many steps a script pauses and reports its work, so that its job can yield the thread or be aborted.
 pub(crate) const SLICE_STEPS: usize = 200 * STEPS_PER_US;
 
 /// The stack of a script. The system provides only the pages that are touched.

@@ -1,4 +1,5 @@
-//! A running script: it starts, runs slice by slice, and may be dropped between any two slices.
+//! A running script: it starts, runs slice by slice, and may be dropped between any two slices. A *slice* is a bounded
+//! amount of work, after which the script returns control to the job (the request) that runs it.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -21,7 +22,7 @@ thread_local! {
 }
 
 /// True while a panic on this thread would be caught and only end a script. If such a panic ended the node, the next
-/// leader would run the same script and end too.
+/// leader would run the same script and crash too.
 pub fn is_guarded() -> bool {
     IS_GUARDED.get()
 }
@@ -33,6 +34,7 @@ pub struct Lua {
     /// The last object id that the libraries have used. Each script numbers its own objects from there.
     last_id: u64,
     cache: Rc<Cache>,
+    /// The stack of a script that has ended, kept for the next one.
     spare_stack: Rc<Cell<Option<DefaultStack>>>,
 }
 
@@ -52,8 +54,10 @@ struct Running {
     lua: Lua,
     context: Rc<Context>,
     fiber: Fiber<End>,
+    /// The bytes of memory that the script may still take.
     room: isize,
     last_id: u64,
+    /// Dropped values that the last slice had no time to free.
     garbage: heap::Garbage,
     /// Why the fiber has stopped. It is reported to the job only once the garbage is freed.
     stop: Option<Stop>,

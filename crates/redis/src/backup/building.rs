@@ -14,7 +14,8 @@ pub(crate) const INVALID_PIECE: Error = Error::fixed(
     "ERR this is no record of a consistent bucket, or it is damaged; send one exactly as the export gave it",
 );
 
-/// With `are_first`, replaces whatever the key holds by these elements. Otherwise adds them to the key.
+/// If these are the key's first elements (`are_first`), replaces whatever the key holds by them. Otherwise adds them to
+/// the key.
 pub(crate) async fn build(tx: &Tx, key: &Bytes, kind: Kind, elements: Vec<Element>, are_first: bool) -> Result<()> {
     let mut all = match (kind, &elements[..]) {
         (Kind::String, [Element::String { content_type, value }]) if content_type.len() <= LABEL_BYTES_MAX => {
@@ -60,8 +61,8 @@ async fn add(all: &mut Collection<'_>, element: Element) -> Result<()> {
     }
 }
 
-/// Adds one element to a stream. A consumer group that was created between two pieces of an export is missing from it,
-/// so that group's consumers and pending entries are skipped.
+/// Adds one element to a stream. A consumer group that was created between two pieces (chunks of a large key) of an
+/// export is missing from the export, so that group's consumers and pending entries are skipped.
 async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<()> {
     stream.sequence.is_changed = true;
     match element {
@@ -115,6 +116,7 @@ async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<
     Ok(())
 }
 
+/// True if the bytes are one or more pairs of a field and a value, each after its length.
 fn are_pairs(fields: &Bytes) -> bool {
     let mut reader = Reader::new(fields);
     while reader.slice().and(reader.slice()).is_some() {

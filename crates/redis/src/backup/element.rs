@@ -1,4 +1,5 @@
-//! The elements of a key, independent of how it is stored, and their two forms in a [`Piece`](super::piece::Piece).
+//! The elements of a key, independent of how it is stored, and their two encodings as the byte strings (*words*) of a
+//! [`Piece`](super::piece::Piece), the unit of an export.
 //!
 //! ```text
 //! plain     string: content type, value     list, set: elements     hash: field, value, …     sorted set: member,
@@ -56,7 +57,7 @@ pub(crate) enum Element {
 }
 
 impl Element {
-    /// The length of its texts.
+    /// The total length of the element's names and values.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Item(text) | Self::Scored(text, _) | Self::Entry(_, text) | Self::Group { name: text, .. } => {

@@ -39,6 +39,7 @@ pub struct Piece {
     pub(crate) stamp: u64,
     /// When the key expires, in milliseconds since 1970; 0 for never.
     pub expires_ms: u64,
+    /// The words are in the extended form, which can also hold expiring fields and the history and groups of a stream.
     pub(crate) is_extended: bool,
     /// The elements of a key, or the text of a library.
     pub(crate) words: Vec<Bytes>,

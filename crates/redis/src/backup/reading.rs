@@ -1,4 +1,7 @@
-//! Reads the elements of a key, as many at a time as fit into a piece.
+//! Reads the elements of a key, as many at a time as fit into a *piece*, the unit of an export.
+//!
+//! A key's *head* is its main record. *Trimmed* members were removed from a sorted set with a whole range, but remain
+//! in its tree of members until a background sweep deletes them.
 
 use bytes::Bytes;
 use torc_txn::limits::PIPELINE_BYTES;
@@ -14,8 +17,8 @@ use crate::protocol::error::Result;
 
 /// The most elements in a piece. Other clients wait while a piece is read or imported.
 const ELEMENTS_MAX: usize = 10_000;
-/// The lower limit for members of a sorted set, expiring fields and pending entries. On import each of them may rewrite
-/// a different record, and a command's writes are limited.
+/// A smaller maximum, for members of a sorted set, expiring fields and pending entries. On import each of them may
+/// rewrite a different record, and a command's writes are limited.
 const SCATTERED_MAX: usize = 1_000;
 
 /// Where a piece begins.
@@ -40,8 +43,8 @@ impl Default for PiecePosition {
     }
 }
 
-/// The date of an expiry, computed from the time that is left. The stored date may be too early, since the group's time
-/// stands still while all its nodes are down.
+/// The date of an expiry, computed from the time that is left. The stored date may be too early, since keys expire by
+/// the Raft group's clock, which stands still while all its nodes are down.
 pub(crate) fn date_of(tx: &Tx, expiry: Expiry) -> u64 {
     tx.expiry_in(expiry.at_ms.saturating_sub(tx.context().time_ms)).wall_ms
 }
@@ -61,7 +64,7 @@ pub(crate) async fn all_elements(tx: &Tx, key: &Bytes, head: &Head) -> Result<Ve
     Ok(all)
 }
 
-/// Reads all members of a sorted set in the order of their scores, which passes no trimmed member.
+/// Reads all members of a sorted set in the order of their scores, because that order has no trimmed members to skip.
 async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
     let mut all = Vec::new();
     for rank in 0..set.len() {
@@ -115,7 +118,8 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
         return Ok(Batch { elements, next });
     }
     elements.push(Element::LastId(StreamId(all.serial)));
-    // A node of an older release could not pass on a piece with a history, which needs the extended form.
+    // The history (entries ever added, highest deleted id) needs the extended encoding of pieces, which a node of an
+    // older release could not pass on.
     if all.has_history() && !tx.context().has_old_members {
         elements.push(Element::History {
             added: all.history.added,

@@ -1,4 +1,4 @@
-//! An entry of a node, and its bytes. All numbers are of variable length.
+//! An entry of a node of a collection's B+tree, and its encoding. All numbers are of variable length.
 //!
 //! ```text
 //! entry  one byte with a bit for each field that is not zero or empty, then these: order, note, key, value
@@ -10,7 +10,8 @@ use torc_txn::codec::{Reader, put_number, skip_number, take_number};
 
 use crate::limits::SHORT_TEXT_BYTES_MAX;
 
-/// A member, field or value. A short one is stored in its node, and a long one in a part of its own.
+/// A member, field or value. A short one is stored in its node, and a long one in a *part*: a separate record, which
+/// has a number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Text {
     Short(Bytes),
@@ -20,7 +21,9 @@ pub(crate) enum Text {
 /// One element of a collection. The table in [`crate::collection`] says what each type keeps in these fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Entry {
+    /// The number by which a searchable tree is sorted first, such as a score or the hash of a member.
     pub order: u64,
+    /// A number that is not sorted by: a member's score, or its position in the order of insertion.
     pub note: u64,
     pub key: Text,
     pub value: Text,

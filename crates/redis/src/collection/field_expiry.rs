@@ -1,6 +1,6 @@
-//! The expiry of single fields of a hash. A command removes those that are due when it opens the hash. The expiry sweep
-//! opens the other hashes, which it finds in an index that may still name deleted keys. Fields expire by the group's
-//! time or, in a split bucket, by its [steady date](torc_txn::SteadyDate).
+//! The expiry of single fields of a hash. A command removes the due fields when it opens the hash. The background
+//! expiry sweep opens the other hashes, which it finds in an index that may still name deleted keys. Fields expire by
+//! the Raft group's clock or, in a bucket of several groups, by its [steady date](torc_txn::SteadyDate).
 //!
 //! ```text
 //! rows of `sequence`:  0, field → time, date, [which steady calendar]        1 + time, field → nothing
@@ -22,23 +22,26 @@ use crate::notifications::notify;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::reserved_keys::STAGING_PREFIX;
 
+/// The order (first sort key) of the rows that map a field to its expiry. The rows by time sort after them.
 const BY_FIELD: u64 = 0;
-/// Hashes that one piece of the sweep opens. Each may lose many fields, and clients wait meanwhile.
+/// Hashes that one step of the sweep opens. Each may lose many fields, and clients wait meanwhile.
 const HASHES_PER_PIECE: u32 = 64;
 
 /// Where the sweep resumes: the index has no record below this name. A new leader begins at the start of the index.
 #[derive(Default)]
 struct Swept(RefCell<Name>);
 
-/// A restored field expires by its date. While the leader's wall clock is far from its peers', the decision is put off
-/// by this many milliseconds at a time.
+/// A field that was restored from a backup expires by its wall-clock date. While the leader's wall clock is far from
+/// its peers', the decision is put off by this many milliseconds at a time.
 const SKEWED_CLOCK_RETRY_MS: u64 = 10_000;
 
-/// The time by which the fields of one hash expire.
+/// The clock by which the fields of one hash expire. A *steady calendar* is a group's clock shifted to read as a date:
+/// it ignores steps of the wall clock, and stands still while all members are down.
 #[derive(Clone, Copy, PartialEq)]
 struct Clock {
     now_ms: u64,
-    /// See [`SteadyDate::calendar`](torc_txn::SteadyDate::calendar).
+    /// Identifies the steady calendar in which `now_ms` counts, if any. See
+    /// [`SteadyDate::calendar`](torc_txn::SteadyDate::calendar).
     calendar: Option<u64>,
     /// Fields whose time is below this are due.
     due_ms: u64,
@@ -46,7 +49,9 @@ struct Clock {
 
 /// The expiry of a field, as it is stored.
 struct ExpiryRow {
+    /// When the field expires, by its `Clock`.
     at_ms: u64,
+    /// The same moment as a wall-clock date.
     wall_ms: u64,
     /// The steady calendar in which `at_ms` counts, if it counts in one.
     calendar: Option<u64>,
@@ -88,7 +93,7 @@ impl ExpiryRow {
         self.calendar.is_some() && self.calendar != clock.calendar
     }
 
-    /// The expiry, converted from the clock of the fields to the job's time.
+    /// The expiry, converted from the clock of the fields to the clock by which keys expire.
     fn expiry(&self, tx: &Tx, clock: Clock) -> Expiry {
         let (context, wall_ms) = (tx.context(), self.wall_ms);
         let at_ms = if self.is_restored(clock) {
@@ -272,7 +277,7 @@ impl<'a> Collection<'a> {
     }
 }
 
-/// Does one bounded piece of the sweep of expired fields. Returns true if more is due.
+/// Does one bounded step of the sweep of expired fields. Returns true if more is due.
 pub(crate) async fn sweep(tx: &Tx) -> bool {
     let (prefix, swept) = (lasting(TIMED_KEYS, b""), tx.memo::<Swept>());
     if let Some(brought) = tx.take_lowest_timed_key() {

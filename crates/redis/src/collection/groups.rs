@@ -1,4 +1,4 @@
-//! The consumer groups of a stream, as rows of its second tree. Each group and each consumer gets a unique number.
+//! The consumer groups of a stream, as rows of its B+tree `members`. Each group and consumer gets a unique number.
 //!
 //! ```text
 //! 0, group                  → its number n, last delivered id, 1 + entries read or 0
@@ -48,8 +48,8 @@ pub(crate) struct Pending {
     pub deliveries: u64,
 }
 
-/// Names one list of rows by their order: the groups, a group's consumers, or the pending entries of a group or
-/// consumer.
+/// Names one list of rows by their *order*, the number by which rows are sorted before their key: the groups, a group's
+/// consumers, or the pending entries of a group or consumer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowList(pub u64);
 
@@ -115,7 +115,8 @@ impl Pending {
 }
 
 impl Collection<'_> {
-    /// The ranks of a list's rows, beginning at the key `from`, which is a name or the bytes of an id.
+    /// The ranks (positions in the tree) of a list's rows, beginning at the key `from`, which is a name or the bytes of
+    /// an id.
     pub(crate) async fn listed(&mut self, list: RowList, from: &Bytes) -> Result<Range<u64>> {
         self.members.rows(list.0, from).await
     }

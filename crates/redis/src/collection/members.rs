@@ -1,4 +1,7 @@
 //! Finds, adds and removes the fields of a hash and the members of a set or sorted set.
+//!
+//! They lie in the B+tree `members`, sorted by hash; a *rank* is a position in it. A *trim* removes a large range of a
+//! sorted set at once, and leaves the entries in `members` for a background sweep to delete.
 
 use std::collections::BTreeMap;
 

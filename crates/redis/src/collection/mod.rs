@@ -1,4 +1,4 @@
-//! How a hash, list, set, sorted set or stream is stored: as two trees whose roots lie in the key's head.
+//! How a hash, list, set, sorted set or stream is stored: as two B+trees whose roots lie in the key's main record.
 //!
 //! | type | entries of `sequence` | entries of `members` (order: a hash of the key) |
 //! |---|---|---|
@@ -41,7 +41,9 @@ use crate::execution::tx::Tx;
 use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
 use crate::protocol::error::{Error, Result};
 
-/// An open collection, as one command sees it. A command that changes it must end with [`Collection::save`].
+/// An open collection, as one command sees it. A command that changes it must end with [`Collection::save`]. The key's
+/// main record is its *head*. Nodes below the roots and long values are numbered records, called *parts*. A *rank* is a
+/// position in a tree.
 pub(crate) struct Collection<'a> {
     pub tx: &'a Tx,
     pub kind: Kind,
@@ -52,12 +54,13 @@ pub(crate) struct Collection<'a> {
     pub serial: u128,
     /// Only a stream has a history.
     pub history: History,
-    /// A third tree: the tasks that [`trims`] have left to the sweep.
+    /// A third tree: the deletions that [`trims`] (removals of large ranges) have left to the background sweep.
     sweep_tasks: Tree<'a>,
-    /// The number of the latest trim, which the sweep's note of that trim has too.
+    /// The number of the latest trim. The record that tells the sweep of that trim has the same number.
     last_trim: u64,
     key: &'a Bytes,
     head: Option<Head>,
+    /// The length of `sequence` when the collection was opened. If it has grown, saving wakes blocked clients.
     length_before: u64,
     /// The time under which the sweep's index of expiring fields lists this key.
     indexed_ms: Option<u64>,
@@ -237,7 +240,7 @@ impl<'a> Collection<'a> {
         }
     }
 
-    /// The ranks of the sequence's elements between two gaps.
+    /// The ranks of the sequence's elements between two gaps (positions between entries).
     pub(crate) async fn between(&mut self, from: &Gap, to: &Gap) -> Result<Range<u64>> {
         let start = self.sequence.rank(from).await?;
         Ok(start..self.sequence.rank(to).await?.max(start))

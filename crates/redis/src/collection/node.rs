@@ -1,4 +1,5 @@
-//! A node of a tree. Its entries stay encoded: a command reads a few of them, and copies the others as they are.
+//! A node of a collection's B+tree. Its entries stay encoded: a command reads a few of them, and copies the others as
+//! they are.
 //!
 //! ```text
 //! height, number of entries, entries; above the leaves each entry is followed by: part, count
@@ -45,6 +46,7 @@ struct Span {
     is_added: bool,
 }
 
+/// A node's link to a child. `part` is the number of the record that holds the child.
 #[derive(Debug)]
 pub(crate) struct Child {
     pub part: u64,
@@ -96,7 +98,8 @@ impl Node {
         &mut self.children[at].node
     }
 
-    /// The child that has a rank, and the rank within it. The rank after the last element belongs to the last child.
+    /// The index of the child that holds the element at a rank (position), and the element's rank within that child.
+    /// The rank after the last element belongs to the last child.
     pub(crate) fn child_at(&self, mut rank: u64) -> (usize, u64) {
         let mut at = 0;
         while at + 1 < self.children.len() && rank >= self.children[at].count {
@@ -106,6 +109,7 @@ impl Node {
         (at, rank)
     }
 
+    /// The numeric sort key of an entry, read without decoding the rest.
     pub(crate) fn order(&self, at: usize) -> Option<u64> {
         Entry::order_in(self.bytes_of(self.spans.get(at)?))
     }

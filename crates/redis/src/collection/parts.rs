@@ -1,4 +1,5 @@
-//! Parts: the records of a collection beside its head, namely nodes and long texts. A part's number is never reused.
+//! Parts: the records of a collection beside its head (the key's main record), namely B+tree nodes and long texts
+//! (members, fields or values). A part's number is never reused.
 
 use std::cell::Cell;
 
@@ -38,7 +39,8 @@ impl Parts<'_> {
         self.tx.put(self.name(id, part), record);
     }
 
-    /// See [`Tx::take_trimmed`](torc_txn::Tx::take_trimmed).
+    /// Reads and deletes a part that the removal of a range has cut off. See
+    /// [`Tx::take_trimmed`](torc_txn::Tx::take_trimmed).
     pub(crate) async fn take_trimmed<T>(&self, part: u64, decode: impl FnOnce(&Bytes) -> Option<T>) -> Option<T> {
         self.tx.take_trimmed(self.name(self.id.get()?, part), decode).await
     }
@@ -63,7 +65,7 @@ impl Parts<'_> {
             return Text::Short(bytes.clone());
         }
         let part = self.next_number();
-        // A slice would keep the whole job in memory for as long as the record is cached.
+        // A slice would keep the whole request in memory for as long as the record is cached.
         self.put(part, Bytes::copy_from_slice(bytes));
         Text::Long { part, length }
     }

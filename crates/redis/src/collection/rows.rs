@@ -1,4 +1,5 @@
-//! A tree as an ordered map: each row has a value under an order and a key.
+//! A collection's B+tree as an ordered map. Rows are sorted by a number, their *order*, and then by their key. A *rank*
+//! is a row's position in the tree.
 
 use std::ops::Range;
 

@@ -1,4 +1,5 @@
-//! Keeps the two trees of a sorted set in step. A long member is stored once, in a part that both trees name.
+//! Keeps the two trees of a sorted set in step: `sequence`, sorted by score, and `members`, sorted by the member's
+//! hash, with the score in each entry's `note`. A long member is stored once, in a record that both trees name.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,8 @@ impl Collection<'_> {
         self.rank_in_sequence(member, found).await?.ok_or(Error::DAMAGED)
     }
 
-    /// Like [`Collection::rank_of`], for any entry of the tree of members; `None` if the member was trimmed.
+    /// Like [`Collection::rank_of`], for any entry of the tree of members; `None` if the member was trimmed: removed
+    /// from `sequence` with a range, and not yet from `members`.
     pub(super) async fn rank_in_sequence(&mut self, member: &Bytes, found: &Entry) -> Result<Option<u64>> {
         let after = self.sequence.rank(&Side::After.of(found.note, member.clone())).await?;
         let Some(rank) = after.checked_sub(1) else {
@@ -91,7 +93,8 @@ impl Collection<'_> {
         self.put_score_at(found, member, score).await
     }
 
-    /// Like [`Collection::put_score`], with the result of a [`Collection::find`] after which nothing has changed.
+    /// Like [`Collection::put_score`], with the result of a [`Collection::find`]. The set must not have changed since
+    /// that call.
     pub(crate) async fn put_score_at(&mut self, found: Lookup, member: &Bytes, score: f64) -> Result<()> {
         let order = order_of(score);
         let key = match found.entry {

@@ -62,6 +62,7 @@ impl StreamId {
         self.0 as u64
     }
 
+    /// The B+tree entry for this id: the milliseconds are its `order`, and the sequence number is its `key`.
     pub(crate) fn entry(self, value: Text) -> Entry {
         Entry {
             order: self.ms(),
@@ -71,6 +72,7 @@ impl StreamId {
         }
     }
 
+    /// The position in the stream's tree just before this id.
     pub(crate) fn before(self) -> Gap {
         Side::Before.of(self.ms(), self.key())
     }

@@ -1,4 +1,5 @@
-//! A counted B+tree whose nodes are records. Entries are read and changed by rank; a search gives a rank.
+//! A counted B+tree whose nodes are records. Entries are read and changed by *rank*, their position; a search by
+//! *order* (a numeric sort key) and key gives a rank. A *part* is a numbered record that holds a node or a long text.
 //!
 //! Nodes stay loaded until [`Tree::store`], so a command with many elements writes each node once. A node is deleted
 //! when it is empty and is never merged: the height stays logarithmic in the number of insertions (Sen and Tarjan,
@@ -123,13 +124,13 @@ impl<'a> Tree<'a> {
         .await
     }
 
-    /// Replaces the entry at a rank, and returns the old one. The caller releases its texts.
+    /// Replaces the entry at a rank, and returns the old one. The caller deletes the parts of its long texts.
     pub(crate) async fn replace(&mut self, rank: u64, entry: Entry) -> Result<Entry> {
         self.edit(rank, |leaf, at| leaf.entry(at).inspect(|_| leaf.replace(at, &entry)))
             .await
     }
 
-    /// Removes the entry at a rank, and returns it. The caller releases its texts.
+    /// Removes the entry at a rank, and returns it. The caller deletes the parts of its long texts.
     pub(crate) async fn remove(&mut self, rank: u64) -> Result<Entry> {
         let entry = self
             .edit(rank, |leaf, at| leaf.entry(at).inspect(|_| _ = leaf.remove(at)))
@@ -156,7 +157,7 @@ impl<'a> Tree<'a> {
         Ok(subtrees)
     }
 
-    /// Writes the nodes that have changed, and adds the root to the body of a head.
+    /// Writes the nodes that have changed, and appends the root to `body`, which goes into the key's main record.
     pub(crate) fn store(&mut self, body: &mut Vec<u8>) {
         self.nodes.unload_below(&mut self.root);
         self.root.encode(body);

@@ -1,7 +1,7 @@
-//! Trims of any size. A command detaches the subtrees of a range from the sequence, and the sweep deletes them.
+//! Trims: removals of ranges of any size. A command detaches their subtrees, and a background sweep deletes those.
 //!
 //! The sweep knows a collection only by its id, and must not seem to change its key. So while sweep tasks remain, the
-//! body is *external*: part 0 holds it, and the head's is empty. The first write after the last task moves it back.
+//! body is *external*: it lies in record 0, not in the key's head. The first write after the last task moves it back.
 //!
 //! In a sorted set, the tree of members keeps the entries of trimmed members until they are swept: those that the
 //! sequence lacks. A long text belongs to its entry in the sequence, so a member that returns gets a new copy.
@@ -21,7 +21,8 @@ use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PER_TRIMMED_MAX, NODE_ENTRIES_MAX};
 use crate::protocol::error::{Error, Result};
 
-/// The part that holds an external body; no node or text has this number. Its record is
+/// The part (numbered record) that holds an external body. A body has the roots of a collection's trees, and normally
+/// lies in the head, the key's main record. No node or text has this number. Its record is
 /// `kind | number of the last trim | root of the sweep tasks | body`.
 pub(crate) const BODY_PART: u64 = 0;
 
@@ -312,6 +313,7 @@ async fn run_sweep_tasks(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> 
     if collection.sweep_tasks.is_changed {
         collection.store_external_body();
     }
-    // If there was a later trim, its own note makes the sweep come back, so this one can go.
+    // Each trim leaves a note that calls the sweep. If there was a later trim, its note makes the sweep come back, so
+    // this trim's note can be deleted.
     Ok(collection.sweep_tasks.len() > 0 && collection.last_trim == trim.number)
 }

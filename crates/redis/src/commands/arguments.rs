@@ -16,7 +16,7 @@ pub(crate) enum End {
 }
 
 impl End {
-    /// Up to `count` of the ranks, after skipping `skipped` of them from this end.
+    /// Up to `count` of the ranks (positions in a collection), after skipping `skipped` of them from this end.
     pub(crate) fn part(self, ranks: Range<u64>, skipped: u64, count: u64) -> Range<u64> {
         let length = ranks.end - ranks.start;
         let (near, far) = (skipped.min(length), skipped.saturating_add(count).min(length));

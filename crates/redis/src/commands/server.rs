@@ -52,7 +52,7 @@ async fn ping(_: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
 }
 
-/// Answers 0: the message goes out after the commit, so nobody has received it yet.
+/// Answers 0 as the number of receivers: the message goes out after the commit, so nobody has received it yet.
 async fn publish(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let prefix = if words[0].is("spublish") {
         SHARD_CHANNEL_PREFIX

@@ -1,4 +1,7 @@
 //! What a command handler works with: the job's records ([`torc_txn::Tx`]), the other commands, and the interpreter.
+//!
+//! A *job* is the pipeline or transaction that a bucket's leader is running. A command's *words* are its name and
+//! arguments. A *head* is a key's main record.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;

@@ -169,7 +169,8 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
     keys
 }
 
-/// See [`Language::declare`].
+/// For a bucket of several Raft groups: passes the keys of each command to `visit` until that returns false. Returns
+/// the job up to there, if it differs from `job`. See [`Language::declare`].
 pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
     let (mut keys, mut may_write) = (Vec::new(), false);
     let mut commands = Commands::new(open(job, |key, _| keys.push(key))?);
@@ -187,12 +188,13 @@ pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bo
     if job.is_transaction() {
         visit(&keys);
     }
-    // The rest of a pipeline may have no write left, and then loses its mark as a writer. With that mark, a DBSIZE or
-    // KEYS in it would lock all slots.
+    // The rest of a pipeline may have no write left, and then its flag `may_write` is cleared. With that flag, a DBSIZE
+    // or KEYS in it would lock all hash slots.
     (job.may_write() && !may_write).then(|| job.without_last(0, false).declaring(first_key))
 }
 
-/// See [`Language::divide`].
+/// Divides a pipeline into jobs that may run in parallel; `part_of` maps a command's keys to the index of its job. See
+/// [`Language::divide`].
 pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
     let (mut commands, mut keys, mut parts) = (Commands::new(job.body()), Vec::new(), Vec::new());
     while let Some(command) = commands.read().filter(|command| !command.computes_keys()) {

@@ -1,4 +1,5 @@
-//! Redis as a language of jobs: pipelines and transactions of commands.
+//! Runs Redis's pipelines and transactions at a bucket's leader. Each arrives as a *job*, and `torc-txn` hands a job to
+//! its `Language`: the plug-in for its protocol.
 
 use std::rc::Rc;
 
@@ -56,7 +57,8 @@ impl Language for Redis {
         encoding::divide(job, part_of)
     }
 
-    /// See [`Operation::job_at_revision`](crate::jobs::operations::Operation::job_at_revision).
+    /// Recognises a job that only lists a page of keys, and so need not block writers. For the transaction that does
+    /// so, see [`Operation::job_at_revision`](crate::jobs::operations::Operation::job_at_revision).
     fn listed_page(&self, job: &Job) -> Option<ListedPage> {
         if job.may_write() || !job.watched().is_empty() {
             return None;
@@ -111,7 +113,8 @@ fn notify_of_deletions(tx: &Tx) {
 
 async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
     let (mut commands, mut encoder) = (job.commands().peekable(), Encoder::default());
-    // The commands of a batch of additions that has failed. They run again one by one.
+    // The commands of a failed batch of additions (consecutive LPUSH, SADD and the like on one key). They run again one
+    // by one.
     let mut singles = Vec::new().into_iter();
     let mut is_first = true;
     loop {

@@ -1,4 +1,5 @@
-//! Encodes the typed operations of [`torc_txn::kv`], and those of backups, as one-command jobs for the leader.
+//! Encodes the typed operations of [`torc_txn::kv`], and those of backups, as one-command jobs (requests to a bucket's
+//! leader).
 //!
 //! Leaders of every release run these commands, and replay their stored answers, so their words must not change. The
 //! handlers are in `commands/kv/` and `commands/backup/`.
@@ -35,10 +36,10 @@ pub enum Operation<'a> {
     /// Exports up to this many keys from a cursor on, each with an encoded [`Piece`](crate::Piece):
     /// `Listing<(Bytes, Bytes)>`.
     Export(u32, Option<&'a [u8]>),
-    /// Imports one piece of a key, and returns false if the key exists and was left alone: `bool`.
+    /// Imports one encoded piece (chunk) of a key, and returns false if the key exists and was left alone: `bool`.
     Import(&'a [u8], &'a [u8]),
-    /// Lists the keys that have changed after a cursor, in the group that begins at this slot. The job may wait until
-    /// there are some: [`Changes`].
+    /// Lists the keys that have changed after a cursor, in the Raft group whose range of hash slots begins at this one.
+    /// The job may wait until there are some: [`Changes`].
     Changed(u16, ChangeCursor),
 }
 

@@ -134,7 +134,8 @@ async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> 
         }
     };
     let is_ending = recache.is_some_and(|seconds| (0..seconds).contains(&item.ttl_seconds(tx)));
-    // An `mg` that was sent as a read may claim a stale item too. If it runs twice, the item is only recomputed later.
+    // An `mg` that was sent as `TORC.MCREAD` may claim a stale item too, although a read may be run twice. The second
+    // run then finds the item claimed, which only delays its recomputation.
     let has_won = !item.is_claimed && (is_new || is_ending || item.is_stale) && !tx.context().keeps_expired;
     let marks = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
     let more = String::from_iter(marks.into_iter().filter_map(|(is_set, mark)| is_set.then_some(mark)));

@@ -1,6 +1,6 @@
-//! The rights of the client that sent a script. A script runs at the leader, far from the connection, so the job
-//! carries those rights in the word that normally holds the command's name. No command has such a name: a client can't
-//! send one, and a leader that does not know this form runs nothing.
+//! The rights of the client that sent a script. A script runs at the leader, far from the connection, so the job (the
+//! request to the leader) carries those rights in the word that normally holds the command's name. No command has such
+//! a name: a client can't send one, and a leader that does not know this form runs nothing.
 //!
 //! ```text
 //! 0x00 | name | space | `w` if it may write, else `r` | (space | channel, or a prefix and `*`)...

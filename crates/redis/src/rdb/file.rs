@@ -45,7 +45,7 @@ pub enum Found {
     },
     /// What a module keeps beside its keys.
     ModuleData { type_name: String },
-    /// The database in which the commands begin that a server sends to a replica after this file.
+    /// The database that is selected at the start of the replication stream which follows this file.
     FirstDatabase(u64),
 }
 
@@ -59,10 +59,10 @@ fn version_in(magic: &[u8; 9]) -> Option<u32> {
     u32::try_from(number::cursor(digits)?).ok()
 }
 
-/// Reads a file up to its checksum, and no further. `stamp` tells its pieces from those of any other import.
+/// Reads a file up to its checksum, and no further. `stamp` goes into each piece, to tell this import's pieces from
+/// those of any other.
 ///
-/// # Errors
-/// The first one of `visit`, or [`Damage`]. Only the checksum at the end shows most damage.
+/// # Errors The first error of `visit`, or [`Damage`]. Only the checksum at the end shows most damage.
 pub fn read_file<E: From<Damage>>(
     source: impl Read,
     stamp: u64,

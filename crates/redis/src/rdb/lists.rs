@@ -11,8 +11,8 @@ use bytes::Bytes;
 use crate::protocol::number;
 
 const END: u8 = 0xff;
-/// The lengths of texts whose backward length takes one byte more in Redis 7 than in Redis 8 and Valkey. A server that
-/// restores the other's form may crash.
+/// The lengths of texts whose backward length (the size that ends each item of a listpack) takes one byte more in Redis
+/// 7 than in Redis 8 and Valkey. A server that restores the other's form may crash.
 pub(super) const DISPUTED_LENGTHS: [usize; 2] = [(1 << 14) - 6, (1 << 21) - 6];
 
 #[derive(Clone, Copy)]

@@ -22,7 +22,7 @@ const DELETED: i64 = 1;
 /// The flag of an entry that has the same field names as its node, and so stores only values.
 pub(super) const SAME_NAMES: i64 = 2;
 /// The revisions of the encoding that added the counts of Redis 7.0, the active times of 7.2, the producers of 8.6, and
-/// the entries that a consumer has given back of 8.8.
+/// 8.8's entries that a consumer has given back.
 const WITH_COUNTS: usize = 1;
 const WITH_ACTIVE_TIMES: usize = 2;
 const WITH_PRODUCERS: usize = 3;

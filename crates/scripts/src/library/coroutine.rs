@@ -1,4 +1,5 @@
-//! The library `coroutine` (Lua 5.1 Reference Manual, section 5.2). Each coroutine is a fiber.
+//! The library `coroutine` (Lua 5.1 Reference Manual, section 5.2). Each coroutine is a fiber: an interpreter with a
+//! native stack of its own, which can be suspended.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! The global names of a script. Every table here is frozen, because all scripts of a node share it.
+//! The global names of a script. Every table here is frozen (read-only), because all scripts of a node share it.
 
 mod base;
 mod bit;

@@ -46,8 +46,8 @@ const CONSTANTS: &[(&str, i32)] = &[
     ("REDIS_VERSION_NUM", 0x07_00_0f),
 ];
 
-/// A table `redis` with these functions, and with `log` and the constants, which scripts and loading libraries both
-/// have.
+/// A table `redis` with these functions, and with `log` and the constants, which are available both to scripts and to a
+/// library during FUNCTION LOAD.
 pub(crate) fn library(functions: Functions) -> Rc<Table> {
     let table = native::library(functions);
     table.set("log", Function::native(log, Value::Nil));

@@ -1,9 +1,10 @@
 //! Memory reclamation: frees what reference counts alone can't, namely cycles and chains that are too long for the
 //! stack.
 //!
-//! A cycle needs an object that was changed after it was made. The script notes such objects, and empties them when it
-//! ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what does not fit into
-//! a slice waits as [`Garbage`], and the script continues once that is freed.
+//! A cycle needs an object that was changed after it was made. The interpreter lists such objects, and empties them
+//! when the script ends. So there is no collector, and nothing of a script outlives it. Freeing counts as work: what
+//! does not fit into a slice (the steps between two pauses of the script) waits as [`Garbage`], and the script
+//! continues once that is freed.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};

@@ -2,6 +2,10 @@
 //!
 //! Values count themselves when they are made and dropped, so the counts are thread-local. A script installs its
 //! remaining memory budget when it resumes, and takes it out when it pauses. Only `Vm::tick` acts on the counts.
+//!
+//! The time limit is not enforced here. Every `SLICE_STEPS` steps `Vm::tick` pauses the script, and at a pause the
+//! bucket's leader aborts a job (the request that runs the script) that has run for `JOB_MS_MAX`: see
+//! `core/src/consistent/leader/service.rs`, and `limits.rs` in this crate for the other cases.
 
 use std::cell::Cell;
 
@@ -13,15 +17,17 @@ thread_local! {
     static ROOM: Cell<isize> = const { Cell::new(0) };
 }
 
+/// Counts steps. A step is the work of one node of the syntax tree.
 pub(crate) fn work(steps: usize) {
     STEPS.set(STEPS.get().saturating_add(steps));
 }
 
+/// Counts the steps of copying or comparing this many bytes.
 pub(crate) fn work_on(bytes: usize) {
     work(1 + bytes / BYTES_PER_STEP);
 }
 
-/// The steps that the script has taken in its current slice.
+/// The steps that the script has taken in its current slice, that is, since it last resumed.
 pub(crate) fn steps() -> usize {
     STEPS.get()
 }

@@ -14,7 +14,7 @@ pub(crate) enum Fault {
     Raised(Box<Raised>),
     /// The script holds too much memory.
     Memory,
-    /// Nobody waits for the script any more.
+    /// The script or coroutine is being dropped, for example at the time limit, and must return from all its calls.
     Stopped,
 }
 

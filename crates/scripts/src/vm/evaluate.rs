@@ -65,8 +65,8 @@ impl Frame<'_> {
     ) -> Result<Value> {
         let operand = self.value(operand)?;
         self.vm.at.set(id);
-        // A chain such as `a + b + c` does all its work on the way back up, after the ticks of `descend`. So it needs a
-        // tick here to be able to pause.
+        // A chain such as `a + b + c` does all its work on the way back up, after all calls of `descend`. A script can
+        // pause only in `tick`, so one is needed here too.
         self.vm.tick()?;
         operate(operand)
     }

@@ -1,4 +1,5 @@
-//! A `Vm` with a stack of its own.
+//! A fiber: a Lua interpreter (`Vm`) on a native stack of its own, so that it can be suspended at any depth. A script
+//! runs on one, and so does each of its coroutines.
 
 use std::cell::{Cell, RefCell};
 use std::ops::ControlFlow;
@@ -16,8 +17,11 @@ use crate::vm::{Fault, Result, Vm};
 
 /// Why a fiber is suspended. A coroutine passes all but `Yield` on to the fiber that resumed it.
 pub(crate) enum Suspension {
+    /// The script has used up a slice of work, and lets the node do something else.
     Pause,
+    /// The script calls this Redis command, and waits for the reply.
     Command(Vec<Bytes>),
+    /// A coroutine yields these values.
     Yield(Vec<Value>),
 }
 
@@ -82,8 +86,8 @@ impl<T> Fiber<T> {
         }
     }
 
-    /// Ends the fiber, and returns its stack. It is ended by an error, which leaves a deep stack much sooner than
-    /// unwinding would.
+    /// Ends the fiber, and returns its stack. The fiber returns from its calls with an error, which for a deep stack is
+    /// much faster than unwinding it.
     pub(crate) fn stop(&mut self) -> Option<DefaultStack> {
         while self.resume(Resume::Stop).is_continue() {}
         self.0.take().map(Coroutine::into_stack)

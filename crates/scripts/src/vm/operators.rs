@@ -98,7 +98,9 @@ impl Vm<'_> {
         }
     }
 
-    /// Every change that a script makes to a table passes here, with the values that it puts in.
+    /// Call this before every change that a script makes to a table, with the values that it puts in. Refuses a
+    /// read-only table, and lists one that may become part of a reference cycle, so that it is freed when the script
+    /// ends.
     pub(crate) fn before_change(&self, table: &Rc<Table>, values: &[&Value]) -> Result<()> {
         if table.is_frozen.get() {
             return Err(self.error("Attempt to modify a readonly table"));

@@ -14,12 +14,13 @@ use crate::vm::{Result, Vm};
 /// The index that ends a chain of colliding entries.
 const NONE: u32 = u32::MAX;
 
-/// A table. Its methods ignore metamethods and the two flags. Scripts change a table only through `Vm::raw_set`, which
-/// respects the flags.
+/// A table. Its methods ignore metamethods and the flags `is_frozen` and `is_cycle_candidate`. Scripts change a table
+/// only through `Vm::raw_set`, which respects the flags.
 pub(crate) struct Table {
     pub id: u64,
+    /// Scripts may not change the table.
     pub is_frozen: Cell<bool>,
-    /// The table is already listed among the objects that are emptied when the script ends.
+    /// The table is already listed among the objects that are emptied when the script ends, to break reference cycles.
     pub is_cycle_candidate: Cell<bool>,
     parts: RefCell<Parts>,
 }

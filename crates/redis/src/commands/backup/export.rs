@@ -1,4 +1,5 @@
-//! Exports one page. Each page is one read, so a key that fits in one piece is exported as of one moment.
+//! Exports one page of a bucket's keys and function libraries, each key as one or more *pieces* (chunks of its
+//! elements). Each page is one read, so a key that fits in one piece is exported as of one moment.
 
 use bytes::Bytes;
 use torc_txn::codec::{Reader, put_bytes, put_number};
@@ -18,7 +19,8 @@ use crate::protocol::reserved_keys::STAGING_PREFIX;
 
 /// Added to the kind in a cursor whose position is a row of a stream's consumer groups.
 const AT_ROW: u64 = 0x100;
-/// The kind of a cursor that points to the start of a slot of a split bucket. Its `stamp` holds the slot.
+/// The kind of a cursor that points to the start of a hash slot, in a bucket that is split over several Raft groups.
+/// Its `stamp` holds the slot.
 const AT_SLOT: u64 = 0x200;
 
 /// Where the next page begins: at a key, at a slot, or after a library.
@@ -27,7 +29,9 @@ struct Cursor {
     key: Bytes,
     /// The number of the key's next piece. At 0 the key is read from its start.
     number: u64,
+    /// The key's type as a number, or `LIBRARY`, or `AT_SLOT`.
     kind: u64,
+    /// The key's revision when its first piece was read. A later piece reports whether the key has changed since.
     stamp: u64,
     position: PiecePosition,
 }

@@ -1,4 +1,5 @@
-//! Imports one piece. A key that exists stays as it is, so an import can be run again.
+//! Imports one *piece* of an export: a key, a chunk of a large one, or a library of functions. A key that exists stays
+//! as it is, so an import can be run again.
 //!
 //! A key of several pieces is built under a staging name, and appears under its own with its last piece. The staging
 //! name says which piece comes next, so a piece that is repeated or out of order adds nothing.
@@ -29,7 +30,8 @@ pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return add_library(tx, &piece).await;
     };
     let hash = XxHash3_64::oneshot_with_seed(piece.stamp, key);
-    // In a split bucket the staging key must lie in the key's slot, since the key takes over its records.
+    // In a bucket of several Raft groups the staging key must lie in the key's hash slot, since the key takes over its
+    // records.
     let tag = || {
         if tx.is_split() {
             tag_of(slot_of(key)).to_vec()

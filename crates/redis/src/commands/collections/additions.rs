@@ -1,5 +1,6 @@
 //! Batches consecutive LPUSH, RPUSH, SADD, HSET or ZADD commands on one key in a pipeline. They run as one operation,
-//! which reads and writes the head and each node once. If one of them fails, all are taken back and run one by one.
+//! which reads and writes the key's main record and each B+tree node once. If one of them fails, all are taken back and
+//! run one by one.
 
 use std::iter::Peekable;
 
@@ -14,7 +15,8 @@ use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 
-/// The limits of one batch. They are far below a job's limits, so a batch fails only where one of its commands would.
+/// The limits of one batch. They are far below the limits of a job (a whole pipeline at the leader), so a batch fails
+/// only where one of its commands would.
 const WORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 64 << 10;
 

@@ -78,7 +78,8 @@ async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
     })
 }
 
-/// All ranks in random order: the shuffle of Fisher and Yates, which here remembers only the ranks that it has moved.
+/// All ranks (positions of members) in random order: the shuffle of Fisher and Yates, which here remembers only the
+/// ranks that it has moved.
 fn shuffled(tx: &Tx, length: u64) -> impl Iterator<Item = u64> {
     let mut moved = BTreeMap::new();
     (0..length).rev().map(move |last| {
@@ -126,7 +127,8 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
 }
 
 /// The entries of a page, and the next cursor. A cursor is a hash, so a page never ends between equal hashes. Trimmed
-/// members count towards the page's size but are left out, so a page may be empty.
+/// members (removed with a range, but not yet deleted from the tree) count towards the page's size but are left out, so
+/// a page may be empty.
 async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Result<(Vec<Entry>, u64)> {
     if let Some(entries) = collection
         .last_page(cursor, ONE_PAGE_MEMBERS_MAX, MEMBERS_PAGE_BYTES)

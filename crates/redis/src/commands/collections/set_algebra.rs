@@ -61,7 +61,7 @@ enum Outcome {
     Count,
 }
 
-/// Scores by hash and member. A set that is filled in this order grows only at its end.
+/// Scores by hash and member. A set's B+tree is sorted by hash too, so filling it in this order only appends.
 type Scores = BTreeMap<(u64, Bytes), f64>;
 
 struct Combination<'a> {

@@ -98,7 +98,8 @@ impl<'a> Options<'a> {
     }
 }
 
-/// All elements in rising order. They go into a tree one by one, because a sort of a vector could not pause.
+/// All elements in rising order. They go into a tree one by one, because sorting a vector could not pause to let the
+/// node do other work.
 async fn sorted(source: &mut Collection<'_>, options: &Options<'_>) -> Result<Vec<Bytes>> {
     let (tx, mut sorted) = (source.tx, BTreeSet::new());
     for rank in 0..source.len() {

@@ -1,4 +1,5 @@
-//! The commands that read, count or remove a range of a sorted set. Each turns its range into ranks first.
+//! The commands that read, count or remove a range of a sorted set. Each turns its range into ranks (positions in the
+//! order of scores) first.
 
 use std::ops::Range;
 

@@ -39,7 +39,7 @@ impl TimeUnit {
     }
 }
 
-/// When a client wants a key to end.
+/// The time at which a client wants a key to expire.
 #[derive(Clone, Copy)]
 pub(crate) enum Deadline {
     Past,

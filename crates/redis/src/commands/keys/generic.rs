@@ -63,7 +63,7 @@ async fn revision(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn watch(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    // Keys that have expired are deleted now. Later, their deletion would look like a change.
+    // Watched keys that have expired are deleted here. A later deletion would look like a change, and make EXEC fail.
     exists(tx, words).await?;
     let revisions = Vec::from_iter(words[1..].iter().map(|key| Reply::unsigned(tx.revision_for(key))));
     Ok(if revisions.iter().all(|revision| *revision == revisions[0]) {
@@ -122,7 +122,7 @@ async fn copy(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     Ok(Reply::flag(true))
 }
 
-/// Copies the records of a key's value, and returns the head that the key `key` needs for the copy.
+/// Copies the records of a key's value, and returns the head (main record) that the key `key` needs for the copy.
 async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Result<Head> {
     if let Some(expiry) = &mut head.expiry {
         expiry.at_ms = expiry.at_ms.saturating_add(tx.time_slack_ms());
@@ -140,7 +140,8 @@ async fn duplicate(tx: &Tx, source: &Bytes, mut head: Head, key: &Bytes) -> Resu
     Ok(head)
 }
 
-/// Like [`put_whole_value`], for the copy of a key that may lie in another group, whose fields expire by another clock.
+/// Like [`put_whole_value`], for the copy of a key that may lie in another Raft group, where the fields of a hash
+/// expire by another clock.
 async fn put_copy(tx: &Tx, source: &[u8], key: &Bytes, head: &Head) -> Result<()> {
     put_whole_value(tx, key, head).await?;
     if head.kind == Kind::Hash {

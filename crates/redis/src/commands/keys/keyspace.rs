@@ -31,7 +31,9 @@ async fn keyspace(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
 }
 
 /// `TORC.CHANGED key list number`: answers the next cursor, the keys that have changed after the cursor `list number`
-/// (nil if any key may have), and the end of the group's slots. The key only chooses the group, by its first slot.
+/// (nil if any key may have), and the end of the Raft group's range of hash slots. `list` identifies one leader's list
+/// of changed keys, and `number` is a position in it. `key` only routes the command: it must hash to the group's first
+/// slot.
 async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if tx.is_coordinated() || (tx.is_split() && tx.slots().first != slot_of(&words[1])) {
         return Err(crate::protocol::error::Error::fixed(

@@ -18,7 +18,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("memory", -2, READ, SECOND, "server", memory, "USAGE: about how many bytes a key takes on a replica's disk"),
 ];
 
-/// What the store adds to a head: the rest of its name, its revision, and a checksum.
+/// What the store adds to a head (a key's main record): the rest of its name, its revision, and a checksum.
 const HEAD_BYTES: u64 = 40;
 /// The bytes that an entry takes beside its key and value.
 const ENTRY_BYTES: u64 = 12;
@@ -39,8 +39,8 @@ async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Ok(Reply::unsigned(bytes + head.body.len() as u64));
     }
     let mut collection = Collection::open(tx, key, head.kind).await?;
-    // A sorted set's tree of members may still have trimmed members. They are not counted, just as trimmed elements are
-    // not.
+    // A sorted set's tree of members may still have members that were removed with a range and await deletion. They are
+    // not counted, nor are such elements of other types.
     let length_max = if head.kind == Kind::SortedSet {
         collection.len()
     } else {

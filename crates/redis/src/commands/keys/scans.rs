@@ -1,5 +1,6 @@
-//! SCAN, KEYS and RANDOMKEY. Heads lie in the order of a hash of their keys, called the key's *place*, and a cursor is
-//! such a hash. So a cursor works at every leader, and a scan names each key that exists all along exactly once.
+//! SCAN, KEYS and RANDOMKEY. The keys' main records are stored in the order of a hash of the key, called its *place*,
+//! and a cursor is such a hash. So a cursor works at every leader, and a scan names each key that exists all along
+//! exactly once.
 
 use bytes::Bytes;
 use torc_txn::limits::PAGE_RECORDS_MAX;
@@ -17,7 +18,7 @@ use crate::protocol::reply::Reply;
 use crate::protocol::type_name::type_name;
 use crate::protocol::word::Word;
 
-/// In a split bucket a key's place begins with its slot.
+/// In a split bucket (one of several Raft groups) a key's place begins with its hash slot.
 const PLACES_OF_SLOT: u64 = PLACES / SLOTS as u64;
 /// RANDOMKEY chooses among this many keys after a random place. Taking the first would favour keys after wide gaps.
 const RANDOM_AMONG: u32 = 16;
@@ -37,11 +38,12 @@ struct Listing<'a> {
     pattern: Option<&'a [u8]>,
     kind: Option<&'a [u8]>,
     found: Vec<Reply>,
-    /// The starting cursor, if this SCAN can't delete expired keys. It then ends before the first expired key after
-    /// that cursor, so that the key's own group runs the next call and deletes it.
+    /// The starting cursor, if this SCAN can't delete expired keys because it reads several groups without locking out
+    /// their writers. The SCAN then ends before the first expired key after that cursor, so that the key's own group
+    /// runs the next call and deletes it.
     ends_at_expired_after: Option<u64>,
-    /// After an expired key the listing does not continue into further slots. That could make the group give up the
-    /// job, and then the key would not be deleted.
+    /// After an expired key the listing does not continue into further slots. Needing another group's slots could abort
+    /// the command and run it again at a coordinator, and then the key would not be deleted.
     has_met_expired: bool,
 }
 
@@ -65,7 +67,8 @@ impl Listing<'_> {
                 first: (cursor / PLACES_OF_SLOT) as u16,
                 end: (next / PLACES_OF_SLOT) as u16,
             };
-            // In a split bucket a page also ends where the job's slots or a group's do.
+            // In a split bucket a page also ends at the end of a group's slots, or of those that the command has access
+            // to.
             let is_cut_short = seen < count && next < PLACES && next.is_multiple_of(PLACES_OF_SLOT);
             let is_next_silent = || tx.is_passing() && !tx.can_reach(done.end);
             if !is_cut_short || self.has_met_expired || is_next_silent() || !tx.may_list_on(done, seen, count)? {

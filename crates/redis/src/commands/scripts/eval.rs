@@ -28,7 +28,7 @@ pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         examine(tx, Goal::Check, lua.clone()).await?;
         scripts::keep(tx, Shelf::Evaluated, &sha, &words[1], invocation.first_key()).await?;
     }
-    // The text stays if the script fails: clients go on with EVALSHA, maybe in the same pipeline.
+    // The script's text stays stored even if the script fails: clients go on with EVALSHA, maybe in the same pipeline.
     let result = tx.attempt(invocation.run(tx, Goal::Eval, sha, lua, flags)).await;
     Ok(result.unwrap_or_else(Reply::from))
 }

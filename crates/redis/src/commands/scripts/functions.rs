@@ -81,8 +81,8 @@ async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
             library.name.shown()
         )));
     }
-    // An unchanged library is not written again. Clients load theirs at each start, and in a split bucket writing one
-    // locks all slots.
+    // An unchanged library is not written again. Clients load theirs at each start, and in a bucket of several Raft
+    // groups writing one locks all hash slots.
     if old_text.as_ref() != Some(text) {
         Library::delete(tx, &library.name).await?;
         library.store(tx).await?;

@@ -76,7 +76,7 @@ impl Library {
         Ok(all)
     }
 
-    /// Fails the command that has stored libraries if the bucket has too many now.
+    /// Call this after storing libraries. Fails the command if the bucket's libraries together exceed their size limit.
     pub(crate) async fn check_total(tx: &Tx) -> Result<()> {
         let bytes: usize = Self::all(tx).await?.iter().map(Self::weight).sum();
         if bytes <= LIBRARIES_BYTES_MAX {

@@ -34,7 +34,7 @@ pub(crate) const SPECS: &[Spec] = &[
     spec!("function", -2, WRITES, NONE, "scripting", functions::function, "Loads, lists and deletes libraries"),
 ];
 
-/// Jobs run one at a time, so no script runs while KILL does.
+/// A leader runs one command at a time, so no script runs while SCRIPT KILL or FUNCTION KILL does.
 const NOT_BUSY: Error = Error::fixed("NOTBUSY No scripts in execution right now.");
 
 fn is_flush_mode(words: &[Bytes]) -> bool {

@@ -116,7 +116,8 @@ async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Repl
     } = Counts::of(stream).await?;
     let mut fields = vec![
         ("length", Reply::unsigned(length)),
-        // Clients demand these two fields, though Torc has no radix tree. They count the blocks in which `~` trims.
+        // Clients demand these two fields, though Torc has no radix tree. They count the blocks of entries that XTRIM
+        // with `~` removes whole.
         ("radix-tree-keys", Reply::unsigned(length.div_ceil(BLOCK_ENTRIES))),
         ("radix-tree-nodes", Reply::unsigned(length.div_ceil(BLOCK_ENTRIES) + 1)),
         ("last-generated-id", last.reply()),

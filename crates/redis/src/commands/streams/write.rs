@@ -139,7 +139,7 @@ pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     stream.save().await.map(|_| Reply::OK)
 }
 
-/// The ids that `*`, `ms-*` or a whole id leaves to choose from.
+/// The range of ids that XADD may give the new entry, by its id argument: `*`, `ms-*` or a whole id.
 fn allowed_ids(word: &[u8], wall_ms: u64) -> Result<RangeInclusive<StreamId>> {
     match word {
         b"*" => Ok(StreamId::new(wall_ms, 0)..=StreamId::MAX),

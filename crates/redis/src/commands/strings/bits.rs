@@ -82,7 +82,7 @@ fn bits_of(words: &[Bytes], value: &[u8]) -> Result<Range<usize>> {
     Ok(positions.start * step..positions.end * step)
 }
 
-/// Cuts a range of bits into pieces of work.
+/// Cuts a range of bits into chunks, between which the command may pause.
 fn chunks(bits: Range<usize>) -> impl Iterator<Item = Range<usize>> {
     bits.clone()
         .step_by(CHUNK_BYTES * 8)

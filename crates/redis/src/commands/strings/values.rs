@@ -1,4 +1,5 @@
-//! The commands that read and write strings and counters. A string's whole value lies in its key's head.
+//! The commands that read and write strings and counters. A string's whole value lies in its key's main record, the
+//! *head*.
 
 use bytes::Bytes;
 use torc_txn::Kind;
