@@ -47,7 +47,7 @@ pub enum Situation {
     RescueUsesKeptCopy,
     /// A rescue of the cluster group has lost a group that had committed entries.
     RescueForgetsGroup,
-    /// The survivor of one of the tables' groups lacks a change of a table's schema.
+    /// The survivor of a group that holds DynamoDB's tables lacks a change of a table's schema.
     RescueLosesSchema,
     /// The child of a split is replaced, because one of its nodes is away.
     SplitReassigned,

@@ -26,7 +26,8 @@ const PAGE: u32 = 2;
 impl AvailableRun {
     /// Reads every key at all replicas, and returns what each shows.
     pub(super) fn read_everything(&mut self) -> Result<Vec<Shown>, Violation> {
-        // Repairing a damaged record may show its replica that it has forgotten something: then it rebuilds.
+        // Repairing a damaged record may show its replica that it has lost data. That replica then rebuilds: it copies
+        // its partitions from the others again.
         for _ in 0..2 {
             for key in 0..self.history.keys.len() {
                 self.read(key, QuorumSize::One)?;

@@ -14,10 +14,11 @@ use crate::history::puts::PutId;
 use crate::world::World;
 use crate::world::data_centres::{self, QuorumShare};
 
-/// A put in a batch. A batch is answered when its last part ends, so the ring may have changed since this one did.
+/// A put in a batch. A batch is answered when its last part ends, so the ring (the assignment of replicas to nodes) may
+/// have changed since this put ended.
 #[derive(Clone, Copy)]
 pub(crate) struct BatchPart<'a> {
-    /// The n that the put's answer names.
+    /// The number of replicas that the put's answer reports.
     pub n: u8,
     /// The ring on which the asked host acted when the batch came.
     pub first_ring: &'a Ring,
@@ -40,8 +41,8 @@ pub(crate) fn check(
         let disk = &world.hosts[replica].disk;
         disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
     };
-    // A put that was replaced, and whose dot was pruned from the record's causal context before its client got the
-    // answer, can't be found any more.
+    // A put that was replaced, and whose dot (version id) was pruned from the record's causal context before its client
+    // got the answer, can't be found any more.
     if history.was_pruned(id) {
         return Ok(());
     }

@@ -1,5 +1,5 @@
 //! Causality checker: no put removes a sibling (a concurrent version of its key) that its client had not seen. Whenever
-//! a store drops a value, some put that may have been applied had been shown it.
+//! a store drops a value, a client must have read that value and then sent a put that may have been applied.
 
 use torc_core::model::causality::Record;
 
@@ -23,7 +23,8 @@ pub(crate) fn check(history: &History, host: usize, changed: &Changed, world: &W
             continue;
         }
         let Some(put) = history.puts.get(id) else { continue };
-        // A retried request that two replicas have each given a dot (a version's id) has two, and a merge drops one.
+        // Two replicas may each give a retried request a dot (a version's id). A merge then drops one of the two
+        // versions.
         let is_repeated =
             put.request.is_some() && put.dots.iter().any(|other| other != dot && covers(&after.seen, *other));
         // A read does not show an expired value, but its context covers it, so the next put replaces it.

@@ -1,6 +1,6 @@
 //! FLUSHDB checker. Where quorums overlap, a *clear* (one FLUSHDB) hides what was acknowledged before it began,
-//! whichever clock gave that its timestamp, and hides nothing that begins after it was acknowledged. This is promised
-//! only among *strict* requests, for whose quorums only the key's own replicas count.
+//! whichever clock gave that write its timestamp, and hides nothing that begins after it was acknowledged. This is
+//! promised only among *strict* requests, for whose quorums only the key's own replicas count.
 
 use crate::checkers::Violation;
 use crate::checkers::quorums::StrictRead;
@@ -79,7 +79,7 @@ pub(crate) fn may_be_cleared(history: &History, id: PutId) -> bool {
     })
 }
 
-/// True if the clear must hide the put: that was acknowledged before the clear began, by replicas of which the clear
+/// True if the clear must hide the put: the put was acknowledged before the clear began, by replicas of which the clear
 /// has asked at least one.
 fn hides(flush: &Flush, put: &PutHistory, n: u8, lost_at_us: Option<u64>) -> bool {
     flush.fate == WriteFate::Acknowledged

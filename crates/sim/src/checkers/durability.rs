@@ -8,7 +8,7 @@ use crate::history::contexts::clock_of;
 use crate::history::puts::{KeyId, PutHistory, PutId, WriteFate};
 use crate::history::reads::Shown;
 
-/// Judges what a last read of a key showed.
+/// Judges what a read of a key showed at the end of the run.
 pub(crate) fn check(history: &History, key: KeyId, shown: &Shown, now_us: u64) -> Result<(), Violation> {
     for &id in &history.keys[key].puts {
         let put = &history.puts[id];

@@ -1,5 +1,5 @@
-//! Durable read checker: what a read of a synced bucket returns is on the disk of some replica, or of a fallback that
-//! keeps it for a replica, as far as disks can be believed.
+//! Durable read checker: in a bucket that syncs its writes, what a read returns is on the disk of some replica, or of a
+//! *fallback* (a node that keeps it for an unreachable replica). A disk that lies about a sync is taken at its word.
 
 use torc_core::model::causality::Record;
 
@@ -36,7 +36,8 @@ pub(crate) fn check(
                     .any(|record| holds(history, id, Some(record)))
             })
         };
-        // The put may have been replaced and pruned since, or its copy cleaned up while the answer was in flight.
+        // The put may since have been replaced and dropped from the key's causal context, or its copy cleaned up while
+        // the answer was in flight.
         let mut cleared = key.cleared_out.iter().filter(|copy| copy.at_us >= sent_us);
         let mut is_gone = || history.was_pruned(id) || cleared.any(|copy| holds(history, id, Some(&copy.record)));
         if !is_durable && !is_kept() && !is_gone() {

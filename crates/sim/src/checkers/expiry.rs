@@ -8,7 +8,7 @@ use crate::history::reads::Shown;
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 
-/// How far a receiving node's clock may have been off, in milliseconds.
+/// How far off the clock of the node that received the put may have been, in milliseconds.
 const SKEW_MS_MAX: u64 = 7_200_000;
 
 /// Judges what a read showed.

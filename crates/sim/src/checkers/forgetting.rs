@@ -1,9 +1,9 @@
 //! Context monotonicity checker. A record's causal *context* says which writes it has seen, with an entry for each
 //! *actor* (author). A node becomes a new actor, with a new *actor epoch*, after each crash.
 //!
-//! A context never shrinks, with two exceptions. A client's put may *prune* it, never of an actor with a sibling, and
-//! must report that. And a record that all replicas hold may be *folded*: it loses the entries of finished actor
-//! epochs, when nothing that they replaced is left anywhere.
+//! A context never shrinks, with two exceptions. A client's put may *prune* it: drop the entries of actors that have no
+//! sibling (stored version) in the record. The node must report that. And a record that all replicas hold may be
+//! *folded*: it loses the entries of finished actor epochs, when nothing that they replaced is left anywhere.
 
 use std::collections::BTreeSet;
 
@@ -135,7 +135,7 @@ fn actors(seen: &Context) -> impl Iterator<Item = ActorId> + '_ {
     tops(seen).map(|dot| dot.actor)
 }
 
-/// The highest dot of each actor in a context's vector, and its single dots.
+/// The highest dot (id of a write) of each actor in a context's version vector, and the context's single dots.
 fn tops(seen: &Context) -> impl Iterator<Item = Dot> + '_ {
     let vector = seen.vector().iter().map(|&(actor, counter)| Dot { actor, counter });
     vector.chain(seen.dots().iter().copied())

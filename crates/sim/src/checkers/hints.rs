@@ -1,5 +1,6 @@
 //! Hinted handoff checker. A *hint* is a write that a node keeps for a replica that could not take it. It is dropped
-//! only when that replica holds the record, and w replicas do. When all nodes are back, no hint is left.
+//! only when that replica holds the record, and a write quorum (w) of replicas do. When all nodes are back, no hint is
+//! left.
 
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ pub(crate) fn check_delivered(
     };
     let replica = world.index_of(hint.replica);
     let holders = key.replicas.iter().filter(|&&replica| holds(replica)).count();
-    // A replica that has left since is not waited for.
+    // A node that has stopped being a replica since the hint was stored need not hold the record.
     let is_served = holds(replica) || !key.replicas.contains(&replica) || world.is_removed(replica);
     let living = key
         .replicas

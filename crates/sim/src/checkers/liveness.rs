@@ -6,10 +6,9 @@ use torc_core::gossip::liveness::Liveness;
 use crate::checkers::Violation;
 use crate::world::World;
 
-/// To be asked once faults have stopped for a while.
+/// Checks each running node's view of all others. Call it once faults have stopped for a while.
 ///
-/// # Errors
-/// Who believes otherwise.
+/// # Errors Names a node that takes a running peer for anything but alive and reachable.
 pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
     for (at, host) in world.hosts.iter().enumerate() {
         let Some(node) = &host.node else { continue };

@@ -9,7 +9,8 @@ use crate::world::World;
 pub(crate) struct Bounds {
     /// The bound for commits that its disk has not answered.
     pub of_disk: usize,
-    /// The bound for the core's backlog and its groups' logs together.
+    /// The bound for the backlog of the node's state machine and what its consistent buckets hold in memory, such as
+    /// their Raft logs, together.
     pub of_core: usize,
 }
 

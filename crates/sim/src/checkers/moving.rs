@@ -1,5 +1,5 @@
 //! Move checker: acknowledged writes survive a *move*, which hands a partition's replica to another node. As soon as
-//! reads ask the new replicas, w of these hold each such write. In the end every move is over.
+//! reads ask the new replicas, a write quorum (w) of these hold each such write. In the end every move is over.
 
 use crate::checkers::Violation;
 use crate::history::History;
@@ -17,8 +17,8 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
         if put.fate != WriteFate::Acknowledged || !is_at_replicas || !is_unharmed || history.was_pruned(id) {
             continue;
         }
-        // The same ring may have removed a replica. The history learns of that loss only after this check, so the
-        // replica still counts.
+        // The change that moved the key may also have removed one of its replicas from the cluster. The history learns
+        // of that loss only after this check, so the replica still counts.
         let removed = key.replicas.iter().filter(|replica| world.is_removed(**replica));
         let had_it =
             |replica: &&usize| history.holds(id, world.hosts[**replica].disk.believed(&key.name).map(AsRef::as_ref));

@@ -1,6 +1,6 @@
-//! Quorum overlap checker. A request is *strict* if only the key's own replicas count for its quorum. A strict read
-//! with r + w > n sees every strict write that was acknowledged before it began, or something that had seen it. It also
-//! sees everything that an earlier strict read returned.
+//! Quorum overlap checker. A request is *strict* if only the key's own replicas count for its quorum. Of n replicas, a
+//! read waits for r and a write for w. A strict read with r + w > n sees every strict write that was acknowledged
+//! before it began, or a write that replaced it. It also sees everything that an earlier strict read returned.
 
 use torc_core::base::time::Hlc;
 

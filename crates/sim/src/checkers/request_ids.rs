@@ -9,7 +9,7 @@ use crate::history::contexts::{covers, own_dots};
 use crate::history::puts::{KeyId, PutId};
 use crate::history::reads::Shown;
 
-/// Judges what a last read of a key showed.
+/// Checks that a read of a key at the end of the run shows no put twice.
 pub(crate) fn check_end(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
     let mut seen: Vec<PutId> = shown.puts.clone();
     seen.sort_unstable();
@@ -40,7 +40,8 @@ pub(crate) fn check_once(history: &History, id: PutId) -> Result<(), Violation> 
 pub(crate) fn check_answers(history: &History, id: PutId) -> Result<(), Violation> {
     let put = &history.puts[id];
     let key = &history.keys[put.key];
-    // Fallbacks are not asked for the request while their replica is there.
+    // Equal answers are promised only if the quorum is a majority of the key's own replicas. Fallbacks (stand-ins for
+    // unreachable replicas) are not asked about the request id while their replica is reachable.
     let is_promised = put.strict && 2 * put.w > key.n && key.lost_at_us.is_none() && put.request.is_some();
     let is_told_again = |pair: &[ClientContext]| match &pair[1] {
         ClientContext::Dots(again) => own_dots(put.sent.as_ref(), &pair[0])

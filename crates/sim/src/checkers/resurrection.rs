@@ -6,7 +6,7 @@ use crate::history::History;
 use crate::history::puts::{KeyId, WriteFate};
 use crate::history::reads::Shown;
 
-/// Judges what a last read of a key showed.
+/// Judges what a read of a key showed at the end of the run.
 pub(crate) fn check(history: &History, key: KeyId, shown: &Shown) -> Result<(), Violation> {
     let info = &history.keys[key];
     if !info.keeps_siblings() {

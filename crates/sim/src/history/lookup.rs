@@ -11,11 +11,11 @@ use crate::history::puts::{PutId, WriteFate};
 
 #[derive(Debug, Default)]
 pub(crate) struct Lookup {
-    /// The puts of values that no acknowledged put had seen.
+    /// In a bucket with siblings: the puts of values that no acknowledged put had seen, and so none has replaced.
     pub standing: BTreeSet<PutId>,
     /// In a last-write-wins bucket: the acknowledged puts, by the timestamp in their answers.
     pub by_clock: BTreeSet<(Option<Hlc>, PutId)>,
-    /// Puts that have a dot in common with another.
+    /// Puts that have a dot (version id) in common with another put.
     pub sharing: BTreeSet<PutId>,
     by_dot: BTreeMap<Dot, PutId>,
 }

@@ -35,7 +35,8 @@ pub(crate) struct PutHistory {
     pub is_delete: bool,
     /// It brings no context, and replaces what a quorum read at its replica finds.
     pub reads_first: bool,
-    /// For a put that reads first: every record that knew what it had replaced has been destroyed, so that may return.
+    /// For a put that reads first: every record that knew which values it had replaced has been destroyed, so those
+    /// values may return.
     pub is_cover_void: bool,
     /// No surviving record remembers that one of its dots belongs to its request id. So a retry that got another dot
     /// can't be recognized as the same write.
@@ -115,7 +116,7 @@ impl PutHistory {
         }
     }
 
-    /// The clock that an lww bucket answered.
+    /// The highest timestamp in the put's acknowledgements; `None` outside lww buckets.
     #[must_use]
     pub(crate) fn clock(&self) -> Option<Hlc> {
         self.answers.iter().filter_map(clock_of).max()

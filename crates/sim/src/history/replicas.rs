@@ -1,4 +1,5 @@
-//! Which hosts are a key's replicas over time: the history follows the newest ring that any node has applied.
+//! Which hosts are a key's replicas over time: the history follows the newest ring (assignment of replicas to nodes)
+//! that any node has applied.
 
 use torc_core::cluster::ring::Ring;
 use torc_core::model::quorum::QuorumSize;

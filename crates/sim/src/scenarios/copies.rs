@@ -38,7 +38,7 @@ pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     assert_eq!([A, SOURCE, TARGET].map(|host| fixture.holds(host)), [false; 3]);
 }
 
-/// No replica that stays has the second sibling.
+/// Only the source has the key's second sibling (concurrent value). That must survive the move.
 pub(crate) fn the_source_alone_has_a_sibling(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(A, "1", All, &[]);
@@ -58,7 +58,8 @@ pub(crate) fn a_former_replica_returns_and_stamps(seed: u64) {
     assert_eq!(fixture.get(B, All, &[]), ["1", "2", "3"]);
 }
 
-/// The source has not heard that it has left, and has missed a write since.
+/// The partition moves back to a source that has not heard that it has left. It must get the write that it has missed
+/// since.
 pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.decide(goal(&[TARGET], &[]));
@@ -76,7 +77,7 @@ pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
 }
 
 /// The transferred records show the first write that the target has stamped. The second one is still a hint when it
-/// stamps the third.
+/// stamps the third. All three must survive, so the third must not reuse the dot of the second.
 pub(crate) fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.is_strict = false;
@@ -145,7 +146,8 @@ pub(crate) fn the_disk_of_the_target_fills(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v", "w"]);
 }
 
-/// One replica hears of the drop and of the new bucket at once.
+/// A replica that was down hears of the drop and of the new bucket at once. The old value must not show in the new
+/// bucket.
 pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B]);
     let create = |fixture: &mut Fixture| {
@@ -188,7 +190,8 @@ pub(crate) fn n_is_lowered_while_replicas_are_down(seed: u64) {
     assert_eq!((fixture.part().replicas.len(), fixture.part().fallbacks.len()), (1, 1));
 }
 
-/// If the source switched as soon as the empty target is back, it would clean up the only copy.
+/// The target finishes its copy, and then loses its disk. If the source handed the partition over as soon as the empty
+/// target is back, the source would delete the only copy.
 pub(crate) fn the_target_is_ready_and_loses_its_disk(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.put(SOURCE, "v", All, &[]);

@@ -9,7 +9,8 @@ use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 use crate::scenarios::fixture::{A, B, Fixture, PLACE, SOURCE, TARGET, VOTERS, goal, id};
 use crate::world::lifecycle::Death;
 
-/// The source acknowledges, leaves, and returns in the place of a replica that the write has not reached yet.
+/// The source acknowledges, leaves, and returns in the place of a replica that the write has not reached yet. It has
+/// deleted its copy in between, so its first acknowledgement must not count.
 pub(crate) fn a_replica_leaves_and_returns_within_a_put(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.world.network.slow_down(A, 6_000_000);
@@ -39,7 +40,7 @@ pub(crate) fn a_late_reader_asks_a_removed_source(seed: u64) {
 }
 
 /// The source and one replica miss the switch, and are a quorum of the old replicas. The other two are a quorum of the
-/// new replicas.
+/// new replicas. A read at the former must still see a write that the latter have acknowledged.
 fn read_late(seed: u64, after_switch: fn(&mut Fixture)) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.decide(goal(&[A, B, TARGET], &[]));
@@ -56,7 +57,8 @@ fn read_late(seed: u64, after_switch: fn(&mut Fixture)) {
     assert_eq!(fixture.get(A, All, &[]), ["v"]);
 }
 
-/// The target has caught up. Then a write reaches the source alone, and a read finds it there.
+/// The target has caught up. Then a write reaches the source alone, and a read finds it there. Reads after the switch
+/// must find it too.
 pub(crate) fn a_strict_read_comes_just_before_the_switch(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.decide(goal(&[A, B, TARGET], &[]));
@@ -72,7 +74,8 @@ pub(crate) fn a_strict_read_comes_just_before_the_switch(seed: u64) {
     }
 }
 
-/// The command for the switch is repeated, and arrives in the next move, whose target has not caught up yet.
+/// The command for the switch is repeated, and arrives in the next move, whose target has not caught up yet. It must
+/// not end that move early.
 pub(crate) fn the_leader_dies_and_a_step_comes_again(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, TARGET]);
     fixture.decide(goal(&[A, B, SOURCE], &[]));
@@ -116,7 +119,8 @@ pub(crate) fn a_former_replica_starts_on_a_restored_disk(seed: u64) {
     fixture.put(TARGET, "w", One, &[]);
 }
 
-/// A replica's answer to the first put of one boot arrives during the first put of the next.
+/// A replica's answer to the first put of one boot arrives during the first put of the next boot. It must not count for
+/// that put's quorum.
 pub(crate) fn an_answer_outlasts_a_restart(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B]);
     let restart_and_put = |fixture: &mut Fixture, value| {

@@ -1,6 +1,7 @@
 //! The fixture of a scenario: a simulated world with one partition and one key, and no faults but those that the
 //! scenario injects. Anti-entropy is paused, so it hides no bug of a move. The *voters* of the cluster group, the Raft
-//! group that decides where replicas go, hold no data. So a scenario can keep its decisions from any replica.
+//! group that decides where replicas go, hold no data. So a scenario can keep any replica from hearing that group's
+//! decisions.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,7 +29,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::observations::Observation;
 
-/// So many events at one instant mean that a node spins.
+/// This many events at one simulated instant mean that a node is in an endless loop.
 const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
 
 pub(crate) const VOTERS: Range<usize> = 0..5;

@@ -45,7 +45,8 @@ pub(crate) fn the_lister_has_missed_a_delete(seed: u64) {
     assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(0));
 }
 
-/// A crash could still take the put back. The replica that sends only a digest has none of its records to look at.
+/// One replica has not synced the put, so a crash could still undo it there. A listing at all replicas must wait for
+/// that sync, even if that replica sends only a digest and so has no records to check.
 pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
     let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
     fixture.world.hosts[B].disk.mode = SyncMode::Slow(400_000);

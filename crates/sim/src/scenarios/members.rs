@@ -12,7 +12,8 @@ use torc_core::protocol::effect::Input;
 
 use crate::scenarios::fixture::{A, B, Fixture, SOURCE, TARGET, VOTERS, goal, id};
 
-/// The removed node was paused, so its connections are open, and its partition has not changed yet.
+/// A replica is removed while it is paused, so its connections are still open, and its partition has not changed yet.
+/// When it resumes, its copy must count for no quorum, and its process must end.
 pub(crate) fn a_removed_node_returns(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.keep_news_from(&[SOURCE]);
@@ -28,7 +29,8 @@ pub(crate) fn a_removed_node_returns(seed: u64) {
     fixture.until(|fixture| fixture.world.hosts[SOURCE].node.is_none());
 }
 
-/// The operator first asks a survivor whose ring names a replica that has cleaned up since.
+/// The operator first asks for a rescue (founding the voters' group again) at a survivor with outdated news, which
+/// names a replica that has deleted its copy since. The value must survive.
 pub(crate) fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A]);
     fixture.put(A, "v", All, &[]);
@@ -47,7 +49,8 @@ pub(crate) fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     assert_eq!(fixture.get(B, All, &[]), ["v"]);
 }
 
-/// No abort, long absence of the target or other plan may make the target clean up the last copy.
+/// The source is lost, so the target has the last copy. No abort of the move, long absence of the target or other plan
+/// may make the target delete it.
 pub(crate) fn the_only_replica_is_removed_in_a_move(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.put(SOURCE, "v", All, &[]);
@@ -70,7 +73,7 @@ pub(crate) fn the_only_replica_is_removed_in_a_move(seed: u64) {
     assert_eq!(fixture.get(A, All, &[]), ["v"]);
 }
 
-/// If the goal became void, the other target would clean up the last copy.
+/// The goal must outlast the removal of one of its two targets, or the other target would delete the last copy.
 pub(crate) fn all_replicas_and_a_target_are_removed(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, SOURCE]);
     fixture.put(SOURCE, "v", All, &[]);
@@ -90,7 +93,8 @@ pub(crate) fn all_replicas_and_a_target_are_removed(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v"]);
 }
 
-/// If the plan dismissed the fallback, it would find no living replica, and drop an acknowledged write.
+/// A *fallback* keeps the only copy of an acknowledged write, as a *hint* for the lost replica. If the new goal
+/// dismissed the fallback at once, the fallback would find no living replica, and drop that write.
 pub(crate) fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.is_strict = false;
@@ -106,7 +110,8 @@ pub(crate) fn the_only_replica_is_removed_while_a_hint_waits(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v"]);
 }
 
-/// The two nodes ask different members at the same moment, and then ask again.
+/// The two nodes ask different members at the same moment, and then ask again. One must be admitted, and the other
+/// refused.
 pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
     let mut fixture = Fixture::founded(seed, 3, 3);
     let ask = |fixture: &Fixture, host: usize| {
@@ -134,7 +139,7 @@ pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
 }
 
 /// Three nodes would be 80 % and 30 % busy in turns. The leader learns that by gossip, and runs the autoscaler and the
-/// planner.
+/// planner. The cluster must grow to five nodes, and not shrink in between.
 pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
     let mut fixture = Fixture::founded(seed, 3, 3);
     let times = Times {

@@ -254,7 +254,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     ),
 ];
 
-/// It fails with each bug of [`torc_txn::mutants::Mutant::OF_TRIMS`].
+/// The scenario that must fail with each planted bug of [`torc_txn::mutants::Mutant::OF_TRIMS`].
 pub(crate) const OF_TRIMS: Scenario = trims::a_trim_outlasts_a_split_and_a_leader;
 
 /// The scenario that fails with this bug, if there is one.

@@ -1,5 +1,6 @@
-//! Scenarios in which an operator's order meets lost messages, late news and other decisions. The order gives the first
-//! of three members another address.
+//! Scenarios in which an operator's order meets lost messages, late news and other decisions. An *order* is the state
+//! machine that proposes a command to the cluster's Raft group, and retries until it gets a *verdict*, the command's
+//! result. Here the command gives the first of three members another address.
 
 use torc_core::access::Change;
 use torc_core::cluster::{Answer, Command, Member};
@@ -66,7 +67,8 @@ pub(crate) fn the_first_proposal_is_lost(seed: u64) {
     assert_eq!(address(&fixture), "new");
 }
 
-/// A script may send its next request to any node, which must know of the change by then.
+/// A script may send its next request to any node, so the order must not report success before a slow member knows of
+/// the change.
 pub(crate) fn a_member_hears_late_of_the_decision(seed: u64) {
     let (mut fixture, leader, follower) = three(seed);
     fixture.world.hosts[follower].hears_late_us = 200_000;
@@ -76,7 +78,8 @@ pub(crate) fn a_member_hears_late_of_the_decision(seed: u64) {
     assert_eq!(node.ring().epoch().number, fixture.cluster().epoch());
 }
 
-/// The group applies the command, and the node that has proposed it hears nothing any more.
+/// The group applies the command, and the node that has proposed it hears nothing any more. The order must report an
+/// unknown outcome.
 pub(crate) fn the_verdict_is_lost(seed: u64) {
     let (mut fixture, leader, follower) = three(seed);
     let mut order = propose_at(follower, &fixture);

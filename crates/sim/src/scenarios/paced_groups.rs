@@ -92,7 +92,7 @@ pub(crate) fn a_bucket_is_dropped_beside_busy_threads(seed: u64) {
         assert!(fixture.world.now_us < began_us + 5_000_000, "the removal stops");
         serve(&mut fixture);
     }
-    // A removal costs half of a copy.
+    // For pacing, deleting a record counts half as much as copying it.
     assert_near_floor(KEYS * 2 / 3, (fixture.world.now_us - began_us) / 1_000);
 }
 

@@ -13,12 +13,13 @@ const PERIOD_MS: u64 = 60_000;
 const STEP_MS: u64 = 100;
 const DOWN_MS: u64 = 1_000;
 
-/// At its leisurely rate the scrub would need eight periods.
+/// Clients keep the node busy throughout. At the rate that spares them, a pass would need eight periods, so the scrub
+/// must speed up.
 pub(crate) fn clients_leave_no_time(seed: u64) {
     assert_passes_end_in_time(seed, u64::MAX);
 }
 
-/// The node never stays up for as long as a pass takes.
+/// The node never stays up for as long as a pass takes, so each pass must resume after a restart.
 pub(crate) fn a_node_restarts_in_every_pass(seed: u64) {
     assert_passes_end_in_time(seed, 25_000 + seed % 20 * 1_000);
 }

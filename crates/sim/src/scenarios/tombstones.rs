@@ -21,12 +21,12 @@ use crate::scenarios::fixture::{A, B, BUCKET, Fixture, SOURCE, TARGET, goal, id}
 use crate::world::clock::EPOCH_MS;
 use crate::world::disk::SyncMode;
 
-/// Just less than the grace period, in seconds.
+/// Just less than the wait of 185 s, in seconds.
 const TOO_SOON_S: u64 = 180;
-/// The grace period is certainly over this many seconds after [`TOO_SOON_S`].
+/// The wait is certainly over this many seconds after [`TOO_SOON_S`].
 const THEN_S: u64 = 70;
 
-/// The tombstone's timestamp is already old when the second replica gets it.
+/// The tombstone's timestamp is already old when the second replica gets it. The wait must count from that moment.
 pub(crate) fn a_tombstone_reaches_a_replica_late(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     delete_at_the_primary_alone(&mut fixture, |fixture| fixture.world.network.cut(A, B));
@@ -66,7 +66,8 @@ pub(crate) fn a_hint_outlasts_the_wait(seed: u64) {
     assert_goes_after_the_wait(&mut fixture);
 }
 
-/// The target's partial copy may hold the deleted value, and tombstone GC does not ask the target.
+/// The copying of the partition to a new replica is paused. The partial copy may hold the deleted value, and tombstone
+/// GC does not ask that node, so the tombstone must stay.
 pub(crate) fn a_copy_stands_still(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     fixture.put(A, "v", All, &[]);
@@ -78,7 +79,8 @@ pub(crate) fn a_copy_stands_still(seed: u64) {
     assert!(fixture.holds(A), "the tombstone outlasts the move");
 }
 
-/// Until it has cleaned up, a node that began to copy the partition holds the value.
+/// A node that began to copy the partition holds the value until it has deleted that copy. The tombstone must stay
+/// until then.
 pub(crate) fn a_former_replica_cleans_up_late(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     fixture.put(A, "v", All, &[]);
@@ -97,7 +99,8 @@ pub(crate) fn a_former_replica_cleans_up_late(seed: u64) {
     assert_goes_after_the_wait(&mut fixture);
 }
 
-/// A copy of the field may be in flight when the field is collected, and only the head hides it.
+/// A copy of the field may be in flight when the field is collected, and only the head hides it. So the head must stay
+/// for another wait.
 pub(crate) fn a_hash_is_deleted(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
     update(&mut fixture, A, set_a_field());
@@ -109,7 +112,8 @@ pub(crate) fn a_hash_is_deleted(seed: u64) {
     assert_goes_after_the_wait(&mut fixture);
 }
 
-/// By the primary's head the hash has long expired.
+/// The primary has missed a `PERSIST`, so by its copy of the head the hash has long expired. The field is live, and
+/// must not be collected.
 pub(crate) fn the_primary_misses_a_persist(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
     update(&mut fixture, A, set_a_field());
@@ -129,7 +133,7 @@ pub(crate) fn the_primary_misses_a_persist(seed: u64) {
     assert!(fixture.world.current(B, &field).is_some(), "a live field is collected");
 }
 
-/// The first walk has found the partition empty, and no operator asks for another.
+/// The first walk has found the partition empty, and no operator asks for another. A later tombstone must still go.
 pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     fixture.pass_ms(70_000);
@@ -139,7 +143,8 @@ pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
     assert_eq!([A, B].map(|host| fixture.holds(host)), [false; 2]);
 }
 
-/// The value has expired only by a date that has not held for the whole wait.
+/// All clocks jump an hour ahead, and back a minute later. The hash looks expired for less than the whole wait, so its
+/// field must not be collected.
 pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
     update(&mut fixture, A, set_a_field());
@@ -158,7 +163,8 @@ pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
     assert_eq!([A, B].map(holds), [true; 2], "a live field is collected");
 }
 
-/// Only the head hides the second field, of which the primary knows nothing.
+/// The primary knows nothing of the second field of a deleted hash. Only the head hides that field, so the head must
+/// stay.
 pub(crate) fn the_primary_misses_a_field(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
     update(&mut fixture, A, set_a_field());
@@ -172,7 +178,8 @@ pub(crate) fn the_primary_misses_a_field(seed: u64) {
     assert!(fixture.holds(B), "the other field is back");
 }
 
-/// A read repairs the replica after tombstone GC has passed the key, and no operator asks for another walk.
+/// A read repairs the replica after tombstone GC has passed the key, and no operator asks for another walk. The
+/// tombstone must still go.
 pub(crate) fn the_replicas_differ_at_the_first_try(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     fixture.pass_ms(70_000);

@@ -264,12 +264,13 @@ impl RunKind {
         matches!(self, Self::Access | Self::AccessWithDowngrades)
     }
 
-    /// True if clients call a consistent bucket, be it one of Redis or that of the tables.
+    /// True if clients call a consistent bucket, be it one of Redis or the one that holds DynamoDB's tables.
     pub(crate) fn is_consistent(self) -> bool {
         matches!(self, Self::Consistent | Self::Tables) || self.is_split()
     }
 
-    /// True if clients call the tables' bucket. It begins with the replicas of the bucket that the setup names.
+    /// True if clients call the bucket that holds DynamoDB's tables. That bucket begins with the replicas of the bucket
+    /// that the setup names.
     pub(crate) fn has_tables(self) -> bool {
         matches!(self, Self::Tables | Self::SplitTables | Self::SplitTablesRescue)
     }

@@ -1,5 +1,6 @@
-//! The simulator's driver of operators' orders. It runs the core's state machines as a server does. An order dies with
-//! its node, and stands still while that is paused.
+//! The simulator's driver of operators' orders. An *order* is a state machine of the core that carries out one request,
+//! such as the removal of a node. This module runs it as a server does. An order dies with its node, and stands still
+//! while that is paused.
 
 use torc_core::cluster::Command;
 use torc_core::orders::{Action, ChangeOrder, Order, OrderContext, Step};
@@ -7,12 +8,13 @@ use torc_core::protocol::effect::Input;
 
 use crate::world::World;
 
-/// An order that one boot of a host has got.
+/// An order that runs at a host, until that host's process ends.
 #[derive(Debug)]
 pub(crate) struct Running<O> {
     pub host: usize,
     boot: u32,
-    /// How many of the host's verdicts the order has got, or came before it.
+    /// How many of the host's verdicts (results of commands to the cluster's Raft group) have been handed to the order,
+    /// or came before it began.
     verdicts_seen: usize,
     order: O,
 }

@@ -1,5 +1,5 @@
-//! Data centres: which host is in which, and how many replicas of each a quorum asks for. This follows from the
-//! quorum's name alone, and uses no code of the core.
+//! Data centres: which host is in which, and how many replicas in each data centre a quorum needs. This follows from
+//! the quorum's name alone, and uses no code of the core.
 
 use torc_core::model::quorum::QuorumSize;
 

@@ -28,7 +28,7 @@ use crate::world::image::{Entry, Hints, Image, Records, put};
 /// How syncs go.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum SyncMode {
-    /// Syncs work.
+    /// Syncs make the data durable.
     Honest,
     /// Syncs report success and do nothing.
     Lying,
@@ -119,7 +119,7 @@ pub(crate) struct Disk {
     pub file_bytes: Option<u64>,
     /// Something on it has ever been damaged.
     pub was_damaged: bool,
-    /// It lied, and some of what it lied about is still not durable.
+    /// A sync has falsely reported success, and some of what it covered is still not durable.
     pub has_lied: bool,
     damaged: BTreeSet<RecordKey>,
     /// The damaged files. For a name in the range of one, only a record in memory can be read: the disk can't even say
@@ -386,20 +386,20 @@ impl Disk {
         self.durable.apply(&Entry::Log(Box::new(change)));
     }
 
-    /// True if the disk has a log, and so belongs to a cluster.
+    /// True if the disk has a Raft log, and so belongs to a cluster.
     #[must_use]
     pub(crate) fn has_log(&self) -> bool {
         !self.durable.logs.is_empty()
     }
 
-    /// True if it says that a partition is being cleaned up.
+    /// True if the durable state says that this host's copy of a partition is being deleted.
     #[must_use]
     pub(crate) fn is_clearing(&self, place: Place) -> bool {
         self.durable.replica_states.get(&place) == Some(&ReplicaState::Clearing)
     }
 
-    /// Begins a boot, and returns what it finds. The boot's number is durable, and the clean marker gone, before the
-    /// node starts.
+    /// Begins a boot, and returns what it finds. The boot's number is durable, and the marker of a clean stop is gone,
+    /// before the node starts.
     pub(crate) fn boot(&mut self, nonce: u64) -> Image {
         let found = self.durable.clone();
         for entry in [
@@ -416,7 +416,8 @@ impl Disk {
         found
     }
 
-    /// A clean stop writes its marker and syncs.
+    /// Shuts the store down. A `marker` tells the next boot that nothing was lost, and is saved with the Merkle
+    /// `trees`.
     pub(crate) fn stop_cleanly(&mut self, marker: Option<CleanMarker>, trees: Vec<u8>) {
         if let Some(marker) = marker {
             self.log.push_back(Entry::Trees(trees));

@@ -11,7 +11,7 @@ use crate::world::sending::Parcel;
 pub(crate) enum Event {
     /// A message from this node arrives at the host.
     Deliver(usize, NodeId, Parcel),
-    /// A message arrives for the boot that has made its link.
+    /// As `Deliver`, but the message is dropped if the host has restarted since the connection was opened.
     DeliverOnLink(usize, u32, NodeId, Parcel),
     /// Some bytes of a message arrive on a slow link.
     Arriving(usize, NodeId),

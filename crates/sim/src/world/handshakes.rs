@@ -67,7 +67,7 @@ pub(crate) struct Handshakes {
     pub sent: Vec<Sent>,
     /// Hosts that have begun a new disk since the driver looked.
     pub admitted: Vec<usize>,
-    /// By the generation of a link, and the host at its near end.
+    /// The far end of each link, by the link's generation (its serial number) and the host at its near end.
     remotes: BTreeMap<(u32, usize), Remote>,
 }
 
@@ -101,7 +101,8 @@ impl World {
         self.link_to(host, node).map(Remote::security)
     }
 
-    /// A host calls the members to which it has no link. If it `seeks` them, it also asks all other hosts for news.
+    /// A host calls the members to which it has no link. With `seeks`, if a link is missing, it also asks all other
+    /// hosts for a newer state of the cluster.
     pub(crate) fn call_missing(&mut self, host: usize, seeks: bool) {
         let Some(node) = &self.hosts[host].node else { return };
         let ids = node.ring().members().iter().map(|member| member.id);
@@ -225,7 +226,7 @@ impl World {
     }
 
     fn link(&mut self, a: usize, b: usize, is_tls: bool) {
-        // The world tells a node of a link under the newest id of the other host.
+        // The world announces a link under the peer host's newest node id, so a process with an older id gets no link.
         if [a, b]
             .iter()
             .any(|&host| self.running_id(host) != Some(self.hosts[host].id))

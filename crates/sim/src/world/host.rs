@@ -27,7 +27,7 @@ pub(crate) struct Host {
     pub node: Option<Node>,
     pub disk: Disk,
     pub clock: Clock,
-    /// How its process is configured. It counts only in runs with handshakes.
+    /// Whether its links to peers use TLS. This matters only in runs that simulate handshakes.
     pub transport: Transport,
     /// Its disk has been full at some time.
     pub was_full: bool,
@@ -35,7 +35,8 @@ pub(crate) struct Host {
     pub client_facts: ClientFacts,
     /// The number of its current boot. Events for an earlier boot are dropped.
     pub boot: u32,
-    /// The cluster group's verdicts that its node has reported in this boot, for the orders that wait for them.
+    /// The commands that the cluster's metadata Raft group has decided, with their results, as this node has reported
+    /// them in this boot. Operators' orders look here for their outcome.
     pub verdicts: Vec<(Command, Verdict)>,
     /// The process is paused, and its inputs wait in `inbox`.
     pub is_paused: bool,
@@ -53,7 +54,8 @@ pub(crate) struct Host {
     pub has_old_disk: bool,
     /// An old copy of its disk, which a fault may restore.
     pub copy: Option<Image>,
-    /// The version that the ring had when its disk was replaced. No client is let in before its node knows that ring.
+    /// The version that the ring (the cluster's members and replicas) had when its disk was replaced. No client is let
+    /// in before its node knows that ring.
     pub(super) ring_awaited: u64,
     pub(super) inbox: VecDeque<Input>,
     /// When the node's next tick is queued; `u64::MAX` if none is.

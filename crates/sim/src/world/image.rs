@@ -15,7 +15,7 @@ use torc_core::model::storage::{
 /// Records by name.
 pub(crate) type Records = BTreeMap<RecordKey, Arc<Record>>;
 
-/// Hints, by replica and name.
+/// Hints (writes kept for an unreachable replica), by that replica and the record's name.
 pub(crate) type Hints = BTreeMap<(NodeId, RecordKey), Arc<Record>>;
 
 /// What a disk holds when nothing is in flight.
@@ -35,14 +35,14 @@ pub(crate) struct Image {
     pub peers: BTreeMap<NodeId, PeerMemory>,
     /// The state of each replica that it holds.
     pub replica_states: BTreeMap<Place, ReplicaState>,
-    /// Where the scrub was.
+    /// The progress of the scrub, which verifies the whole disk in the background.
     pub scrub: ScrubMemory,
     /// Merkle trees, as the last clean stop kept them.
     pub trees: Vec<u8>,
     pub hints: BTreeMap<(NodeId, RecordKey), HintMemory>,
     /// How far tombstone GC has come in each partition.
     pub generations: BTreeMap<(PartitionId, BucketId), Generation>,
-    /// Logs of groups.
+    /// The log of each Raft group.
     pub logs: BTreeMap<GroupId, GroupLog>,
 }
 

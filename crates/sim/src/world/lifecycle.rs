@@ -83,7 +83,7 @@ impl World {
             ..AdmissionLimits::default()
         });
         // Half of the boots do not wait for updates before a primary changes, which tests the fencing. Most runs do not
-        // batch the steps of moves, so that more of them fit in.
+        // batch the steps of replica moves, so that more moves fit into a run.
         if nonce & 2 != 0 {
             node.skip_handovers();
         }
@@ -99,7 +99,8 @@ impl World {
         }
         let deadline = node.next_deadline();
         this.is_closed = node.ring().epoch().number < this.ring_awaited;
-        // A server refuses to start otherwise, and its operator corrects the settings.
+        // In a secured cluster a real server starts only if it is set to TLS alone, so its operator would correct the
+        // settings.
         if node.ring().cluster().is_secured() {
             this.transport = Transport::TlsOnly;
         }

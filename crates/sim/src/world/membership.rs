@@ -187,7 +187,7 @@ impl World {
         }
     }
 
-    /// A node acts on a ring. If that has removed it, its process ends.
+    /// Called when a node adopts a ring. If the node is no member of that ring, its process ends.
     pub(super) fn on_ring(&mut self, host: usize, ring: &Ring) {
         self.trace
             .event(self.now_us, host, || format!("acts on ring {}", ring.epoch().number));

@@ -12,7 +12,7 @@ use crate::world::bandwidth::Bandwidth;
 /// One end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) struct End {
-    /// What this end believes.
+    /// This end believes that the connection is open.
     pub is_up: bool,
     /// Counts connections, so that news of an old one is not taken for news of the current one.
     pub generation: u32,
@@ -29,7 +29,7 @@ pub(crate) struct Network {
     cuts: BTreeSet<(usize, usize)>,
     /// Until when a host neither sends nor gets a group's Raft messages, in microseconds.
     pub group_cuts: BTreeMap<(usize, GroupId), u64>,
-    /// The records with which a replica answers a listing of anti-entropy arrive so much later, in microseconds.
+    /// The extra delay of the pages of records that replicas send in anti-entropy (background repair), in microseconds.
     pub pages_late_us: u64,
     /// Pairs that can't connect.
     severed: BTreeSet<(usize, usize)>,

@@ -41,7 +41,7 @@ pub(crate) enum Observation {
     },
     /// A node's notice to its operator.
     Noticed(usize, Notice),
-    /// The ring has changed.
+    /// The ring, which lists the cluster's members and each partition's replicas, has changed.
     Moved,
 }
 

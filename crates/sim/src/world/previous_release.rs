@@ -1,5 +1,5 @@
-//! Nodes of release 0.3.0. The simulator runs today's code for them, which understands every message. So it checks that
-//! none is sent that they could not read, and leaves out what they would not say.
+//! Imitates nodes of release 0.3.0 in a mixed cluster. They run the current code, which understands every message. So
+//! this module checks that no message is sent that 0.3.0 could not read, and clears the fields that it would not send.
 
 use torc_core::base::features;
 use torc_core::cluster::Cluster;

@@ -15,7 +15,7 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// Keeps so many steps of each node as text; with 0 no text at all.
+    /// Keeps the last `steps_kept` steps of each node as text; with 0, no text at all. A step is one input to a node.
     #[must_use]
     pub(crate) fn new(hosts: usize, steps_kept: usize) -> Self {
         Self {
@@ -59,7 +59,7 @@ impl Trace {
         }
     }
 
-    /// All that happened to the nodes and all that they noticed, from the start.
+    /// Every event at a host, such as a crash, and every notice that a node gave its operator, since the run began.
     #[must_use]
     pub(crate) fn incidents(&self) -> &[String] {
         &self.incidents

@@ -37,7 +37,7 @@ pub(crate) fn check_read(call: &Call, committed: &mut Memory) -> Result<(), Viol
         return Ok(());
     };
     committed.change_leader();
-    // No key has expired at this time.
+    // At time 0 no key has expired, so a key is absent below only if its deletion is committed.
     committed.context.time_ms = 0;
     let Reply::Integer(length) = committed.run(&["LLEN", JOURNAL]) else {
         panic!("the journal is a list")

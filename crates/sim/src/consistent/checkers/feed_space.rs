@@ -1,6 +1,6 @@
 //! Feed space checker. A consistent bucket keeps its recent changes in a *feed*, for watchers and backups. A leader
-//! drops records of the feed before their time only if so many of its voters have had a full disk that no majority had
-//! room.
+//! drops records of the feed before their retention ends only if no majority had room, that is, if at least half of its
+//! group's voters have had a full disk.
 
 use std::collections::BTreeMap;
 

@@ -33,7 +33,7 @@ pub(crate) struct RaftChecker {
     voters_index: u64,
     /// The host and the boot that have led each term.
     leaders: BTreeMap<u64, (usize, u32)>,
-    /// What each host has shown last, and in which boot.
+    /// By host: the number of its boot and the state of its Raft member, as of the last check.
     seen: BTreeMap<usize, (u32, MemberView)>,
     /// Hosts whose disks may have lost what they had acknowledged.
     forgetful: Vec<usize>,
@@ -46,7 +46,7 @@ pub(crate) struct RaftChecker {
 /// An entry that some member has committed.
 pub(crate) struct Committed {
     pub entry: Entry,
-    /// When the first member did so, in microseconds.
+    /// When the first member committed it, in microseconds.
     pub at_us: u64,
     /// The digest of all of the group's records after this entry.
     digest: u64,
@@ -262,8 +262,8 @@ impl RaftChecker {
         self.harmed_at = Some(self.log.len() as u64);
     }
 
-    /// Why the group is not at full strength; `None` if it is. At full strength the voters are the replicas, are caught
-    /// up, and know the entry at `index` as committed.
+    /// Why the group is not at full strength; `None` if it is. At full strength the voters are exactly the replicas
+    /// that the cluster has assigned, are caught up, and know the entry at `index` as committed.
     pub(crate) fn weakness(&self, index: u64, world: &World) -> Option<String> {
         let cluster = world.ring.cluster();
         let part = cluster.part(cluster.place_of_group(self.group())?)?;

@@ -44,7 +44,7 @@ pub(crate) enum Shape {
 pub(crate) enum CallFate {
     Unknown,
     NotApplied,
-    /// It ran. These are the journal's length, and the answers of the commands that ran.
+    /// The job ran. The fields are the journal's length as the job saw it, and the answers of the commands that ran.
     Ran(usize, Vec<Vec<i64>>),
     /// A watched key had changed, or a pop found nothing.
     Nil,
@@ -162,7 +162,7 @@ impl fmt::Display for Call {
     }
 }
 
-/// A reply as the model gives it.
+/// Converts a reply to a list of numbers, the form in which `redis_model` gives its answers.
 fn numbers(reply: &Reply) -> Vec<i64> {
     match reply {
         Reply::Nil | Reply::NilArray => vec![],

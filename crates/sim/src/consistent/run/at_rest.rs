@@ -66,8 +66,8 @@ impl<W: Workload> ConsistentRun<W> {
         Ok(())
     }
 
-    /// The records of each group. After a rescue (the re-founding of a group without a majority) no log is followed, so
-    /// they are those on its leader's disk.
+    /// The records of each group. After a rescue (the re-founding of a group without a majority) the checkers don't
+    /// follow the Raft logs, so the records are read from each leader's disk.
     pub(crate) fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
         if self.checks_raft {
             let of_log = |raft: &RaftChecker| (raft.group(), raft.records.records.clone());
@@ -110,7 +110,7 @@ impl<W: Workload> ConsistentRun<W> {
         self.check_unlocked(hosts)?;
         let cluster = self.world.ring.cluster();
         for (group, records) in self.records_at_rest()? {
-            // The tables' bucket may never have been split.
+            // The bucket of DynamoDB's tables may never have been split. Its one group then has all hash slots.
             let slots = cluster.slot_group(group).map_or(SlotRange::ALL, |group| group.slots);
             let is_foreign = |name: &[u8]| matches!(owner_of(name), Owner::Slot(slot) if !slots.contains(slot));
             let mut names = records.keys();

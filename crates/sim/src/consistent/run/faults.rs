@@ -73,8 +73,8 @@ impl<W: Workload> ConsistentRun<W> {
 
     /// A member's view has changed. An ambush hits that member, or the leader on which it depends.
     pub(super) fn on_change(&mut self, host: usize, group: GroupId, before: MemberView, after: MemberView) {
-        // Some runs begin with idle hours. No fault strikes before they end: its host would be back at once, and run
-        // through them.
+        // Some runs begin with idle hours. No fault strikes before they end: the struck host would be back at once, and
+        // would be simulated through all those hours.
         if after.is_leading && after.last > before.last && self.world.now_us >= self.idle_until_us {
             self.cut_off_in(group, host);
             self.strike_split(group, host);
@@ -192,7 +192,7 @@ impl<W: Workload> ConsistentRun<W> {
             }
             FaultKind::Restore => self.restore(down_us),
             FaultKind::BitFlip => self.damage(host),
-            // The group's time needs no clock to be right.
+            // A group's time does not depend on correct wall clocks, so they may jump by as much as an hour.
             FaultKind::ClockJump => {
                 self.world.hosts[host].clock.offset_ms = self.rng.pick(&[-3_600_000, -3_000, 0, 3_000, 3_600_000])
             }

@@ -37,7 +37,7 @@ const REST_US_MAX: u64 = 200_000_000;
 /// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
 
-/// A seed being run.
+/// The state of one run, which follows from its seed.
 pub(crate) struct ConsistentRun<W> {
     pub world: World,
     pub clients: W,
@@ -47,7 +47,7 @@ pub(crate) struct ConsistentRun<W> {
     faults: Faults,
     operator: Operator,
     pub rng: Rng,
-    /// Faults that are due, and wait for their triggers.
+    /// Faults that are due, but strike only at a certain change in a Raft member, such as winning an election.
     ambushes: Vec<Trigger>,
     /// Until then no client calls and no fault strikes; see [`GroupPlan::idle_us`].
     idle_until_us: u64,
@@ -108,8 +108,8 @@ impl<W: Workload> ConsistentRun<W> {
     }
 
     /// Founds the groups, and then lets hours pass in which every second host is down and the others are paused. A
-    /// group's time stands still on a host that is down, so afterwards it goes on from one value or the other,
-    /// depending on who is elected.
+    /// group's time stands still on a host that is down, so afterwards the groups' times may differ by hours, depending
+    /// on whether each elects a restarted host or a paused one.
     fn let_group_times_diverge(&mut self) -> Result<(), Violation> {
         self.run_for(3_000_000)?;
         let idle_us = self.idle_until_us - self.world.now_us;

@@ -25,7 +25,7 @@ const PAUSE_US: u64 = 500_000;
 
 /// What the surviving nodes have of the groups' logs.
 pub(crate) struct Remains {
-    /// When the first entry was committed that none of them has, in microseconds; `u64::MAX` if there is none.
+    /// The commit time of the first entry that no survivor has, in microseconds; `u64::MAX` if there is none.
     pub intact_until_us: u64,
     /// A lost entry has changed a record of which every group has a copy, such as a table's schema.
     pub lacks_shared: bool,
@@ -49,7 +49,8 @@ impl Remains {
     }
 }
 
-/// Judges a rescued cluster whose hosts are at rest. It fails with the property `rest` or `expiry` if it is too early.
+/// Judges a rescued cluster whose hosts are at rest. A violation of `rest` or `expiry` means that the cluster has not
+/// settled yet, so the run waits and judges again.
 pub(crate) type Judge<W> = fn(&mut ConsistentRun<W>, &[usize], &Remains) -> Result<(), Violation>;
 
 impl<W: Workload> ConsistentRun<W> {
@@ -144,7 +145,8 @@ impl<W: Workload> ConsistentRun<W> {
         self.run_for(PAUSE_US)
     }
 
-    /// Runs one order to its end, and notes what each group keeps in the step that proposes its rescue.
+    /// Runs one rescue command of the operator to its end, and notes what each group keeps in the step that proposes
+    /// its rescue.
     fn run_rescue(&mut self, host: usize, remains: &mut Remains) -> Result<(), Violation> {
         let bucket = self.world.ring.catalog().bucket(self.world.setup.called_bucket());
         let agreed = Vec::from_iter(bucket.map(|bucket| bucket.name.to_string()));

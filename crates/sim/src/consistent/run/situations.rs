@@ -41,7 +41,7 @@ impl<W: Workload> ConsistentRun<W> {
         self.groups().flat_map(|raft| transactions(raft, PREPARED))
     }
 
-    /// The stages of transactions and splits that the groups which a host leads are in.
+    /// The stages of two-phase commits and of splits that are under way in the groups which this host leads.
     pub(super) fn stages_at(&self, host: usize, is_wanted: impl Fn(&RaftChecker) -> bool) -> Vec<LeaderStage> {
         let is_unapplied = |decision| self.prepared().any(|share| id_in(share) == id_in(decision));
         let mut stages = Vec::new();
@@ -84,8 +84,8 @@ impl<W: Workload> ConsistentRun<W> {
         }
     }
 
-    /// Notes if a watch is reading while a transaction is prepared, or if one with a lease stays prepared for longer
-    /// than any lease lasts.
+    /// Notes if a watch is reading while a transaction is prepared, or if a transaction on a lease (a key with a ttl)
+    /// stays prepared for longer than any lease lasts.
     fn note_prepared_situations(&mut self) {
         let (shares, now_us) = (Vec::from_iter(self.prepared().cloned()), self.world.now_us);
         let coverage = &mut self.world.coverage;

@@ -1,4 +1,4 @@
-//! What the driver of a consistent bucket needs of its clients.
+//! The interface between the driver of a simulated run with a consistent (Raft-replicated) bucket, and its clients.
 
 use torc_core::base::id::RequestId;
 use torc_core::model::outcome::Outcome;
@@ -23,8 +23,8 @@ pub(crate) trait Workload: Sized {
     /// All calls so far, by number.
     fn calls(&self) -> &[Call];
 
-    /// Makes clients send only reads to a leader that a fault has hit. A write that it can't commit would keep it from
-    /// answering stale reads.
+    /// Makes clients send only reads to a leader that a fault has hit. A write that this leader can't commit would keep
+    /// it from answering reads with outdated data.
     fn only_read_at(&mut self, host: Option<usize>);
 
     /// A client's timer has fired. `wait` is the number that the client gave that timer.
@@ -41,7 +41,8 @@ pub(crate) trait Workload: Sized {
     /// The node that had a request has died.
     fn on_hung_up(&mut self, request: RequestId, raft: &RaftChecker, world: &mut World) -> Result<(), Violation>;
 
-    /// Makes a call that founds the group. The driver needs this if no client's call has done so.
+    /// Makes a first call to the bucket, which creates its Raft group. The driver needs this if no client's call has
+    /// done so.
     fn found(run: &mut ConsistentRun<Self>, host: usize) -> Result<(), Violation>;
 
     /// Judges a bucket after the faults: writes at each of these hosts, reads everything, and checks the history.

@@ -1,5 +1,6 @@
 //! The clients of a split bucket, whose keys are shared out among several Raft groups. They send transactions of
-//! [`Step`]s on lists and leases. Each has one call in flight, at any node, and leaves a node that keeps it waiting.
+//! [`Step`]s on lists and leases (keys with a ttl and a fencing token). Each has one call in flight, at any node, and
+//! goes on to its next call if the answer takes too long.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +53,7 @@ pub(in crate::consistent) struct ListClients {
     pub calls: Vec<Call>,
     /// The transaction of each call.
     pub(super) jobs: Vec<Script>,
-    /// The numbers of calls without an answer.
+    /// The unanswered requests, each with its index in `calls`.
     pub open: BTreeMap<RequestId, usize>,
     /// A leader that a fault has hit, to which clients send only reads.
     pub only_reads_at: Option<usize>,
@@ -268,9 +269,9 @@ impl Client {
             return Violation::new("watch", format!("its list has changed since it was watched: {call}"));
         }
         if let Some((&Step::Read(list), answer)) = steps.iter().zip(answers).next_back() {
-            // A real WATCH is never stale. A follower knows no locks, so its revision may be above that of a
-            // transaction which has yet to write the list. So after a stale read the client watches from the list's own
-            // revision, as with an `ETag`.
+            // A real WATCH is never stale. A follower does not know which keys are locked, so its revision (write
+            // counter) may be above that of a transaction which has yet to write the list. So after a stale read the
+            // client watches from the list's own revision, as with an `ETag`.
             let revision = match call.shape {
                 Shape::Stale => entries_in(answer).last().map_or(0, |last| last.revision),
                 _ => answer[1] as u64,
@@ -288,7 +289,8 @@ impl Client {
 /// True if a fault of this run may end a job with this error.
 fn is_explained(error: &str, world: &World) -> bool {
     if world.setup.kind.has_rescue() && error == "Damaged" {
-        // A survivor may lack records. If none does, the final calls still report such an error.
+        // A rescue founds a group again from a surviving member, which may lack records. If no survivor does, the final
+        // calls still report such an error.
         return true;
     }
     let network = &world.setup.network;

@@ -1,6 +1,7 @@
-//! Checker of strict serializability in a split bucket. A write appends its call's number and its *revision* (the
-//! bucket's write counter) to lists, so the lists in the end say which calls ran, and in which order on each list. That
-//! gives what each call depends on, and those dependencies and real time must have no cycle.
+//! Checker of strict serializability in a split bucket, whose keys are shared out among several Raft groups. A write
+//! appends its call's number and its *revision* (the bucket's write counter) to lists, so the lists in the end say
+//! which calls ran, and in which order on each list. That gives what each call depends on, and those dependencies and
+//! real time must have no cycle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,11 +19,12 @@ pub(super) struct ListEntry {
 
 /// The entries of each list, by the list's number.
 pub(super) type Versions = Vec<Vec<ListEntry>>;
-/// By list and entry: a time by which its group had applied it, in microseconds. A transaction over several groups is
-/// answered before that.
+/// By list and entry: a time by which the list's Raft group had applied the entry, in microseconds. A transaction over
+/// several groups is answered before they have applied it.
 pub(super) type Applied = Vec<Vec<u64>>;
 
-/// The entries in an answer about a list. They follow the list's number and a revision.
+/// The entries in an answer about a list. The answer has the list's number, a revision, and then a call's number and a
+/// revision for each entry.
 pub(super) fn entries_in(answer: &[i64]) -> Vec<ListEntry> {
     let pairs = answer[2..].chunks(2);
     pairs

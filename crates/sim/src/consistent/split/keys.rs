@@ -20,7 +20,8 @@ pub(super) fn check(answer: &[i64], versions: &Versions, others: usize) -> Resul
     }
     let (count, due) = (answer[0] as usize, 2 * expected.len() + loose.len() + others);
     if count != due {
-        // A lease may have yet to expire.
+        // The extra key may be a lease that has yet to expire. After a violation of `expiry` the run waits and checks
+        // again.
         return Violation::new("expiry", format!("{count} keys are counted for {due}"));
     }
     Ok(loose.into_iter().map(|key| (key - LOOSE_FROM) as usize).collect())

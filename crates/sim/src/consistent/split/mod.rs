@@ -2,8 +2,8 @@
 //! as they grow. It has the faults, ring changes and Raft checkers of any consistent bucket.
 //!
 //! Clients append to lists and take leases in transactions. Others scan, rename, wait at queues, watch and back up.
-//! Runs about flushes (FLUSHDB) also have stale reads, CLIENT TRACKING and a restore. Those about pipelines have other
-//! clients.
+//! Runs about flushes (FLUSHDB) also have stale reads, CLIENT TRACKING and a restore. Runs about pipelines use only the
+//! clients in `pipelines`.
 
 mod clients;
 mod commands;
@@ -142,7 +142,7 @@ impl ListClients {
 impl ConsistentRun<ListClients> {
     /// Reads all lists at each host, and then appends to all in one call. Returns the number of that call.
     fn append_to_all(&mut self, hosts: &[usize]) -> Result<usize, Violation> {
-        // In short pages, a read of everything takes more round trips than a job has time for.
+        // Lift the limit on the pages of disk scans: with short pages, a read of all lists would exceed its time limit.
         for host in &mut self.world.hosts {
             host.disk.page_records_max = u32::MAX;
         }

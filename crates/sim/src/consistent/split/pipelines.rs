@@ -60,16 +60,16 @@ struct Client {
 }
 
 pub(in crate::consistent) struct Pipelines {
-    /// Only commands on the same hash slot keep their order, and not all commands of a connection.
+    /// If true, only commands on the same hash slot keep their order. If false, all commands of a connection do.
     by_key: bool,
     clients: Vec<Client>,
-    /// What each key has, by the replies so far.
+    /// The value that each key must have, going by the replies so far.
     values: BTreeMap<String, String>,
     /// The keys of writes with unknown outcomes.
     doubtful: BTreeSet<String>,
     /// The acknowledged appends.
     appends: Vec<(String, u64)>,
-    /// What the observer has seen.
+    /// The keys and values in each of the observer's `MGET` replies.
     moments: Vec<BTreeMap<String, String>>,
     writes: u64,
     calls: Vec<Call>,

@@ -16,7 +16,7 @@ use crate::setup::Setup;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
-/// The numbers of these clients in alarms. The first is the producer.
+/// The numbers that identify these clients' timers (`Alarm::Client`). The first is the producer.
 pub(super) const QUEUE_CLIENTS: RangeInclusive<usize> = usize::MAX - 6..=usize::MAX - 4;
 pub(super) const QUEUES: [&str; 3] = ["queue0", "queue1", "queue2"];
 /// The number of this module's random stream, which keeps its draws independent of all others.
@@ -29,10 +29,10 @@ const RECOVERY_US: u64 = 10_000_000;
 pub(super) struct Queues {
     rng: Rng,
     open: BTreeMap<RequestId, Sent>,
-    /// By element.
+    /// All pushes. The element that a push adds is its index here.
     pushes: Vec<Push>,
     pops: Vec<AnsweredPop>,
-    /// The pops that may have taken an element, and have not said which.
+    /// The number of failed pops. Each may have taken an element, and so excuses one that is lost.
     unknown: usize,
 }
 

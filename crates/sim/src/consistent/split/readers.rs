@@ -55,9 +55,9 @@ pub(super) struct Readers {
 enum Asked {
     /// The backup's next request.
     Copy,
-    /// It begins a watch, or keeps the feed on for one.
+    /// A request that begins a watch, or renews the feed's retention for the current one.
     Open,
-    /// It asks where a watch from an earlier revision would have to begin.
+    /// A request that asks where a watch from an earlier revision would have to begin.
     Rewind,
     /// The watch's next read of the feed.
     Read,
@@ -73,7 +73,7 @@ struct Opened {
 struct Watch {
     watcher: Watcher,
     from: u64,
-    /// When the last answered request was sent that keeps the feed on.
+    /// When the last answered `Asked::Open` was sent. Each renews the feed's retention.
     marked_us: u64,
     /// When the last read was sent that reached the end of the feed.
     current_us: u64,
@@ -99,7 +99,7 @@ struct Backup {
     began_us: u64,
     revision: u64,
     heads: BTreeMap<Bytes, Head>,
-    /// The date of each append in its feed, by the list's key and length.
+    /// The wall-clock time of each append in the backup's feed, in milliseconds, by the list's key and length.
     dates: BTreeMap<(Bytes, usize), u64>,
 }
 
@@ -307,7 +307,7 @@ impl Readers {
         let has_expired = std::mem::take(&mut self.has_expired);
         match self.watches.last_mut().filter(|_| !has_expired) {
             Some(watch) => {
-                // The feed may have been off in between.
+                // The retention may have run out since its last renewal, which turns the feed off.
                 if is_beyond(self.kept_ms, now_us - watch.marked_us) {
                     watch.current_us = watch.current_us.min(watch.marked_us);
                 }
@@ -353,7 +353,7 @@ impl Readers {
                 if let Some(mark) = mark {
                     let done = std::mem::replace(&mut self.copy, BackupCopy::new(now_us, self.kept_ms));
                     self.backups.push(done.restored(mark.clone()));
-                    // Prefer a backup that a flush or a write has overtaken, since that is harder to restore.
+                    // Prefer a backup during which a flush or a write happened, since that is harder to restore.
                     if !done.feed.is_empty() || self.last_copy.is_none() {
                         self.last_copy = Some((done, mark));
                     }
@@ -393,7 +393,7 @@ impl Readers {
     }
 
     /// Checks that a watch "from now on", or from the revision in an answer, begins before every later append, and that
-    /// the former begins after every earlier one.
+    /// a watch "from now on" begins after every earlier append.
     fn check_beginnings(&self, versions: &Versions, calls: &[Call]) -> Result<(), Violation> {
         let appends = Vec::from_iter((versions.iter().flatten()).map(|entry| (&calls[entry.call], entry.revision)));
         let missed = |answered_us: u64, start: u64| {

@@ -15,7 +15,7 @@ use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
-/// The number of this client in alarms.
+/// The number that identifies this client's timers (`Alarm::Client`).
 pub(super) const RENAMER: usize = usize::MAX - 7;
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_049;

@@ -2,9 +2,10 @@
 //! split bucket, whose groups share out its hash slots and whose clients append to lists.
 //!
 //! Every slot must be served again. If the survivors had all that was committed, the history is checked as in any other
-//! run. Otherwise writes are lost and transactions torn. Each list must then keep what the last group had of it whose
-//! surviving log knows its slot, the set of keys must be consistent, and new revisions must be above all earlier ones.
-//! If a survivor lacked records, the lists that depend on it are excused, and it must be possible to empty the bucket.
+//! run. Otherwise writes are lost and transactions torn. Each list must then keep the entries that its last owner had,
+//! going by the surviving logs. The set of keys must be consistent, and new revisions (write numbers) must be above all
+//! earlier ones. If a survivor lacked records, the lists that depend on it are excused, and it must be possible to
+//! empty the bucket.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,7 @@ struct Source {
     /// The group's first slot.
     first: u16,
     length: usize,
-    /// The log goes on to give the list's slot up.
+    /// Later in that log, the group hands the list's slot to another group.
     has_given: bool,
 }
 
@@ -124,7 +125,7 @@ impl ConsistentRun<ListClients> {
 
 /// The lists whose slots a group has had in its log, each as it was when the group last had it.
 fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
-    // The first group has no record of its own until it is split.
+    // The first group serves all slots, and has no record that names its slots until it is split.
     let mut slots = if first == 0 {
         SlotRange::ALL
     } else {

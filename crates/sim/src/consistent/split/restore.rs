@@ -1,6 +1,6 @@
 //! Restore checker. It loads the last backup of a run into a hidden bucket with another number of Raft groups, while
-//! nodes crash and batches come twice. That bucket must have the clients' lists and other keys as of the backup's
-//! *mark* (the revision at which it ends), and must give later writes higher revisions.
+//! nodes crash and batches of records are sent twice. That bucket must have the clients' lists and other keys as of the
+//! backup's *mark* (the revision at which it ends), and must give later writes higher revisions.
 
 use torc_core::base::id::BucketId;
 use torc_core::cluster::ring::Wanted;
@@ -35,8 +35,8 @@ impl ConsistentRun<ListClients> {
         let until_mark =
             |entries: &Vec<ListEntry>| entries[..entries.partition_point(|it| it.revision <= mark.revision)].into();
         let due: Versions = versions.iter().map(until_mark).collect();
-        // A difference is final, so it must not be reported under a property for which the driver waits and tries
-        // again.
+        // A difference is final, so it is reported as `restore`. After a violation of `rest` or `expiry` the simulation
+        // would wait and check again.
         (self.compare(bucket, hosts, &due, mark.revision))
             .or_else(|found| Violation::new("restore", format!("at revision {}: {}", mark.revision, found.what)))
     }

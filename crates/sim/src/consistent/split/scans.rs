@@ -16,7 +16,7 @@ use crate::rng::Rng;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
-/// The number of this client in alarms.
+/// The number that identifies this client's timers (`Alarm::Client`).
 pub(super) const SCANNER: usize = usize::MAX - 3;
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_047;

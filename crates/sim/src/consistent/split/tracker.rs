@@ -1,9 +1,9 @@
 //! Check for CLIENT TRACKING in a split bucket, whose Raft groups each serve a range of hash slots. The *tracker* does
-//! what a node does for clients that cache: it keeps asking each group which keys have changed, and learns of the next
-//! group from the end of one's slots.
+//! what a node does for clients that cache: it keeps asking each group which keys have changed, and finds the next
+//! group at the slot where the range in an answer ends.
 //!
-//! It must hear of each append to a list, or that any key of that group may have changed. Only the latter will do for a
-//! flush that has deleted keys.
+//! It must hear of each append to a list, or that any key of that group may have changed. After a FLUSHDB that has
+//! deleted keys, it must hear that any key may have changed.
 
 use std::collections::BTreeMap;
 

@@ -22,7 +22,8 @@ impl ConsistentRun<SplitTableClients> {
         let (mut copier, mut loader) = (Copier::after(first, KEPT_MS), Loader::new(Mark::default(), None));
         loop {
             let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
-            // A group that was refilled after a rescue may have lost changes, and says so.
+            // After a rescue (the re-founding of groups that lost their majority), a group that was refilled may have
+            // lost changes. It reports that as `TooOld`.
             if matches!(copied, Err(Refusal::TooOld { .. })) && self.world.setup.kind.has_rescue() {
                 return Ok(());
             }
@@ -35,7 +36,8 @@ impl ConsistentRun<SplitTableClients> {
                 }
             }
         }
-        // A name begins with its table's number, from 2 on. `STAMP` has a high number, but belongs to no table.
+        // A record's name begins with its table's number, from 2 on. The record `STAMP` has a high number, but belongs
+        // to no table.
         let is_of_table = |name: &[u8]| name[..2] > [0, 1][..] && name != STAMP;
         let mut restored =
             BTreeMap::from_iter(writes_in(&loader.take().unwrap_or_default().1).expect("it has written them"));
@@ -45,7 +47,7 @@ impl ConsistentRun<SplitTableClients> {
         self.check_groups(hosts)?;
         let groups = self.records_at_rest()?;
         let all = groups.iter().flat_map(|(_, records)| records);
-        // Every group has a table's settings.
+        // Every group has a copy of each table's settings, so the set removes duplicates.
         for (name, record) in BTreeSet::from_iter(all.filter(|(name, _)| is_of_table(name))) {
             if restored.remove(name).flatten().as_ref() != Some(record) {
                 return Violation::new("backup", format!("it lacks the last write of {name:?}"));

@@ -40,7 +40,7 @@ pub(crate) struct SplitTableClients {
     done_us: BTreeMap<u64, u64>,
     /// All requests by number, each with whether it has succeeded; `None` if that is not known.
     requests: Vec<(Request, Option<bool>)>,
-    /// The request that each client is at, and its attempts so far.
+    /// By client: the number of its current request, and how many attempts it has made.
     current: BTreeMap<usize, (usize, u32)>,
     /// The requests in flight, each with its client and the number of its call.
     open: BTreeMap<RequestId, (usize, usize)>,
@@ -192,7 +192,8 @@ impl SplitTableClients {
                 older.extend((*first..*first + FILLED).filter(|_| is_whole));
             }
             Request::DropOther if is_done => world.split_meets(SplitEvent::DroppedTable),
-            // A survivor that was paused answers after the rescue, which may have lost the older items.
+            // A paused node may answer only after a rescue, which founds groups again from their surviving members and
+            // may have lost the older items. So the answer is not checked.
             Request::Query if world.setup.kind.has_rescue() && world.has_lost_disk => {}
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {
                 let found = BTreeSet::from_iter(answer["Items"].as_array().into_iter().flatten().map(key_of));

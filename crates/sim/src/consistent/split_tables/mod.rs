@@ -124,8 +124,8 @@ impl ConsistentRun<SplitTableClients> {
         Ok(pair.map(|pair| format!("two groups differ in what all should have: {pair:?}")))
     }
 
-    /// Waits for the disks after a rescue. The records are read from disks then, which get the checker's own writes a
-    /// little later.
+    /// Waits a second if groups were rescued (founded again after the loss of their majority). The checker then reads
+    /// records from the disks, which its own writes reach with a delay.
     fn await_disks(&mut self) -> Result<(), Violation> {
         self.run_for(u64::from(!self.checks_raft) * 1_000_000)
     }

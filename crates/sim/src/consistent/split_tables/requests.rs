@@ -1,5 +1,5 @@
-//! The requests of the clients of split tables. The main table has the key `p`, and at times a global index on `g` and
-//! `p`. Another table is only created, filled and dropped.
+//! The requests that simulated clients send to DynamoDB tables in a bucket with several Raft groups. The main table has
+//! the key `p`, and at times a global index on `g` and `p`. Another table is only created, filled and dropped.
 
 use serde_json::{Value, json};
 use torc_dynamodb::{Attempt, Caller, Operation, RequestPlan, Response};
@@ -157,7 +157,8 @@ impl Request {
     }
 }
 
-/// Plans an operation as the server's port does. `attempt` has the numbers of the request and of the attempt.
+/// Turns an operation into a job for the bucket, as the server's DynamoDB port does. `attempt` has the numbers of the
+/// request and of the attempt.
 pub(super) fn job_of(operation: &str, body: &Value, attempt: Option<(usize, u32)>) -> Job {
     let text = body.to_string();
     let caller = Caller {

@@ -4,7 +4,7 @@
 //! All groups must agree on the schemas. If the survivors had all that was committed, everything is checked as in any
 //! other run. Otherwise the table must have each append that was acknowledged before the first lost entry, the index
 //! must equal the table, expired items and dropped tables must go, and all items must take writes. If a survivor lacked
-//! records, the tables' bucket must still answer.
+//! records, only `ListTables` must still be answered.
 
 use serde_json::json;
 

@@ -1,5 +1,6 @@
-//! The clients of tables. Each has one request in flight and retries it as an SDK does: at any node, with the same
-//! invocation id or `ClientRequestToken`. Some attempts are held up on their way to a node, and some answers are lost.
+//! The simulated clients of DynamoDB tables. Each has one request in flight and retries it as an SDK does: at any node,
+//! with the same invocation id or `ClientRequestToken`. Some attempts are held up on their way to a node, and some
+//! answers are lost.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +46,7 @@ pub(super) struct Attempt {
 
 #[derive(Clone, Default)]
 struct Client {
-    /// The attempt that it waits for, or will repeat.
+    /// The attempt whose answer the client waits for, or which it will repeat.
     attempt: Option<Attempt>,
     /// The request that follows from its last answer, such as the next page of a query.
     sequel: Option<Request>,
@@ -57,7 +58,7 @@ pub(crate) struct TableClients {
     /// The attempt behind each call.
     pub(super) attempts: Vec<Attempt>,
     pub(super) invocations: Vec<Invocation>,
-    /// The numbers of calls without an answer.
+    /// The unanswered requests, each with its index in `calls`.
     pub(super) open: BTreeMap<RequestId, usize>,
     /// A leader that a fault has hit, to which clients send only reads.
     pub(super) only_reads_at: Option<usize>,
@@ -232,7 +233,7 @@ impl Invocation {
         self.has_id || self.request.has_token()
     }
 
-    /// Plans an attempt as the server's port does.
+    /// Turns an attempt into a call to the bucket, as the server's DynamoDB port does.
     fn plan(&self, attempt: &Attempt) -> torc_dynamodb::Call {
         let (name, json) = self.request.json();
         let (body, id) = (json.to_string().into_bytes(), attempt.invocation.to_be_bytes());
@@ -250,8 +251,8 @@ impl Invocation {
     }
 }
 
-/// True if this status is an answer, or a fault of this run may cause it. A job is taken back if it ended with an error
-/// that undid its writes.
+/// True if this HTTP status is a regular answer, or a failure that a fault of this run may cause. `is_taken_back` means
+/// that the request ended with an error that undid its writes.
 fn is_explained(status: u16, is_taken_back: bool, world: &World) -> bool {
     let explains = |fault: &FaultKind| match fault {
         FaultKind::DiskFull => status == 503,

@@ -1,5 +1,5 @@
-//! What the clients of tables ask for. Most requests go to a few hot items; batches add others, so that a backfill or
-//! the deletion of a table takes several pages.
+//! Draws the random requests of the simulated DynamoDB clients. Most requests go to a few hot items; batches add
+//! others, so that a backfill or the deletion of a table takes several pages.
 
 use crate::consistent::tables::model::NOT_FOUND;
 use crate::consistent::tables::request::{
@@ -41,8 +41,8 @@ impl Draw {
         }
     }
 
-    /// The request that follows from an answer. A client creates a table that it has missed, fills one that it has
-    /// created, and pages through a query.
+    /// The request that follows from an answer. A client creates a table after a "not found" error, fills one that it
+    /// has created, and pages through a query.
     pub(super) fn sequel(&mut self, last: &Request, answer: &Answer) -> Option<Request> {
         match last {
             _ if *answer == Answer::error(NOT_FOUND) => Some(Request::Create {

@@ -1,6 +1,7 @@
 //! Simulation of the consistent bucket that holds DynamoDB's tables, with one Raft group. Clients send DynamoDB's JSON,
 //! and create, fill, index and drop two tables, under the faults and checkers of any consistent bucket. Their first
-//! call creates the bucket. Each write is also noted in a *journal*, from which the checker learns their order.
+//! call creates the bucket. Each write is also appended to a list, the *journal*, from which the checker learns the
+//! order of the writes.
 
 mod clients;
 mod draw;

@@ -15,7 +15,7 @@ use crate::consistent::tables::clients::{Attempt, Invocation};
 use crate::consistent::tables::model::{INVALID, Model};
 use crate::consistent::tables::request::{Answer, Index, Request};
 
-/// What further attempts must be answered, by invocation and by whether its table is missing.
+/// The answers that retries must get. `by_id` is keyed by the invocation, and by whether its table was missing.
 #[derive(Default)]
 struct Retries {
     by_id: BTreeMap<(usize, bool), Answer>,
@@ -47,8 +47,8 @@ impl Retries {
     }
 }
 
-/// Replays all turns. `attempts` are in the order of the calls. Each that ran has its answer, unless it met a full
-/// disk.
+/// Replays all turns. `attempts` are in the order of the calls. Each attempt that ran has its answer, unless it met a
+/// full disk.
 pub(super) fn check(turns: &[Turn], attempts: &[Attempt], invocations: &[Invocation]) -> Result<(), Violation> {
     let mut model = Model::default();
     let mut retries = Retries::default();

@@ -1,5 +1,5 @@
 //! The clients of a consistent bucket with one Raft group, which send Redis commands. Each has one call in flight, at
-//! any node, and leaves a node that keeps it waiting.
+//! any node, and goes on to its next call if the answer takes too long.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ struct Client {
 pub(crate) struct WholeBucketClients {
     /// All calls so far, by number.
     pub calls: Vec<Call>,
-    /// The numbers of calls without an answer.
+    /// The unanswered requests, each with its index in `calls`.
     pub open: BTreeMap<RequestId, usize>,
     /// A leader that a fault has hit, to which clients send only reads.
     pub only_reads_at: Option<usize>,
@@ -150,7 +150,7 @@ impl WholeBucketClients {
 
     fn draw(&mut self, client: usize, host: usize, world: &World) -> (Shape, Vec<KeyCommand>) {
         // Every write begins by appending to the journal, the list that records their order. A full disk would refuse
-        // that command of a pipeline, and still run its deletions.
+        // that command of a pipeline, and still run its deletions. So runs with full disks send transactions instead.
         let may_be_full = world.setup.faults.contains(&FaultKind::DiskFull);
         let shape = match (self.clients[client].watch.take(), self.rng.below(100)) {
             _ if self.only_reads_at == Some(host) => Shape::Read,

@@ -262,8 +262,8 @@ impl Backup {
     }
 }
 
-/// Compares a restored backup with the log. That shows the bucket only between entries, so a mark within an entry is
-/// not judged.
+/// Compares a restored backup with the log. The log shows the bucket's state only between entries, so a mark within an
+/// entry is not judged.
 fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), raft: &RaftChecker) -> Result<(), Violation> {
     let (mut original, mut reached) = (BTreeMap::new(), 0);
     for (revision, writes) in entries(raft, 0).take_while(|(revision, _)| *revision <= Some(*mark)) {
@@ -281,7 +281,7 @@ fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), raft: &RaftCh
 }
 
 /// The writes of each committed entry after the first `skipped`, with the entry's last revision if it has changed the
-/// root record.
+/// root record, which holds the bucket's revision counter.
 fn entries(raft: &RaftChecker, skipped: usize) -> impl Iterator<Item = (Option<u64>, Vec<Write>)> {
     raft.log[skipped..].iter().map(|Committed { entry, .. }| {
         let mut writes = Vec::new();
@@ -294,7 +294,8 @@ fn entries(raft: &RaftChecker, skipped: usize) -> impl Iterator<Item = (Option<u
     })
 }
 
-/// The revision in a record, if that is the bucket's root record. It follows the version and the salt there.
+/// The revision in a record, if that is the bucket's root record. In that record the revision comes after a version
+/// byte and the salt.
 fn revision_in(name: &[u8], record: &Bytes) -> Option<u64> {
     let mut reader = name.starts_with(b"\0\0R").then(|| Reader::after(record, 1))?;
     reader.number().and(reader.number())

@@ -96,7 +96,8 @@ impl Replay {
         Ok(())
     }
 
-    /// A stale read shows one moment of its turn, and may show a key that others have seen expire.
+    /// Checks stale reads, which a follower may answer. Each shows one moment of its turn, and may show a key that
+    /// others have seen expire.
     fn read_stale(&self, reads: &[&Call]) -> Result<(), Violation> {
         for call in reads {
             let CallFate::Ran(_, answers) = &call.fate else {
@@ -109,7 +110,8 @@ impl Replay {
         Ok(())
     }
 
-    /// A read must fit what was known when it began. What it has shown is known once it has ended.
+    /// Checks the reads of one turn. Each must fit the states that its keys could have when it began. Once it has
+    /// ended, its answer narrows those states for later reads.
     fn read(&mut self, reads: &[&Call]) -> Result<(), Violation> {
         let mut moments: Vec<_> = reads
             .iter()
