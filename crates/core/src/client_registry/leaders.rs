@@ -1,7 +1,7 @@
 //! The leaders of the Raft groups of Redis database 0, for Redis Cluster clients. Each node lists the groups that it
-//! leads in its table of the client registry, so nodes that have no replica of a group know its leader too, and forget
-//! one that they can't reach. An entry, shown below, has a tag and the group as its key. Its value is a format version,
-//! the *era* (which founding of the group it is) and the Raft term.
+//! leads in its table of the client registry (soft state that its peers copy), so nodes that have no replica of a group
+//! know its leader too, and forget one that they can't reach. An entry, shown below, has a tag and the group as its
+//! key. Its value is a format version, the *era* (which founding of the group it is) and the Raft term.
 //!
 //! ```text
 //! 0xff | group → 1 | era | term
@@ -17,7 +17,8 @@ use crate::base::packed::{from_bytes, to_bytes};
 use crate::cluster::Cluster;
 use crate::protocol::client_registry::Change;
 
-/// The first byte of these keys. The driver's own keys have tags from 0 up, and it ignores this one.
+/// The first byte of these keys. The server around this crate keeps its own keys in the same table, with tags from 0
+/// up, and ignores this tag.
 const TAG: u8 = 0xff;
 const VALUE_VERSION: u8 = 1;
 
@@ -56,7 +57,8 @@ impl Led {
 /// The node that clients should use for each of these groups, in the order of their slots. `ready` has the nodes that
 /// clients may be sent to, the best first; without any, there are no owners.
 ///
-/// A group without a ready leader gets a replica, which may lead next, or else any node: all take any command.
+/// A group without a ready leader gets a replica, which may lead next, or else any node: every node accepts any
+/// command.
 pub(crate) fn owners(
     groups: &[(GroupId, SlotRange)],
     ready: &[(NodeId, &Led)],

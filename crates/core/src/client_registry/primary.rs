@@ -22,7 +22,7 @@ pub(crate) struct Primary {
 }
 
 impl Primary {
-    /// The primary from now on. `ready` has the best node first.
+    /// Returns the node to name as the primary from now on. `ready` has the best node first.
     pub(crate) fn choose(&mut self, ready: &[NodeId], now: Time) -> Option<NodeId> {
         let best = ready.first().copied();
         let is_ready = |named: NodeId| ready.contains(&named) || active(Mutant::DeadPrimaryNamed);

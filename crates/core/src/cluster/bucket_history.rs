@@ -2,9 +2,9 @@
 //! configuration lists is created only under a name that is proven new, so one that was dropped stays dropped.
 //!
 //! The cluster keeps no trace of a dropped bucket but its id, and gives ids in order. A node that has seen a name for
-//! every id knows all names. One that has missed an id can't tell, and leaves the list to the others. The command that
-//! creates a bucket is refused once anything else was decided, so neither a late node nor a repeated proposal can
-//! create one a second time.
+//! every id knows all names. One that has missed an id can't tell, and leaves the creation of configured buckets to the
+//! other nodes. The command that creates a bucket is refused once anything else was decided, so neither a late node nor
+//! a repeated proposal can create one a second time.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ const NAMES_MAX: usize = 10_000;
 /// The names that one node has seen. Resuming from an older copy is safe: it only knows less.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct BucketHistory {
-    /// No bucket up to this id was missed.
+    /// This node has seen the name of every bucket up to this id.
     pub complete_to: u32,
     /// The names of the buckets that were seen.
     pub names: BTreeSet<String>,
@@ -49,7 +49,7 @@ impl BucketHistory {
     /// The history of a node that has just founded or joined this cluster.
     #[must_use]
     pub fn of_joiner(cluster: &Cluster) -> Self {
-        // Founding may skip ids.
+        // A new cluster has dropped no bucket yet, so gaps in its ids are only ids that the founding skipped.
         if cluster.epoch == 1 {
             return Self::from_now(cluster);
         }

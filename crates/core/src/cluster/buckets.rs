@@ -63,7 +63,7 @@ pub enum Flaw {
          or use an available bucket"
     )]
     OnlyAvailable(&'static str),
-    /// An available bucket was to get a size.
+    /// An available bucket was to get a size limit or an eviction policy.
     #[error(
         "only a consistent bucket can have 'bytes_max' and 'eviction', since replicas must agree on what they evict; \
          use one, or give this bucket a 'ttl'"
@@ -75,7 +75,7 @@ pub enum Flaw {
     /// A member of an older release could not read the setting.
     #[error("buckets can have 'groups' once all nodes are upgraded")]
     SplitsNotUpgraded,
-    /// A member of an older release would keep each group to the whole size.
+    /// A member of an older release would apply the whole bucket's size limit to each of its groups.
     #[error("a bucket with 'groups' can have 'bytes_max' or 'eviction' once all nodes are upgraded")]
     SplitSizeNotUpgraded,
     /// An available bucket was to be split.
@@ -419,7 +419,7 @@ impl Cluster {
         check(&bucket, &wanted)?;
         self.check_features(&bucket)?;
         if (old.r, old.w) != (bucket.r, bucket.w) {
-            // Replicas that are yet to be made answer no request.
+            // Quorums must fit the replicas that exist now: those that are yet to be made answer no request.
             let copies = placement.parts.iter().map(|part| part.replicas.len()).min();
             check_quorums(&bucket, copies.unwrap_or(0) as u8)?;
             let most = placement

@@ -27,7 +27,8 @@ pub struct ChangeRequest {
     pub capacity: BTreeMap<String, u32>,
     /// Nothing is planned until the cluster has this many nodes.
     pub expect_nodes: u32,
-    /// The nodes that the operator has agreed to remove at once. A node may die after its replacement was planned.
+    /// The nodes that the operator has agreed to remove at once. If the request would remove other ones, it is refused
+    /// as stale: a node may die after the operator saw the preview, which turns its leave into a removal.
     pub removes: Option<BTreeSet<String>>,
 }
 
@@ -121,8 +122,8 @@ impl ChangeRequest {
         let is_about_waiting = self.expect_nodes > 0 || self.names_nobody();
         let pending = if is_about_waiting { 0 } else { cluster.nodes_awaited() };
         let to_come = cluster.nodes_to_come(pending, &vacant);
-        // If no node is awaited, a removal may make leaving nodes stay. Trying with one awaited node keeps those out of
-        // the count.
+        // If no node is awaited, a removal may cancel the leave of other nodes, so that enough remain. The trial awaits
+        // one node, so that leaving nodes don't count as present.
         let present = tried(1).map_or(0, |after| after.holder_count());
         let wanted = (present + to_come.len() as u32).max(self.expect_nodes);
         let awaited = if wanted > present { wanted } else { 0 };
@@ -230,7 +231,8 @@ impl ChangeRequest {
             .members()
             .filter(|(id, member)| !member.may_hold() && !named.contains(id) && !resolved.vacant.contains(id))
             .count();
-        // The successor of a node that is going already may be awaited already.
+        // If an earlier request has replaced the same node, its successor may be awaited already, and must not be
+        // awaited twice.
         let repeated = resolved.vacant.iter().filter(|id| !cluster.members[id].may_hold());
         let (repeated, awaited) = (repeated.count(), cluster.nodes_awaited() as usize);
         let joined = cluster.members.keys().filter(is_spare).count();
@@ -275,7 +277,8 @@ impl Cluster {
     }
 
     /// What the buckets lose if these members are removed, together with removed ones whose replicas are not replaced
-    /// yet. The `hollow` ones stay, but have yet to copy what the lost ones hold.
+    /// yet. The `hollow` members stay, but have yet to copy what the lost ones hold, so their replicas count as lost
+    /// too.
     #[must_use]
     pub fn losses(&self, removed: &[NodeId], hollow: &[NodeId]) -> Vec<Loss> {
         let is_lost = |node: &&NodeId| removed.contains(node) || self.was_removed(**node);

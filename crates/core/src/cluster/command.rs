@@ -105,15 +105,15 @@ pub enum Command {
         /// The epoch on which this was decided.
         expected: u64,
     },
-    /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each is judged by
-    /// itself.
+    /// The next steps of partitions, each with the epoch of the partition on which it was decided. Each step is
+    /// accepted or refused independently of the others.
     Steps(Vec<(PartId, u64, Step)>),
     /// Founds the group of a consistent bucket, or founds it anew.
     Found {
         group: GroupId,
         /// The era that ends, which is the index of the entry that founded the group before; 0 if there was none.
         after: u64,
-        /// At first a majority of the replicas; later the one survivor.
+        /// At the first founding, a majority of the replicas. After the loss of a majority, the one survivor.
         voters: Vec<MemberId>,
     },
     /// The cluster gets its certificate authority for clients, and may have users from now on.
@@ -139,11 +139,11 @@ pub enum Command {
     Split { group: GroupId, first: u16 },
     /// This new group has taken over its slots.
     SplitDone(GroupId),
-    /// The new group of a split, which is not founded yet, gives way to another one on none of these nodes.
+    /// Replaces `child`, the not yet founded new group of a split, by one that has no replica on the `avoided` nodes.
     ReassignSplit { child: GroupId, avoided: Vec<NodeId> },
     /// The nodes' states have diverged, and all take the leader's (`metadata/divergence.rs`).
     Reconcile {
-        /// The entry that the state reflects. The command counts only as the next one.
+        /// The entry that the state reflects. The command is refused unless it is the very next entry.
         after: u64,
         /// What [`Cluster::to_bytes`](super::Cluster::to_bytes) gave at the leader.
         state: Bytes,
@@ -152,7 +152,7 @@ pub enum Command {
 
 impl Command {
     /// A command that changes nothing, and is refused if the desired state has changed since this epoch. Every release
-    /// judges it so.
+    /// applies it that way, so it is safe during an upgrade.
     #[must_use]
     pub(crate) fn confirming(expected: u64) -> Self {
         let databases = Databases::new();
@@ -181,7 +181,7 @@ pub enum Step {
         target: Option<NodeId>,
     },
     /// A replica that stays or joins has done its part of the current stage, so that another node may propose the next
-    /// step. The partition's epoch stays, so requests don't notice this step.
+    /// step. The partition's epoch stays, so this step makes no request in flight stale.
     Ready(NodeId),
     /// The replicas that stay or join have caught up, and reads ask only them. If no replica changes, the replicas take
     /// the order of the goal.

@@ -69,7 +69,8 @@ impl Cluster {
         })
     }
 
-    /// The reserved id for a new bucket of this name, if it is an unused bucket. Its database is mapped to it.
+    /// The reserved id for a new bucket of this name, if it is an unused bucket. Also maps the bucket's Redis database
+    /// to it, so that the id is given only once.
     pub(super) fn take_reserved_id(&mut self, name: &str) -> Option<BucketId> {
         if name == TABLES_BUCKET {
             return Some(TABLES_BUCKET_ID);

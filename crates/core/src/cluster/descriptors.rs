@@ -20,8 +20,8 @@ const RESCUE_STEP: u64 = 1 << 44;
 pub struct GroupDescriptor {
     /// The index of the metadata log entry that founded the group. Members of different eras ignore one another.
     pub era: u64,
-    /// How many rescues the bucket had had at this founding. Those of the cluster group before the bucket's first use
-    /// count too.
+    /// How many rescues the bucket had had at this founding. Rescues of the cluster group (the Raft group that keeps
+    /// the cluster state) before the bucket's first use count too.
     pub rescues: u16,
     /// The first voters.
     pub voters: Vec<MemberId>,
@@ -78,7 +78,7 @@ impl Cluster {
         if before.map_or(0, |descriptor| descriptor.era) != after {
             return Err(Refusal::Stale);
         }
-        // The groups of a split bucket hand their revisions on to one another.
+        // The groups of a split bucket pass revisions to one another, so a rescued group must start above all of them.
         let siblings = self
             .bucket_of(group)
             .into_iter()
@@ -115,8 +115,9 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
-    /// A rescue of the cluster group may have lost an earlier founding of this bucket, which has handed out fencing
-    /// tokens. The later groups of a split bucket take their revisions over from the first.
+    /// The rescue count with which a group is first founded. A rescue of the cluster group may have lost an earlier
+    /// founding of this bucket, whose fencing tokens the new revisions must exceed. The later groups of a split bucket
+    /// get 0, since they take their revisions over from the first.
     fn rescues_at_founding(&self, group: GroupId) -> u16 {
         let is_first = self.slot_group(group).is_none_or(|group| group.slots.first == 0);
         if is_first && self.has_feature(features::SPLIT_RECOVERY) {

@@ -24,11 +24,11 @@ pub struct GroupView {
     pub leader: Option<NodeId>,
     /// The nodes that vote. One that has lost its disk may be named twice.
     pub voters: Vec<NodeId>,
-    /// This node's own member, if it has one.
+    /// This node's own replica of the group, if it has one.
     pub copy: Option<MemberView>,
     /// Requests of this node's clients to the group that have no answer yet.
     pub calls: usize,
-    /// At the leader: blocking commands, such as BLPOP, that wait for an element.
+    /// At the leader: blocking commands, such as BLPOP, that are waiting for data.
     pub waiters: usize,
     /// At the leader: entries that it has proposed in this term.
     pub proposals: u64,
@@ -75,7 +75,8 @@ impl GroupView {
 /// A member's log and records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberView {
-    /// The entry of the cluster group that founded the group last.
+    /// Which founding of the group this is: the index of the entry in the cluster's metadata log that founded or last
+    /// rescued it.
     pub era: u64,
     /// The highest term that the member knows.
     pub term: u64,

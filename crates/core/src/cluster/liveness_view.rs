@@ -19,13 +19,14 @@ pub struct LivenessView {
     pub dead: BTreeSet<NodeId>,
     /// Members whose disks take no more values.
     pub full: BTreeSet<NodeId>,
-    /// Each member's last report, this node's included.
+    /// Each member's last report of its load and disk usage, this node's included.
     pub usage: BTreeMap<NodeId, Usage>,
-    /// The voters of the cluster group.
+    /// The voters of the cluster group, the Raft group that keeps the cluster state.
     pub voters: Vec<NodeId>,
     /// The voters that are away or were removed.
     pub missing_voters: Vec<NodeId>,
-    /// No leader was heard of for several elections. Voters that have lost their disks answer, and can't vote.
+    /// No leader was heard of for several elections. That can be so with a majority in reach: voters that have lost
+    /// their disks answer, but can't vote.
     pub is_leaderless: bool,
 }
 
@@ -156,7 +157,7 @@ fn is_met(size: QuorumSize, replicas: &[Replica], counts: impl Fn(NodeId) -> boo
         Ok(Need::PerDc(needs)) => needs
             .iter()
             .all(|(dc, count)| counting().filter(|replica| replica.dc == *dc).count() >= usize::from(*count)),
-        // Such requests fail with the node too.
+        // This quorum can't be met even with all nodes running, so stopping some makes nothing worse.
         Err(_) => true,
     })
 }

@@ -19,7 +19,8 @@ impl Member {
         self.machine.as_ref().unwrap_or(&self.name)
     }
 
-    /// True if two different members run on one machine. A successor that only takes a member's name does not.
+    /// True if two different members run on one machine. If neither names a machine they don't, even if one has taken
+    /// over the other's node name.
     pub(super) fn shares_machine_with(&self, other: &Self) -> bool {
         (self.machine.is_some() || other.machine.is_some()) && self.machine() == other.machine()
     }

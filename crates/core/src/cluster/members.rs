@@ -111,7 +111,7 @@ impl Cluster {
         DcId(self.dcs.iter().take_while(|dc| **dc != member.dc).count() as u16)
     }
 
-    /// How many members each data centre has for partitions.
+    /// For each data centre, how many of its members may hold replicas.
     pub(super) fn holders(&self) -> BTreeMap<&str, usize> {
         let mut sizes = BTreeMap::new();
         for member in self.members.values().filter(|member| member.may_hold()) {
@@ -216,7 +216,8 @@ impl Cluster {
         }
     }
 
-    /// Forgets removed members once no partition names them. Until then others must know whom they can't ask.
+    /// Forgets removed members once no partition names them. Until then they stay listed, so that other nodes know
+    /// which replicas will never answer.
     pub(super) fn forget_gone(&mut self, index: u64) {
         let gone = self.members().filter(|(_, member)| member.is_gone);
         for id in gone.map(|(id, _)| id).collect::<Vec<_>>() {

@@ -153,15 +153,15 @@ impl Cluster {
 
     /// Applies the command of the entry with this index. A refused command changes nothing.
     pub fn apply(&mut self, index: u64, command: Command) -> Result<Answer, Refusal> {
-        // Nearly all entries are steps. Each is applied atomically, so they need no clone.
+        // Nearly all entries are steps. Each is applied atomically, so the state need not be cloned to undo a refusal.
         if let Command::Steps(steps) = command {
             let answer = self.steps(index, steps)?;
             self.forget_gone(index);
             self.epoch = index;
             return Ok(answer);
         }
-        // A client's first command founds a group. Neither that, a split nor a new user must make an operator's plan
-        // stale.
+        // These commands leave `decided` alone. The founding of a bucket's Raft group (by a client's first command), a
+        // split or a new user must not make an operator's plan stale.
         if matches!(
             command,
             Command::Found { .. }
@@ -173,7 +173,8 @@ impl Cluster {
         ) {
             return self.judge(index, command);
         }
-        // A clone takes less than a millisecond, and no refusal can leave half a command behind.
+        // The command is applied to a clone, so that a refusal leaves no half of it behind. Cloning takes less than a
+        // millisecond.
         let mut next = self.clone();
         let is_of_job = matches!(command, Command::Job { .. });
         let answer = next.judge(index, command)?;
@@ -189,8 +190,8 @@ impl Cluster {
         Ok(answer)
     }
 
-    /// Whether the desired state is still what it was at this epoch. So a decision counts once, however often it is
-    /// proposed.
+    /// Refuses a command that was decided at the epoch `expected` if the desired state has changed since. So a decision
+    /// takes effect once, however often it is proposed.
     pub fn expect(&self, expected: u64) -> Result<(), Refusal> {
         let is_current = (self.decided..=self.epoch).contains(&expected);
         if is_current { Ok(()) } else { Err(Refusal::Stale) }

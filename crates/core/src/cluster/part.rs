@@ -88,13 +88,13 @@ impl Part {
         }
     }
 
-    /// Whether nothing moves and nobody has to clean up: only then may tombstones be collected.
+    /// True if no replica moves and no former one has to clean up: only then may tombstones be collected.
     #[must_use]
     pub fn is_at_rest(&self) -> bool {
         self.goal.is_none() && self.change.is_none() && self.former.is_empty()
     }
 
-    /// Whether a node has or had something to do with this partition.
+    /// True if the node is a replica, a fallback, a future replica, or a former one that has yet to clean up.
     #[must_use]
     pub fn names(&self, node: NodeId) -> bool {
         let change = self.change.and_then(|change| change.target);
@@ -119,7 +119,7 @@ impl Part {
         }
     }
 
-    /// The nodes that copy, or take part in writes, without being replicas yet.
+    /// The nodes that copy the partition's records, or take part in writes, without being replicas yet.
     fn incoming(&self) -> Replicas {
         let changing = self.change.and_then(|change| change.target);
         let wanted = self.goal.iter().flatten().copied().chain(changing);
@@ -153,7 +153,7 @@ impl Part {
         self.check(&copies)?;
         let Copies { replicas, fallbacks } = copies;
         let mut before = self.incoming();
-        // A fallback may still keep a hint for a replica.
+        // A fallback that is dropped must clean up too: it may still keep a hint (a write for an unreachable replica).
         before.extend(self.fallbacks.iter().copied().filter(|node| !fallbacks.contains(node)));
         self.goal = Some(replicas);
         self.fallbacks = fallbacks;
@@ -177,7 +177,8 @@ impl Part {
     pub(super) fn call_off(&mut self) {
         let before = self.incoming();
         self.goal = None;
-        // Once reads ask the new replicas, the old ones may lack what was written since.
+        // Only a change that is still `Joining` is taken back. Once reads ask the new replicas, the old ones may lack
+        // what was written since.
         if self.change.take_if(|change| change.stage == Stage::Joining).is_some() {
             self.ready.clear();
         }
@@ -279,8 +280,8 @@ impl Part {
     pub(super) fn forget(&mut self, node: NodeId, is_orphan: bool) {
         self.former.retain(|former| *former != node);
         self.fallbacks.retain(|fallback| *fallback != node);
-        // A leaving replica has taken part in every write so far. It must not give up its records for a target that is
-        // lost.
+        // A change that relies on the removed node is taken back. The leaving replica has taken part in every write so
+        // far, and must not give up its records for a target that is lost.
         let relies_on_it = |change: Change| {
             change
                 .target
@@ -294,7 +295,7 @@ impl Part {
         if !is_new {
             self.take_order();
         }
-        // Without a living replica, the other targets have the last copies.
+        // Without a living replica, the other future replicas have the last copies, so the goal is not called off.
         let has_heir = is_orphan && self.incoming().iter().any(|target| *target != node);
         if has_heir && !active(Mutant::HeirsGoTogether) {
             if let Some(goal) = self.goal.as_mut().filter(|_| is_new) {

@@ -81,7 +81,7 @@ impl Cluster {
         self.members.values().filter(|member| member.may_hold()).count() as u32
     }
 
-    /// Something has changed that needs a plan.
+    /// Enters the phase `Requested`, because something has changed that needs a new plan of the replicas.
     pub(super) fn want_plan(&mut self) {
         if !matches!(self.course.phase, Phase::Requested { .. }) {
             self.course.phase = Phase::Requested { awaited: 0 };
@@ -145,7 +145,7 @@ impl Cluster {
         self.course.phase = Phase::Aborted;
     }
 
-    /// Calls off the goals of the partitions that this node was to take.
+    /// Calls off the moves of the partitions of which `node` was to become a replica.
     pub(super) fn spare(&mut self, index: u64, node: NodeId) {
         self.call_off_goals(index, |part| part.targets().any(|target| target == node));
     }

@@ -23,7 +23,7 @@ pub struct PartId {
 pub struct Placement {
     /// The replication that its buckets ask for. There are fewer replicas where the cluster has fewer nodes.
     pub wanted: Wanted,
-    /// By partition.
+    /// Each partition's replicas and their move, indexed by partition number.
     pub parts: Vec<Part>,
 }
 
@@ -40,7 +40,7 @@ impl Cluster {
     }
 
     /// True if all replicas of a partition were removed. What its targets (the nodes that are to become replicas) have
-    /// copied is all that is left, so its goal stands.
+    /// copied is all that is left, so its goal must not be called off.
     #[must_use]
     pub(crate) fn is_orphan(&self, part: &Part) -> bool {
         part.replicas.iter().all(|replica| self.was_removed(*replica)) && !active(Mutant::LastCopyCalledOff)
@@ -121,7 +121,7 @@ impl Cluster {
             self.check_copies(&copies)?;
             let part = self.part_mut(place)?;
             // Steps go on while a plan is made. If each could invalidate the whole plan, a busy cluster would never get
-            // one.
+            // one. So only the goal that a step has made unfit is skipped.
             if part.epoch > expected && part.check(&copies).is_err() {
                 is_overtaken = true;
                 continue;

@@ -125,7 +125,7 @@ impl RingPlan {
         for (node, (taken, given)) in bytes {
             let bytes = taken.saturating_sub(given);
             let free = conditions.free.get(&node).copied().unwrap_or(u64::MAX);
-            // A plan that brings a node nothing more is not to blame for its disk.
+            // A disk that is too small blocks this plan only if the plan itself moves a replica to it.
             if bytes > free && self.moves.iter().any(|next| next.target == Some(node)) {
                 return Err(Obstacle::Full { node, bytes, free });
             }
@@ -134,11 +134,11 @@ impl RingPlan {
     }
 }
 
-/// What the placement has to know of a partition.
+/// A partition's input to the placement algorithm: which nodes hold it, and which can't receive it now.
 fn before(part: &Part, conditions: &Conditions) -> Before {
     let is_away = |node: &NodeId| conditions.away.contains(node);
     let replicas = part.next_replicas();
-    // A node that is copying goes on, unless it is away.
+    // A target that is still copying counts as a holder, so that its work is not wasted, unless it is away.
     let mut holders = part.wanted();
     holders.retain(|node| replicas.contains(node) || !is_away(node));
     let others = replicas.iter().filter(|replica| !holders.contains(replica)).copied();
@@ -189,8 +189,8 @@ impl Cluster {
         (0..before.len()).map(copies).collect()
     }
 
-    /// Checks that no replica on a living node would be lost. Where there are fewer nodes than replicas, each node has
-    /// one.
+    /// Checks that the nodes that stay are enough to keep as many replicas as living nodes hold now, up to the wanted
+    /// number. A cluster that has had fewer nodes than that number passes, with one replica on each node.
     pub(super) fn check_room_for(&self, placement: &Placement) -> Result<(), Obstacle> {
         let is_there = |node: &&NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
         let living = |part: &Part| part.next_replicas().iter().filter(is_there).count();

@@ -20,7 +20,8 @@ const QUIET_MS_FEW: u64 = 1_000;
 const FEW_BYTES: u64 = 256 << 20;
 /// A plan waits this long for nodes that were announced, in milliseconds: the time to start a machine.
 const AWAITED_MS_MAX: u64 = 300_000;
-/// A plan waits this long for a node that has just gone silent or joined, in milliseconds: others would get its share.
+/// A plan waits this long for a node that has just gone silent or joined, in milliseconds. A plan made at once would
+/// give that node's share to others.
 const SILENT_MS_MAX: u64 = 10_000;
 /// Moves to a node that is away for this long are called off, in milliseconds. After a restart it goes on copying.
 const TARGET_AWAY_MS_MAX: u64 = 300_000;
@@ -53,7 +54,8 @@ pub struct Planner {
 /// The last task that the planner has given out.
 #[derive(Debug)]
 struct Attempt {
-    /// With `away`: the situation in which it was given. While that lasts, the next task waits for `pause_ms`.
+    /// The log entry that had last changed the desired state when the task was given. While it and `away` (the
+    /// unreachable nodes) stay the same, the next task waits for `pause_ms`.
     decided: u64,
     away: BTreeSet<NodeId>,
     at: Time,
@@ -182,8 +184,8 @@ impl Planner {
 }
 
 impl Cluster {
-    /// The leavers that the planner is about to remove: nothing moves, and neither a partition nor the group needs
-    /// them.
+    /// The leavers that the planner is about to remove: nothing moves, and they are neither named by a partition nor
+    /// voters of the cluster group.
     #[must_use]
     pub fn dismissible(&self, liveness: &LivenessView) -> Vec<NodeId> {
         if !matches!(self.phase(), Phase::Planned | Phase::Blocked(_)) || self.is_moving(liveness) {
@@ -245,7 +247,8 @@ fn missed(cluster: &Cluster, away: &BTreeSet<NodeId>) -> Option<NodeId> {
         .find(|node| away.contains(node))
 }
 
-/// Records an obstacle, unless the log has it already. Free disk space changes all the time, and is no news.
+/// Records an obstacle, unless the log has it already. A full disk at the same node counts as the same obstacle, since
+/// its free space changes all the time.
 fn blocked(cluster: &Cluster, obstacle: Obstacle) -> Option<Command> {
     let is_known = match (cluster.phase(), obstacle) {
         (Phase::Blocked(Obstacle::Full { node: known, .. }), Obstacle::Full { node, .. }) => known == node,

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use crate::base::id::{NodeId, PartitionId};
 use crate::cluster::{Cluster, LivenessView, Part, PartId, Replicas, Stage};
 
-/// A node's current and pending replicas, counted by partition. Each placement counts separately.
+/// A node's current and pending replicas, counted by partition. A partition counts once for each placement (the buckets
+/// with the same replication).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopyCounts {
-    /// Replicas that reads ask it for.
+    /// Replicas that the node holds and serves reads from.
     pub holds: u32,
     /// Replicas that it has yet to receive.
     pub to_take: u32,
@@ -29,8 +30,8 @@ pub enum Duty {
     Take,
     /// The node is a target, and its disk is full.
     FreeSpace,
-    /// The node stays a replica, and is unreachable. A change needs those that stay unless one living node hands over
-    /// to another.
+    /// The node stays a replica, and is unreachable. A move needs the replicas that stay, unless it is a handover from
+    /// one living node to another.
     Stay,
     /// The node is to clean up, and is unreachable.
     Clear,
@@ -54,7 +55,7 @@ impl Cluster {
         self.placements.values().flat_map(|placement| &placement.parts)
     }
 
-    /// The share of each member.
+    /// The current and pending replicas of each member.
     #[must_use]
     pub fn shares(&self) -> BTreeMap<NodeId, CopyCounts> {
         let mut shares: BTreeMap<NodeId, CopyCounts> =
@@ -96,7 +97,7 @@ impl Cluster {
             .any(|(place, part)| self.wait_of(place, part, liveness).is_none())
     }
 
-    /// The partitions that are not at rest.
+    /// The partitions that move, or that a former replica has yet to clean up.
     pub fn restless(&self) -> impl Iterator<Item = (PartId, &Part)> {
         let all = self.placements().flat_map(|(placement, of)| {
             let places = (0..)

@@ -1,9 +1,10 @@
-//! Rescue, or recovery from quorum loss: a survivor founds the cluster group anew when a majority of its voters is lost
-//! for good.
+//! Rescue, or recovery from quorum loss: a survivor founds the cluster group (the Raft group that keeps the cluster
+//! state) anew when a majority of its voters is lost for good.
 //!
 //! The rescue starts from the newest cluster state (*ring*) in reach, and removes every member that is out of reach. So
-//! no member has acted on a ring that the rescue forgets, and two rescues on both sides of a cut refuse one another.
-//! The new log begins a new *era*: its entries have higher numbers than any that the old group could have written.
+//! no member has acted on a ring that the rescue forgets, and the clusters that are rescued on two sides of a network
+//! partition refuse one another. The new log begins a new *era*: its entries have higher numbers than any that the old
+//! group could have written.
 
 use crate::base::id::{GroupId, NodeId};
 use crate::cluster::{Answer, Cluster, Refusal};
@@ -46,8 +47,8 @@ impl Cluster {
         next
     }
 
-    /// Replaces this state with the leader's. Nodes whose states have diverged must all come to the same verdict, so it
-    /// uses only what they still have in common.
+    /// Replaces this state with the leader's `state`, which reflects the entry `after`. Nodes whose states have
+    /// diverged must all accept or all refuse that, so the check uses only what they still have in common.
     pub(super) fn reconcile(&mut self, index: u64, after: u64, state: &[u8]) -> Result<Answer, Refusal> {
         let fits = |state: &Self| (state.id, state.partitions) == (self.id, self.partitions) && state.epoch <= after;
         let state = Self::from_bytes(state).filter(|state| after == index - 1 && fits(state) && state.is_valid());
@@ -64,14 +65,14 @@ impl Cluster {
         (self.epoch, self.decided) = (index, index);
     }
 
-    /// For a group that another group of a split bucket names: true if a rescue has lost the split that made it. Ids
-    /// are given in order, so a group that this node has yet to hear of has a higher one.
+    /// True if a rescue has lost the split that created `group`, which another Raft group of its bucket still names.
+    /// Ids are given in order, so a group that this node has yet to hear of has a higher one.
     pub(crate) fn has_lost(&self, group: GroupId) -> bool {
         group.0 <= u64::from(self.last_bucket) && self.slot_group(group).is_none()
     }
 
     /// An upper bound on the number of rescues of the cluster group; 0 if there was none. It is derived from the
-    /// skipped ids of nodes, which reconciling adds to as well.
+    /// skipped ids of nodes, and `reconcile` skips ids as well.
     pub(super) fn rescues_max(&self) -> u16 {
         if era_of(self.epoch) == 0 {
             return 0;

@@ -66,8 +66,8 @@ impl Routing {
     }
 
     /// True if what was planned under this epoch of a partition may be done now. A plan from before a change may count
-    /// on replicas that have left, or on a former primary replica; and this node can't know what a change requires that
-    /// has not reached it yet.
+    /// on replicas that have left, or on a former primary replica. A plan from a later epoch is refused too, since this
+    /// node does not know that change yet.
     #[must_use]
     pub fn is_in_time(&self, planned: Epoch, place: Place) -> bool {
         self.is_of_now(planned, |ring| ring.epoch_of(place))
@@ -175,7 +175,8 @@ impl Routing {
         self.ring.replica_slice((self.partitions().of_hash(hash), bucket.id))
     }
 
-    /// The only replica of a hash in a bucket; none if there are several, or if that changes.
+    /// The only replica of a hash in a bucket; `None` if there are several, or if the partition's replicas are
+    /// changing.
     #[must_use]
     pub(crate) fn only_replica(&self, hash: u64, bucket: &Bucket) -> Option<&[Replica]> {
         let place = (self.partitions().of_hash(hash), bucket.id);

@@ -3,7 +3,8 @@
 //! (unencrypted) links.
 //!
 //! The first secret travels before any node has applied it, and a member may restart with other settings at any time.
-//! So the check before securing is not enough: whatever has a secret is judged by the link that it is to take.
+//! So the check before securing is not enough: each message with a secret is checked against the link over which it is
+//! to go.
 
 use std::sync::Arc;
 
@@ -80,7 +81,7 @@ impl Cluster {
             })
     }
 
-    /// The command that secures it.
+    /// The command that secures the cluster.
     ///
     /// # Errors
     /// The first member that is not ready.

@@ -65,7 +65,8 @@ impl Snapshot {
     }
 }
 
-/// Draws a member id. Its number is even, so it is never a founder's. 0 stands for a member id that is not known.
+/// Derives a member id (a node's identity in Raft) from a random seed. Its number is even, so it is never a founder's,
+/// which is odd. 0 stands for a member id that is not known.
 pub(crate) fn drawn_member_id(node: NodeId, seed: u64) -> MemberId {
     member_id(node, (seed << 1).max(2))
 }

@@ -99,7 +99,7 @@ impl Cluster {
         Some(id)
     }
 
-    /// The partition that a bucket's name selects.
+    /// The partition of a consistent bucket's first group, chosen by the hash of the bucket's name.
     pub(super) fn first_partition(&self, bucket: &Bucket) -> PartitionId {
         Partitions::new(self.partitions.into()).of_hash(placement_hash(&bucket.name, &[]))
     }
@@ -140,7 +140,8 @@ impl Cluster {
 
     pub(super) fn order_split(&mut self, index: u64, group: GroupId, first: u16) -> Result<Answer, Refusal> {
         let bucket = self.slot_group(group).and_then(|group| self.buckets.get(&group.bucket));
-        // A hidden bucket is not split by size, since its restore fills the groups that exist.
+        // A hidden bucket (one that is being restored) is not split by size, since the restore fills the groups that
+        // exist.
         bucket.filter(|(bucket, _)| !bucket.is_hidden).ok_or(Refusal::Unknown)?;
         self.add_child(group, first)?;
         self.epoch = index;
@@ -181,8 +182,8 @@ impl Cluster {
         has_one && !is_founded && self.takes_over_keys(child)
     }
 
-    /// The command that frees a split which waits for one of the `missing` nodes, if some partition has none of the
-    /// `avoided` ones. Those include the missing.
+    /// The command that moves to other nodes a split which waits for one of the `missing` nodes, if some partition has
+    /// no replica on the `avoided` ones. `avoided` must include `missing`.
     pub(super) fn to_reassign_split(&self, missing: &[NodeId], avoided: Vec<NodeId>) -> Option<Command> {
         let mut waiting = self.splits().filter(|(_, child, _)| self.awaits_any(*child, missing));
         let has_way_out = |&(parent, child, first): &(GroupId, GroupId, u16)| {
@@ -193,8 +194,9 @@ impl Cluster {
         (self.has_feature(features::SPLIT_RECOVERY)).then_some(Command::ReassignSplit { child, avoided })
     }
 
-    /// A child that is not founded has no records, and its parent has given up nothing. Its successor gets another id,
-    /// so that a late founding or a repetition of this command is refused.
+    /// Replaces a child by one on other nodes. That is safe before the child is founded (has its first voters): it has
+    /// no records, and its parent has given up nothing. The new child gets another id, so that a late founding or a
+    /// repetition of this command is refused.
     pub(super) fn reassign_split(&mut self, index: u64, id: GroupId, avoided: &[NodeId]) -> Result<Answer, Refusal> {
         if !self.awaits_any(id, avoided) {
             return Err(Refusal::Stale);

@@ -1,7 +1,8 @@
-//! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it is unused until
-//! its first call creates it. It is never dropped, so its id is the same in every cluster, and of its settings only the
-//! replication and the groups can change. It is the only bucket that can begin as one Raft group (*whole*) and later
-//! get several (*split*), because its record keys always contain the slot by which a split bucket divides them.
+//! The consistent bucket that holds all of DynamoDB's tables. Like the bucket of a Redis database it does not exist (is
+//! *unused*) until its first request creates it. It is never dropped, so its id is the same in every cluster, and of
+//! its settings only the replication and the groups can change. It is the only bucket that can begin as one Raft group
+//! (*whole*) and later get several (*split*), because its record keys always contain the slot by which a split bucket
+//! divides them.
 
 use crate::base::features;
 use crate::cluster::backups::JobKind;

@@ -36,8 +36,8 @@ impl Cluster {
         }
         let mut chosen: Vec<(NodeId, &Member)> = Vec::new();
         // A second voter on one machine does not help the group survive the loss of machines, and may give that machine
-        // the majority. With one or two machines no number helps, and the group should at least survive the loss of a
-        // node.
+        // the majority. With one or two machines no number of voters survives the loss of either, so nodes are counted:
+        // the group should at least survive the loss of a node.
         let machines = BTreeSet::from_iter(left.iter().map(|(_, member)| member.machine())).len();
         let wanted = voters_wanted(if machines >= 3 { machines } else { left.len() });
         while chosen.len() < wanted {

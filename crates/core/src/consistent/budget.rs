@@ -70,7 +70,7 @@ pub(crate) struct Held {
     pub pages: u64,
     /// Jobs from other nodes in the leader's queue.
     pub queued: u64,
-    /// Blocked jobs, which wait for an element or a lock.
+    /// Blocked jobs, which wait for data (as `BLPOP` does) or for a lock.
     pub waiters: u64,
 }
 
@@ -110,7 +110,7 @@ pub(crate) struct Share {
     pub others: Held,
     /// How many Raft logs the node has.
     pub logs: u64,
-    /// Other groups have waited longer for the backlog budget.
+    /// Other groups have waited longer for the backlog budget, so this one may not use the reserved half for writes.
     pub must_yield: bool,
 }
 

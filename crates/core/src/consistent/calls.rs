@@ -32,7 +32,7 @@ const RETRY_MS_MAX: u64 = 2_000;
 /// A node with a pending call resends it within this many milliseconds, so a longer silence means that it has none.
 pub(crate) const SILENT_MS: u64 = RETRY_MS_MAX + RETRY_MS;
 /// A job blocks at the leader for at most this many milliseconds; then a new call replaces it. So a leader soon drops a
-/// waiter whose node has forgotten it.
+/// blocked job that the calling node has forgotten.
 pub(crate) const WAIT_MS_MAX: u64 = 10_000;
 
 /// A leader of a group. Later leaders compare greater.
@@ -50,10 +50,11 @@ pub(crate) struct Request {
     pub origin: Origin,
     pub bucket: BucketId,
     pub job: Job,
-    /// What groups that redirected the job have said it needs, for routing it again.
+    /// What the job turned out to need, such as further slots, as reported by the groups that redirected it. The router
+    /// uses that to route it again.
     pub needs: Needs,
     pub since: Time,
-    /// A blocking command may wait for an element until then. It equals `since` for other commands.
+    /// A blocking command, such as `BLPOP`, may wait for data until then. It equals `since` for other commands.
     pub waits_until: Time,
     /// The request times out this many milliseconds after `waits_until`.
     pub timeout_ms: u64,
@@ -79,7 +80,7 @@ struct Pending {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Route {
     Leader,
-    /// A stale read that goes to the leader, but returns to this node once its member can serve it.
+    /// A stale read that goes to the leader, but is taken back once this node's replica can serve it.
     Anyone,
     /// A stale read that this node's member runs. It is not sent to the leader.
     Local,
@@ -92,7 +93,7 @@ pub(crate) struct Calls {
     last_number: u64,
     lanes: Vec<Option<Pending>>,
     free: Vec<u32>,
-    /// The lanes of requests that may wait for an element.
+    /// The lanes of blocking requests, such as `BLPOP`.
     blocking: BTreeMap<RequestId, u32>,
     /// Blocking requests that have ended, until they are removed from the index of all groups.
     pub unblocked: Vec<RequestId>,
@@ -118,7 +119,8 @@ impl Calls {
         self.lanes.len() - self.free.len()
     }
 
-    /// How many of the pending calls belong to coordinator tasks, or to nobody who awaits the answer.
+    /// How many of the pending calls belong to coordinator tasks (such as transactions over several groups), or have
+    /// nobody who awaits the answer.
     pub(crate) fn without_client(&self) -> usize {
         let origins = self.lanes.iter().flatten().map(|pending| pending.request.origin);
         origins
@@ -126,7 +128,7 @@ impl Calls {
             .count()
     }
 
-    /// True if this request may wait for an element, and has no outcome yet.
+    /// True if this is a blocking request that has no outcome yet.
     pub(crate) fn is_blocking(&self, request: RequestId) -> bool {
         self.blocking.contains_key(&request)
     }
@@ -343,8 +345,9 @@ impl Calls {
 
     /// The client of a blocking request has stopped waiting. Returns the call, and the node where it may be blocked.
     ///
-    /// The job may have popped an element already. So an empty job goes to the leader under the same number. It gets
-    /// the stored answer if there is one. Otherwise its own empty answer is stored, and the first job can never run.
+    /// The job may have popped an element already, which must not be lost. So an empty job goes to the leader under the
+    /// same number. It gets the stored answer if there is one. Otherwise its own empty answer is stored, and the first
+    /// job can never run.
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
         let lane = *self.blocking.get(&request)?;
         let pending = self.lanes[lane as usize].as_mut()?;
@@ -436,7 +439,7 @@ pub(crate) fn refuse(origin: Origin, cause: Cause, site: &mut Site) {
 }
 
 /// Delivers the outcome of a call. A client's reply goes out directly, since its calls bypass the node's admission
-/// control: while they wait for a leader or an element, other requests need the capacity.
+/// control: while they wait for a leader or are blocked, other requests need the capacity.
 pub(crate) fn finish(origin: Origin, outcome: Outcome, site: &mut Site) {
     match origin {
         Origin::Client(request) => site.out.push(Effect::Reply { request, outcome }),

@@ -14,7 +14,8 @@ use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
 use crate::site::Site;
 use crate::site::background::page_at;
 
-/// A state machine for a group. It knows only the language of its bucket: any other would misread the records.
+/// A state machine for a group. It knows only the language of its bucket, since jobs in any other would misread the
+/// records.
 pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site) -> Database {
     let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
     Database::new(languages.only(language_of(bucket.unwrap_or(raft_log.bucket()))))

@@ -122,7 +122,8 @@ pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut S
     })
 }
 
-/// The page in the store's answer to a scan. A damaged file calls for a scrub.
+/// The page in the store's answer to a scan. If the scan met a damaged file, that is noted, so that a scrub looks for
+/// the damage.
 pub(crate) fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     if reply == StoreReply::Failed(StoreError::Damaged) {
         site.damage.note_somewhere();

@@ -1,12 +1,12 @@
-//! Proposal batching: the leader of the cluster group collects the steps of partition moves that nodes propose at about
-//! the same time, and writes them as one entry. Each entry costs every node two syncs and a new ring, and clients wait
-//! behind that work.
+//! Proposal batching: the leader of the cluster group (the Raft group that keeps the cluster state) collects the steps
+//! of partition moves that nodes propose at about the same time, and writes them as one entry. Each entry costs every
+//! node two syncs and a new ring, and clients wait behind that work.
 
 use crate::base::time::Time;
 use crate::cluster::{Command, PartId, Step};
 
-/// How long the first proposal waits for others, in milliseconds. Updates may be held back meanwhile
-/// (`site/handovers.rs`).
+/// How long the first proposal waits for others, in milliseconds. It is short, since clients' read-modify-write updates
+/// may be held back meanwhile (`site/handovers.rs`).
 const WAIT_MS: u64 = 5;
 /// Proposals share an entry only up to so many steps. That keeps it small enough to send.
 const STEPS_MAX: usize = 10_000;

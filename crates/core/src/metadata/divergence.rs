@@ -1,6 +1,7 @@
-//! Detects and repairs diverged cluster states. Raft trusts a voter's disk. If one has gone back in time unnoticed, two
-//! leaders can commit different entries at one index, and the nodes then apply all later entries to different states.
-//! So nodes compare digests when they ask one another for news, and the leader writes its own state into the log.
+//! Detects and repairs diverged cluster states. Raft trusts a voter's disk. If a disk has gone back to an older state
+//! unnoticed, two leaders can commit different entries at one index, and the nodes then apply all later entries to
+//! different states. So nodes compare digests when they poll one another for new entries, and the leader writes its own
+//! state into the log.
 
 use twox_hash::XxHash3_64;
 
@@ -12,7 +13,7 @@ use crate::metadata::log::MetadataLog;
 use crate::protocol::effect::Notice;
 use crate::site::Site;
 
-/// The leader reconciles at most this often, in milliseconds.
+/// The leader reconciles (writes its own state into the log) at most this often, in milliseconds.
 const RECONCILE_MS: u64 = 10_000;
 
 #[derive(Debug, Default)]

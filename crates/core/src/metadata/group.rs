@@ -40,7 +40,7 @@ const LEADERLESS_MS: u64 = 10_000;
 pub struct Group {
     random: Random,
     metadata_log: MetadataLog,
-    /// A log that replaces the metadata log once it is on the disk. Until then the current one does nothing.
+    /// A log that replaces the metadata log once it is on the disk. Until then the current log takes no part in Raft.
     next: Option<(Token, GroupLog)>,
     gathering: Gathering,
     divergence: Divergence,
@@ -304,8 +304,8 @@ impl Group {
         if self.is_of_this_era(snapshot.start.at.index) {
             self.metadata_log.take(snapshot, site);
         } else {
-            // The snapshot comes from a rescue, whose node leads now. That counts as news of a leader, since a second
-            // rescue would undo what it decides.
+            // The snapshot comes from a rescue, whose node leads now. That counts as hearing of a leader, which forbids
+            // a second rescue here that would undo the first one's decisions.
             self.led_at = site.now.time;
             let log = snapshot.log_of(site.id, self.random.next_u64());
             self.replace(log, site);
@@ -355,15 +355,15 @@ impl Group {
         }
     }
 
-    /// Writes a command if this node still leads, and is not busy.
+    /// Appends a command to the log. It is dropped unless this node still leads, and Raft takes proposals now.
     fn write(&mut self, command: &Command, site: &mut Site) {
         self.act(site, |raft, _, out| _ = raft.propose(command.to_bytes(), out));
     }
 
     /// Takes a new member id (this node's identity in Raft), because a peer remembers boots that this disk does not
     /// know, so it may have forgotten a vote. `later_boots` has the seeds of this node's boots since, and the new id is
-    /// drawn from the first. An id that one of those boots has drawn has forgotten nothing and is kept, or each peer
-    /// with an old memory would cost the group a voter again.
+    /// drawn from the first. An id that one of those boots has drawn has forgotten nothing and is kept, or each further
+    /// peer that remembers the lost boots would cost the group a voter again.
     pub fn forget(&mut self, later_boots: &[u64], site: &mut Site) {
         let has_drawn = |seed: &u64| drawn_member_id(site.id, *seed) == self.metadata_log.member_id();
         let may_keep_id = later_boots.iter().any(has_drawn) && !active(Mutant::OldMemoryTakesMemberId);

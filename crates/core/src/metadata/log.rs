@@ -29,7 +29,7 @@ pub(crate) struct MetadataLog {
     timing: Timing,
     cluster: Cluster,
     applied: u64,
-    /// Where a log would start that has `cluster` as its snapshot.
+    /// The log position and the voters that go with `cluster` when it is sent as a snapshot.
     shown: Start,
     /// The disk says that entries up to here are committed.
     committed: u64,
@@ -39,7 +39,7 @@ pub(crate) struct MetadataLog {
     start: Start,
     /// The snapshot on disk is older than `start`, so the next write must replace it.
     is_snapshot_due: bool,
-    /// A snapshot from another node, with its index. It counts once it is on the disk.
+    /// A snapshot from another node, with its index. It replaces `cluster` once it is on the disk.
     newer: Option<(u64, Cluster)>,
     /// Disk writes in flight.
     writes: VecDeque<Write>,
@@ -134,7 +134,7 @@ impl MetadataLog {
         for effect in effects {
             match effect {
                 Effect::Save(save) => self.save(save, site),
-                // A member id that this node had before it lost its disk: nobody answers for it any more.
+                // The message is for a member id that this node had before it lost its disk, so it is dropped.
                 Effect::Send(message) if message.to.node == self.member_id.node => {}
                 Effect::Send(message) => {
                     site.send(&[message.to.node], Message::Raft(CLUSTER_GROUP, Box::new(message)));
@@ -198,7 +198,7 @@ impl MetadataLog {
             return false;
         };
         let done: Vec<Write> = self.writes.drain(..=at).collect();
-        // A store that has failed stays so: whatever this member sends from now on promises nothing new.
+        // A store that has failed stays so. Raft is not told of the save, so this member acknowledges nothing new.
         if !is_done {
             return true;
         }

@@ -138,7 +138,8 @@ pub enum JobChange {
         wanted: Wanted,
         replicas: Vec<Copies>,
     },
-    /// The hidden buckets take their names, and these limits.
+    /// Makes the hidden buckets that `limits` names visible, each with the limits on values and siblings given there.
+    /// With `replaces`, a visible bucket of the same name is dropped. `databases` maps Redis databases to buckets.
     Publish {
         limits: Vec<Bucket>,
         replaces: bool,
@@ -293,7 +294,7 @@ impl Cluster {
         buckets.find(|bucket| bucket.is_hidden && *bucket.name == *name)
     }
 
-    /// How many of these copies the members could hold.
+    /// How many of the `wanted` replicas the current members could hold, at one for each node.
     #[must_use]
     pub fn copies_placed(&self, wanted: &Wanted) -> u8 {
         wanted.placed(&self.holders())

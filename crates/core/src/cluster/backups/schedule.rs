@@ -23,6 +23,7 @@ const GRACE_MS: u64 = 2 * TURN_MS * TURNS_MAX as u64;
 pub struct Schedule {
     /// Since when this node has seen a backup due.
     due_since: Option<Time>,
+    /// This node begins no backup before this time, because its last attempt could not begin.
     not_before: Time,
 }
 
@@ -43,8 +44,9 @@ impl Schedule {
 }
 
 impl Backups {
-    /// True if a schedule of this interval is not kept. A node counts from its own start until there is a good backup.
-    /// A backup that runs has one more interval to end, unless the one before it has failed.
+    /// True if the backup that is due every `every_ms` is overdue. Until there is a good backup, lateness is measured
+    /// from this node's start. A running backup gets one more interval to finish. If the last backup has failed, no
+    /// lateness is allowed at all.
     #[must_use]
     pub fn is_overdue(&self, every_ms: u64, now_ms: u64, uptime_ms: u64) -> bool {
         let late_ms = match &self.last_good {

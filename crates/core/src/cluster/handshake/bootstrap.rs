@@ -5,7 +5,7 @@
 //! itself and all others on its list follow it. So lists that differ never make two clusters with a common member, and
 //! a first node that has lost its disk founds nothing while another one knows the cluster or is silent.
 //!
-//! A member that looks for a peer at this address forbids founding too, and is asked like those of the list.
+//! Nor does a node found once a cluster's member has called it in search of a peer: it calls that *seeker* like a seed.
 
 use crate::base::id::NodeId;
 use crate::cluster::handshake::{Hello, Origin, Reply, check, is_valid};

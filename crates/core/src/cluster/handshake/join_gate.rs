@@ -32,7 +32,8 @@ pub enum JoinDecision {
     Tell,
     /// Tell the caller that it was removed, without the snapshot.
     Dismiss,
-    /// The caller has a newer ring, and has joined since this node's ring. It may be called back for the snapshot.
+    /// The caller has a newer cluster state, and this node's state does not list it yet. This node may call it back for
+    /// the snapshot.
     Ahead,
     /// The caller is a member with an empty directory: send it the snapshot.
     Admit,
@@ -58,7 +59,7 @@ impl JoinGate<'_> {
         !self.own.is_tls_only && !self.cluster.is_secured()
     }
 
-    /// False if a link to this node could lead the cluster's secrets into plain text.
+    /// False if the cluster is secured and `other` still accepts links without TLS, over which it could leak secrets.
     #[must_use]
     pub fn may_share_with(&self, other: &Hello) -> bool {
         other.is_tls_only || !self.cluster.is_secured()

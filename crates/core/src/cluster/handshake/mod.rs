@@ -46,7 +46,7 @@ pub struct Hello {
     pub to: Option<NodeId>,
 }
 
-/// A member's identity and ring version.
+/// A member's identity, and the version of its cluster state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standing {
     /// The id that its cluster got when it was founded.
@@ -165,8 +165,8 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
     (!host.is_empty() && host.bytes().all(is_plain)).then_some((host, port.parse().ok()?))
 }
 
-/// True for 1 to 64 letters, digits, dots, hyphens or underscores. A node's name goes into file names, metrics and
-/// dots.
+/// True for 1 to 64 letters, digits, dots, hyphens or underscores. A node's name goes into file names, metrics and dots
+/// (the version stamps of writes).
 #[must_use]
 pub fn is_node_name(name: &str) -> bool {
     name.len() <= 64 && is_machine_name(name)
@@ -202,7 +202,8 @@ fn check(own: &Hello, caller: &Hello, seals: &Seals, origin: Origin) -> Result<(
     if caller.version < PROTOCOL_MIN {
         return Err(Rejection::TooOld);
     }
-    // Members may differ in their secrets for a while: a cluster gets its first one node by node.
+    // Only a joiner's secret is checked. Members may differ for a while, as a cluster gets its first secret node by
+    // node.
     if caller.standing.is_none() && !seals.takes(caller.seals) {
         return Err(Rejection::OtherSecret);
     }

@@ -59,7 +59,7 @@ pub struct Order {
     pub removed: BTreeSet<Arc<str>>,
 }
 
-/// What the driver is to do.
+/// What the server that drives the autoscaler is to do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Action {
     /// Propose this command to the cluster group. If it gets lost, the action is repeated.
@@ -85,7 +85,7 @@ pub struct Scaler {
     orders_from: Time,
     /// Nothing is done before this time; see [`NEW_LEADER_MS`].
     acts_from: Time,
-    /// The time of the last check, from which a pause of this node shows.
+    /// The time of the last check. A long gap since then shows that this process was paused.
     looked_at: Time,
 }
 

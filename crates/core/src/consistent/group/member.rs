@@ -51,7 +51,7 @@ pub(crate) struct GroupMember {
     member_ids: BTreeMap<NodeId, MemberId>,
     /// The leader's log does not continue this one, so a snapshot transfer is needed.
     is_behind: bool,
-    /// The last term whose leader lacked entries that this member has committed.
+    /// The last term whose leader lacked entries that this member has committed. The repair starts once in each term.
     diverged_in: Option<u64>,
     /// The highest term that this member has seen.
     election_term: u64,
@@ -101,9 +101,9 @@ impl GroupMember {
         self.leadership_transfer.observe(&self.raft_log, site.now.time);
     }
 
-    /// Delays the abdication of a leader that a move removes from the group, until the transactions with wide locks (on
-    /// a range of slots) have finished. It grants no further such locks, so the wait ends with their timeouts at the
-    /// latest.
+    /// If a partition move takes this leader out of the group, delays its stepping down until the transactions with
+    /// wide locks (on a range of slots) have finished. It grants no further such locks, so the wait ends with their
+    /// timeouts at the latest.
     fn wait_for_wide_locks(&mut self, site: &mut Site) {
         let has_one = |service: &Service| service.has_wide_transaction(&self.raft_log);
         let waits = !self.raft_log.raft.may_stay() && self.service.as_ref().is_some_and(has_one);
@@ -140,7 +140,8 @@ impl GroupMember {
                 .is_some()
     }
 
-    /// A member serves while it leads and lacks no records. Calls that an ended service has not answered are resent.
+    /// Starts or ends the service, which runs while this member leads and lacks no records. Callers resend the calls
+    /// that an ended service has not answered.
     fn follow_leadership(&mut self, settings: &Settings, site: &mut Site) {
         let term = self.raft_log.raft.term();
         if term != self.election_term {
@@ -202,7 +203,7 @@ impl GroupMember {
 
     /// Handles a leader that lacks entries which this member has committed. Any record may reflect those entries, so a
     /// snapshot transfer replaces all. Its pages reflect at least as many entries as this member has applied, and so
-    /// cover the leader's entries that it has skipped.
+    /// cover the leader's entries that this member has skipped.
     fn on_diverged(&mut self, site: &mut Site) {
         let term = self.raft_log.raft.term();
         if self.diverged_in.replace(term) != Some(term) {
@@ -327,8 +328,8 @@ impl GroupMember {
             .member_id
             .filter(|_| status.is_leading && status.era == self.raft_log.era && status.term < self.raft_log.raft.term())
         {
-            // Without this, a removed member whose term is higher, because it once stood for election, would never
-            // believe its dismissal.
+            // Tell the leader of this member's higher term. Otherwise a removed member that once stood for election
+            // would ignore that leader for ever, and never learn of its removal.
             self.raft_log
                 .act(site, |raft, _, out| raft.on_older_leader(leader, out));
         }

@@ -1,8 +1,8 @@
 //! One group of a consistent bucket at this node: its clients' calls, and the node's member of it if it has one. The
-//! ring decides whether the node becomes a member. It remains one until the leader dismisses it. A *call* asks a group
-//! to run a *job*, a batch of commands. A group is *founded* on its first call: the cluster group commits a
-//! *descriptor* that names its first voters and its *era*, which tells this founding from later ones. A *turn* is the
-//! node's work from one `Input::Tick` to the next.
+//! ring (the cluster's assignment of replicas) decides whether the node becomes a member. It remains one until the
+//! leader dismisses it. A *call* asks a group to run a *job*, a batch of commands. A group is *founded* on its first
+//! call: the cluster group commits a *descriptor* that names its first voters and its *era*, which tells this founding
+//! from later ones. A *turn* is the node's work from one `Input::Tick` to the next.
 
 pub(super) mod index_entry;
 pub(super) mod member;
@@ -69,9 +69,9 @@ pub(crate) struct BucketGroup {
     pub held: Held,
     /// What the index of all groups knows of this one.
     pub indexed: IndexEntry,
-    /// The group is in the node's queue for the backlog budget.
+    /// The group is in the node's queue of groups that wait for memory for unapplied entries (the backlog budget).
     pub is_starved: bool,
-    /// When the group last had a call, or another reason not to be quiescent.
+    /// When the group last had a call, or another reason not to be quiescent (idle, with its heartbeats stopped).
     pub used_at: Time,
     /// The group was quiescent after the last event.
     pub was_quiescent: bool,
@@ -231,7 +231,8 @@ impl BucketGroup {
         let now = site.now.time;
         self.resume_if_used(site);
         if site.out_of_service {
-            // The member could not make its promises durable. To the others it is down until it is restarted.
+            // The store has failed, so the member could make neither votes nor entries durable. To the others it is
+            // down until the node is restarted.
             (self.member, self.removal) = (None, None);
         }
         match &mut self.member {
@@ -264,8 +265,8 @@ impl BucketGroup {
         };
     }
 
-    /// Passes the calls of this turn to the leader together, so that their jobs share the misses of the processor's
-    /// cache.
+    /// Passes the calls of this turn to the leader together, so that their records can be prefetched into the
+    /// processor's cache at once.
     pub(crate) fn pass_calls_on(&mut self, site: &mut Site) {
         if site.now.time >= self.check_at {
             self.check(site);
@@ -291,7 +292,8 @@ impl BucketGroup {
     /// Ends the node's turn: sends what was batched, and acts on timers.
     pub(crate) fn end_turn(&mut self, site: &mut Site) {
         if let Some(member) = &mut self.member {
-            // This comes first, so that the batch which the next entry's head announces is left for the next tick.
+            // Committed entries are applied before the next one is proposed. Writing that entry schedules a further
+            // batch to apply, which must be left for the next tick.
             member.raft_log.apply_announced(site);
             if let Some(service) = &mut member.service {
                 service.end_turn(&mut member.raft_log, site);

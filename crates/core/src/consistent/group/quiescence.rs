@@ -17,10 +17,10 @@ use crate::site::Site;
 
 /// A group is idle after so many milliseconds without a call.
 const IDLE_MS: u64 = 2_000;
-/// The leader of a quiescent group sweeps this often, in milliseconds.
+/// The leader of a quiescent group looks for expired keys this often, in milliseconds.
 const SWEEP_MS: u64 = 1_000;
 /// A member resumes by itself after this many milliseconds. By then its leader should have appended an entry to save
-/// the group's time.
+/// the group's time, the clock by which its keys expire.
 const QUIESCENT_MS_MAX: u64 = QUIESCENT_NOTE_TIME_MS * 3 / 2;
 
 impl BucketGroup {
@@ -90,7 +90,7 @@ impl BucketGroup {
         let Some(member) = &self.member else { return false };
         let (raft_log, now) = (&member.raft_log, site.now.time);
         let has_no_locks = (member.service.as_ref()).is_some_and(|service| service.database.lock_count() == 0);
-        // Members report their fitness with their answers to heartbeats.
+        // Members say in their answers to heartbeats whether they are fit to lead, so the leader awaits two rounds.
         let has_heard_all =
             now >= raft_log.resumed_at.plus_ms(2 * HEARTBEAT_MS) && !member.leadership_transfer.is_in_doubt();
         if !(has_no_locks && has_heard_all && raft_log.is_fit && self.may_quiesce(site)) {

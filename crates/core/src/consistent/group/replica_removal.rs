@@ -1,6 +1,6 @@
 //! Replica removal: deletes this node's replica of a group, first the log and then the records. A marker stays on disk
 //! in place of the log's *head* (its hard state) until the last record is gone, so the removal resumes after a restart.
-//! It goes at the pace of partition moves.
+//! Deletion goes page by page, and is throttled to the rate (*pace*) of partition moves.
 
 use bytes::Bytes;
 use torc_txn::CopyProgress;

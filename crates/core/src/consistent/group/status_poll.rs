@@ -107,8 +107,8 @@ impl StatusPoll {
 
     /// The command that founds the group, once the replicas have member ids: all of them, or a majority if `is_late`.
     ///
-    /// The child of a split waits for all replicas: its keys survive the loss of a node now, and would not with only
-    /// two voters.
+    /// A new group that takes over keys in a split waits for all replicas: in their old group those keys survive the
+    /// loss of a node, and with only two voters they would not.
     pub(crate) fn founding(&self, group: GroupId, is_late: bool, site: &Site) -> Option<cluster::Command> {
         let mut replicas = part_of(group, site)?.replicas.clone();
         replicas.retain(|node| *node == site.id || site.peers.is_known(*node));
@@ -159,7 +159,8 @@ impl StatusPoll {
             .iter()
             .max_by_key(|(_, status)| status.last)
             .ok_or(NoRescue::NotNeeded)?;
-        // A replica that is behind the start of the longest log has missed more than a damaged one has lost.
+        // A recent replica with damaged records is preferred to an intact one that is behind the start of the longest
+        // log: the latter has missed more than the former has lost.
         let is_recent = |status: &Status| status.last.index >= longest.trimmed;
         let worth = |status: &Status| {
             let has_records = status.last.index > 0 && !status.is_refilling;

@@ -1,8 +1,8 @@
 //! Wakes blocked jobs, which the leader has parked: those that wait for an element (such as BLPOP), or for a lock. A
 //! *call* asks a group to run a *job*, a batch of commands.
 //!
-//! A job that adds elements raises a *signal*, a name for what it has added to. The jobs that wait for that signal run
-//! before any other, the longest wait first.
+//! A job that adds elements raises a *signal*, the type and key of the collection that it has added to. The jobs that
+//! wait for that signal run before any other, the longest wait first.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,7 +17,8 @@ use crate::consistent::leader::queued_call::{QueuedCall, Rank, weight};
 /// to the others.
 const USUAL_WAITER_BYTES_MAX: usize = 4 << 10;
 
-/// Time for a woken client to retry with enough reply budget for a long element, in milliseconds.
+/// How long a signal is postponed, in milliseconds, when an element was too long for the woken call's limit on reply
+/// bytes. In that time its client can retry with a higher limit.
 const FETCH_MS: u64 = 20;
 
 /// A parked call.
@@ -121,7 +122,7 @@ impl BlockedJobs {
         self.signals.pop_front_if(|(signal, _)| Kind::is_taken_once(signal));
     }
 
-    /// Postpones a signal whose element exceeded the reply budget of the call that it woke. The same would happen to
+    /// Postpones a signal whose element was too long for the reply of the call that it woke. The same would happen to
     /// the other waiters, which should not all retry for it.
     pub(crate) fn on_no_room(&mut self, queued: &QueuedCall, now: Time) {
         if let Some((signal, _)) = self

@@ -1,6 +1,6 @@
-//! Decides when a group is short of disk space. Its leader then drops the change feed and the tables' streams, at all
-//! replicas and for good. That is too drastic for one full disk, where the leader can hand over and the others go on
-//! without it. So a shortage means that no majority has room.
+//! Decides when a group is short of disk space. Its leader then drops the change feed and the streams of DynamoDB
+//! tables, at all replicas and for good. That is too drastic for one full disk, where the leader can hand over and the
+//! others go on without it. So a shortage means that no majority has room.
 
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -30,6 +30,7 @@ impl DiskShortage {
         self.since = is_short.then(|| self.since.unwrap_or(site.now.time));
     }
 
+    /// True once the shortage has lasted long enough to count.
     pub(crate) fn has_lasted(&self, now: Time) -> bool {
         self.since.is_some_and(|since| since.plus_ms(LASTING_MS) <= now) || active(Mutant::OneFullDiskDropsFeed)
     }

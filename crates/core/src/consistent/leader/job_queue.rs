@@ -126,7 +126,8 @@ impl Queue {
         self.open.get(&queued.call) == Some(&queued.rank)
     }
 
-    /// Parks a blocking call that has found no element, until one of these signals is raised or its wait ends.
+    /// Parks a blocking call (such as `BLPOP`) that has found no data, until its wait ends or one of these signals is
+    /// raised. A signal names what the call waits for, such as a key.
     pub(crate) fn wait(&mut self, mut queued: QueuedCall, signals: Vec<Bytes>, share: &Share) {
         if std::mem::take(&mut queued.is_woken) {
             self.blocked.on_woken_in_vain();
@@ -184,7 +185,7 @@ impl Queue {
         }
     }
 
-    /// The next jobs that have not run yet, each with the count of its arrival.
+    /// The next jobs that have not run yet, each with its arrival number.
     pub(crate) fn upcoming(&self) -> impl Iterator<Item = (u64, &Job)> {
         self.ready.iter().map(|queued| (queued.rank.arrival, &queued.job))
     }

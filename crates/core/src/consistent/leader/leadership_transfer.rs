@@ -16,8 +16,8 @@ use crate::site::Site;
 const STEADY_MS: u64 = 10_000;
 /// A failed transfer blocks writes for a while, so it is not retried for this many milliseconds.
 const RETRY_MS: u64 = 60_000;
-/// A disk that takes this many milliseconds for an entry is nearly slow itself. Such nodes would pass leadership back
-/// and forth.
+/// A disk that takes this many milliseconds for an entry is nearly slow itself. A slow leader does not hand over to
+/// such a member, or the two would pass leadership back and forth.
 const NEARLY_SLOW_MS: u64 = 250;
 
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ pub(crate) struct LeadershipTransfer {
     fit: BTreeMap<NodeId, Time>,
     /// The term in which this leader last tried a transfer for balance.
     tried_in_term: u64,
-    /// When it may try again, if that term has not ended.
+    /// When the leader may try another transfer for balance within that term.
     retry_at: Time,
     /// The node is about to stop: any successor is better than none.
     pub is_leaving: bool,

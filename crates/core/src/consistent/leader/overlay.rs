@@ -8,8 +8,8 @@ use torc_txn::{Name, Page, Range};
 
 use crate::consistent::records;
 
-/// A name, preceded by its first eight bytes as a number. The order is that of the names. Those bytes hold a hash, so a
-/// search mostly compares numbers.
+/// A record's name (its key in the state machine), preceded by its first eight bytes as a number. The order is that of
+/// the names. Those bytes hold a hash, so a search mostly compares numbers.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Ranked(u64, Name);
 
@@ -76,8 +76,8 @@ impl Overlay {
         }
     }
 
-    /// Drops the writes of entries up to `stored`. The store must show them all, and no older read of the store may be
-    /// open.
+    /// Drops the writes of entries up to `stored`. The store must have applied them all, and no read of the store that
+    /// began before that may still be pending.
     pub(crate) fn forget(&mut self, stored: u64) {
         if stored > self.forgotten {
             self.forgotten = stored;

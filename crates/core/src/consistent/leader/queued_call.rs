@@ -8,7 +8,8 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 
-/// The memory that a job takes beyond its bytes, and that each signal takes for which it waits.
+/// The memory that a job takes beyond its bytes. A blocked job takes as much again for each *signal* (a key or lock
+/// whose change wakes it) that it waits for.
 const OVERHEAD_BYTES: usize = 256;
 
 /// A call at the leader.
@@ -17,7 +18,7 @@ pub(crate) struct QueuedCall {
     pub from: NodeId,
     pub call: CallId,
     pub job: Job,
-    /// A blocking job waits for an element until then.
+    /// A blocking job, such as `BLPOP`, waits for data until then.
     pub wait_ends: Time,
     /// The caller has given up by then, so the job must not begin later.
     pub(super) deadline: Time,
@@ -26,7 +27,9 @@ pub(crate) struct QueuedCall {
     pub(super) ready_bytes: usize,
     /// The call was woken by the signal at the front of `BlockedJobs::signals`.
     pub(super) is_woken: bool,
+    /// Whether the client blocks until there is data, and whether the job has waited for that already.
     pub(super) blocking: Blocking,
+    /// Since when the client has waited, by the wall clock.
     pub(super) since_wall_ms: u64,
 }
 

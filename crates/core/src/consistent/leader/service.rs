@@ -39,7 +39,8 @@ const ROUNDS_MAX: usize = 2;
 const LOOK_AHEAD: usize = 64;
 /// Balancing does not restart a job at another leader once it has run for this many milliseconds.
 const LONG_JOB_MS: u64 = 100;
-/// While the log is long ([`Share::is_long`]), its entries are so far apart, in milliseconds.
+/// While the log has too many entries ([`Share::is_long`]), new ones are proposed at least this many milliseconds
+/// apart, so that each holds more commands.
 const LONG_LOG_GAP_MS: u64 = 10;
 /// When writers outrun the expiry sweep, it does extra pieces of work before their next job. No further piece begins
 /// once they have held up the next job for this many milliseconds.
@@ -49,6 +50,7 @@ const OWED_MS_MAX: u64 = 20;
 #[derive(Debug, Default)]
 pub(crate) struct Round {
     pub answers: Vec<(NodeId, CallId, Answer)>,
+    /// The Pub/Sub messages that the jobs have published, each after its channel.
     pub published: Vec<(Bytes, Bytes)>,
     /// See [`Done::jobs`].
     pub jobs: Vec<Job>,
@@ -76,9 +78,10 @@ struct Running {
     state: State,
     /// The records that the job will probably read, and that have not been prefetched yet.
     ahead: Vec<RecordKey>,
-    /// The store has been told which records are ahead.
+    /// The store has been asked to prefetch the records in `ahead`.
     has_told: bool,
-    /// The job may prepare or end a wide lock, for which a transfer of leadership waits.
+    /// The job may prepare or end a transaction with a wide lock (on a range of slots), for which a transfer of
+    /// leadership waits.
     may_end_wide_lock: bool,
 }
 
@@ -101,11 +104,12 @@ pub(crate) struct Service {
     /// The nodes whose calls this service has taken.
     pub callers: BTreeSet<NodeId>,
     pub disk_shortage: DiskShortage,
-    /// In a split bucket: the index of this term's first round at which the group had its slots. A member that has the
-    /// log up to there knows of them.
+    /// In a split bucket: the log index of this term's first round in which the group owned its slots (its share of the
+    /// keys). A member that has the log up to there knows that the group owns them.
     pub filled_at: Option<u64>,
     bucket: BucketId,
-    /// The store must show this entry before any job runs: earlier terms may have committed all up to it.
+    /// The log's last entry when this service began. No job runs before the store has applied it, since earlier terms
+    /// may have committed all entries up to it.
     first: u64,
     pub database: Database,
     overlay: Overlay,
@@ -114,7 +118,7 @@ pub(crate) struct Service {
     steps_left: usize,
     /// The sweep has done a piece of work since clients were last answered.
     has_swept: bool,
-    /// See [`OWED_MS_MAX`].
+    /// Until when the sweep may do extra work ahead of the next job; see [`OWED_MS_MAX`].
     owed_until: Time,
     /// The arrival number of the last queued job whose first record was loaded into the store's cache.
     looked_ahead: u64,
@@ -122,7 +126,7 @@ pub(crate) struct Service {
     prefetched: u64,
     /// The round to which jobs are being added.
     gathering: Round,
-    /// Provisional answers, which leave without waiting for an entry or a heartbeat: their callers check them later.
+    /// Provisional answers, which are sent without waiting for an entry or a heartbeat: their callers check them later.
     provisional: Round,
     /// Closed rounds that wait for their entry or heartbeat, oldest first.
     rounds: VecDeque<Round>,
@@ -326,7 +330,7 @@ impl Service {
             return None;
         }
         let now = site.now.time;
-        // The expiry sweep does one piece of work in each round, the pieces that writers owe it, and more while no
+        // The expiry sweep does one piece of work in each round, extra pieces when writers outrun it, and more while no
         // client waits.
         let queued = if !self.may_write(raft_log) {
             Some(self.queue.pop_read(now)?)
@@ -381,7 +385,8 @@ impl Service {
         records::key_of(self.bucket, &self.database.name_of(key))
     }
 
-    /// A record that the overlay lacks has no commit under way, so the store may show it at once.
+    /// Reads a record from the overlay (the writes that the store does not show yet), else from the store. A record
+    /// that the overlay lacks has no commit under way, so the store's cached copy is current.
     fn get(&self, name: Bytes, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
         if let Some(record) = self.overlay.get(&name) {
             return State::Ready(Given::Record(record));
@@ -426,7 +431,8 @@ impl Service {
             (State::Getting(..) | State::Ready(_), _) => None,
         };
         if given.is_none() {
-            // If the record is damaged and others have it, this term ends before the error is reported.
+            // If the record is damaged and other members have it, this leader's term ends before the client sees the
+            // error.
             self.database.abort(Error::Unreadable);
         }
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
@@ -458,7 +464,8 @@ impl Service {
             Ending::Answered(replies) => Answer::Done(replies),
             Ending::TimedOut(replies) => Answer::TimedOut(replies),
             Ending::Waits(signals) => return self.queue.wait(queued, signals, share),
-            // The call was cancelled while its job waited for the store, before the job claimed its keys.
+            // The call was cancelled while its job waited for the store. The job has claimed its keys since, so the
+            // state machine must be told of the cancellation again.
             Ending::Blocked(_) if !self.queue.is_open(&queued) => {
                 self.is_sweep_due |= self.database.on_cancelled(queued.call);
                 return;
@@ -551,7 +558,7 @@ impl Service {
         }
     }
 
-    /// The next round whose answers may leave.
+    /// The next round whose answers may be sent.
     pub(crate) fn take_round(&mut self, raft_log: &RaftLog) -> Option<Round> {
         let is_over = |round: &mut Round| round.is_over(raft_log, &self.read_index);
         let round = if self.provisional.answers.is_empty() {

@@ -38,7 +38,7 @@ pub(crate) enum BackgroundTask {
     Recovery(GroupId, RecoveryAction),
     /// Splits the first group, the parent, and fills the second, the child.
     Split(GroupId, GroupId),
-    /// Looks for the slot at which to split the group.
+    /// Looks for the slot (class of keys, by hash) at which to split the group.
     Measure(GroupId),
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct CoordinatorTasks {
     running: BTreeMap<u64, Running>,
     last_id: u64,
     schedule: BTreeSet<(Time, u64)>,
-    /// The task of each request that may wait, so that it can be abandoned.
+    /// The task of each blocking request (such as `BLPOP`), to be cancelled if its client goes away.
     blocking: BTreeMap<RequestId, u64>,
     background: BTreeSet<BackgroundTask>,
     /// The memory that all running tasks hold together.
@@ -90,8 +90,9 @@ impl CoordinatorTasks {
         self.background.contains(background)
     }
 
-    /// Sets the pace of a split or a measurement. They share equally the rate that the clients leave. An operator's
-    /// ceiling does not apply, since it could keep one from ever ending.
+    /// Sets the rate at which a `Split` or `Measure` task reads records. All such tasks share equally the background
+    /// rate that clients' load leaves free. An operator's limit on transfers does not apply, since it could keep a task
+    /// from ever ending.
     fn set_pace(&mut self, id: u64, site: &Site) {
         let is_paced = |background: &BackgroundTask| {
             !matches!(background, BackgroundTask::Recovery(..)) && !active(Mutant::SplitUnpaced)
@@ -173,7 +174,8 @@ impl CoordinatorTasks {
         self.answer(id, Outcome::Failed(Failure { cause, certainty }), site);
     }
 
-    /// The client of a blocking request has gone. If its job may have taken an element, the element is still delivered.
+    /// The client of a blocking request has gone. If its job may have popped an element already, the result is still
+    /// delivered.
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) {
         let Some(&id) = self.blocking.get(&request) else { return };
         if let Some(running) = self.running.get_mut(&id) {

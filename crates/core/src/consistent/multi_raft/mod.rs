@@ -58,7 +58,8 @@ pub struct Groups {
     held: Held,
     /// How many logs the node had at the end of its last turn.
     logs: u64,
-    /// Groups that wait for others to free some of the backlog budget, the longest wait first.
+    /// Groups that wait for others to free some of the backlog budget (the memory for unapplied entries), the longest
+    /// wait first.
     starved: VecDeque<GroupId>,
     /// The starved group that is being resumed now.
     served: Option<GroupId>,
@@ -322,8 +323,8 @@ impl Groups {
 
     /// Gives members new Raft ids, because this disk was restored from an older copy and may have forgotten votes: a
     /// peer remembers boots up to number `seen` that the disk does not know. A member id that was drawn after those
-    /// boots has forgotten nothing and is kept. Otherwise a peer with outdated knowledge could invalidate the member
-    /// ids of a majority.
+    /// boots has forgotten nothing and is kept. Otherwise a peer with outdated knowledge could make a majority give up
+    /// their ids, and so their votes.
     pub fn forget(&mut self, seen: u64, site: &mut Site) {
         self.with_each(site, |group, site| {
             let is_doubtful = |member: &mut GroupMember| {
@@ -393,7 +394,8 @@ impl Groups {
         self.index.calls() + self.router.len() + self.tasks.len()
     }
 
-    /// How many calls in flight belong to coordinator tasks, or to nobody. This visits every call.
+    /// How many calls in flight belong to coordinator tasks, or have nobody who awaits the answer. This visits every
+    /// call.
     pub(crate) fn calls_without_client(&self) -> usize {
         self.groups.values().map(|group| group.calls.without_client()).sum()
     }

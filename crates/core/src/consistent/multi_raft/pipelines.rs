@@ -1,6 +1,6 @@
-//! Runs the parts of a pipeline that was divided by group, side by side. The client gets their outcomes together, when
-//! the last has ended. Until then it must send nothing more: each part is resent and redirected on its own, so a later
-//! command could overtake it.
+//! Runs a client's pipelined commands in parallel, after they were divided into one *part* for each Raft group. The
+//! client gets their outcomes together, when the last has ended. Until then the client's connection must send nothing
+//! more: each part is resent and redirected on its own, so a later command could overtake it.
 
 use std::collections::BTreeMap;
 

@@ -27,6 +27,7 @@ const REPORT_MS: u64 = 500;
 #[derive(Debug, Default)]
 pub(super) struct Reports {
     sent_at: Option<Time>,
+    /// Detects that this process was paused, after which the reports that it receives may be old.
     stalls: Stalls,
 }
 

@@ -236,7 +236,7 @@ impl Groups {
         // Measuring reads all of the group's records, which is wasted if the cluster group would refuse the split.
         let may_split = !is_restored && cluster.has_room_for_split(bucket);
         if (bytes > bytes_max || has_few) && may_split && !self.tasks.is_doing(&BackgroundTask::Measure(id)) {
-            // The operator goes on being told the last reason while the group is measured again.
+            // While the group is measured again, its status keeps showing the last reason why it was not split.
             let why = self.splits.measured.get(&id).and_then(|last| last.why);
             let measurement = Measurement {
                 at: now,
@@ -264,7 +264,7 @@ fn is_at_all_replicas(index: u64, raft_log: &RaftLog, site: &Site) -> bool {
 }
 
 /// Removes from a recovery action the groups that a rescue of the cluster group has lost, since they will never answer.
-/// A transaction whose primary participant is lost is aborted.
+/// A transaction whose primary participant (the group that records its outcome) is lost is aborted.
 fn without_lost_groups(action: RecoveryAction, cluster: &Cluster) -> RecoveryAction {
     match action {
         RecoveryAction::QueryOutcome { txn, primary } if cluster.has_lost(GroupId(primary)) => {

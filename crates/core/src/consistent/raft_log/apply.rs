@@ -24,7 +24,8 @@ impl RaftLog {
                 let _ = records::read_entry(data, |name, value| changes.push((records::front_of(name), name, value)));
             }
         }
-        // Only the last value of each name is stored. A name's first bytes are a hash, and compare faster as a number.
+        // Only the last value of each name (a record's key) is stored. A name's first bytes are a hash, and compare
+        // faster as a number.
         changes.reverse();
         changes.sort_by_key(|&(front, name, _)| (front, name));
         changes.dedup_by_key(|&mut (front, name, _)| (front, name));

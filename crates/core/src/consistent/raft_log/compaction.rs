@@ -37,7 +37,7 @@ impl RaftLog {
         (is_overlong || !self.share.for_entries().admits(held.unstored)) && !active(Mutant::IgnoresBackpressure)
     }
 
-    /// True if a follower has turned entries down because of what other groups hold.
+    /// True if this follower has refused entries because other groups use up the memory budget.
     pub(crate) fn is_starved(&self) -> bool {
         let (budget, unstored) = (self.share.for_entries(), self.held().unstored);
         self.reported_over_budget && budget.is_little(unstored) && budget.is_full(unstored)
@@ -57,13 +57,13 @@ impl RaftLog {
     }
 
     /// Drops stored entries, except those that a member lacks. The disk keeps fewer of those than memory does, because
-    /// the store rewrites them with each of its segments. Entries that a snapshot transfer needs stay however large
-    /// they are, but only on disk.
+    /// the store rewrites them for each segment of its write-ahead log. Entries that a snapshot transfer needs stay
+    /// however large they are, but only on disk.
     pub(super) fn trim(&mut self) {
         self.raft.on_held(self.raft.held());
         let mut shared = self.raft.shared().unwrap_or(self.shared).max(self.unreadable);
         if self.share.is_long(self.raft.unloaded_bytes()) {
-            // Writes are not held up for a member that merely lags.
+            // Unloaded entries slow down writes, so they are not kept for a member that merely lags.
             shared = shared.max(self.raft.unloaded());
         }
         let stored = if active(Mutant::TrimsUnstored) {

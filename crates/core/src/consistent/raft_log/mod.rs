@@ -40,8 +40,8 @@ const VERSION: u8 = 2;
 /// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
 /// write is stored once.
 const GATHER_MS: u64 = 10;
-/// Committed entries that have waited this many milliseconds get a write of the head for themselves. Usually they share
-/// the sync of a later entry before that.
+/// Committed entries that have waited this many milliseconds are announced by a separate write of the head. Usually the
+/// head that is written with a later entry announces them sooner, at no extra sync.
 const APPLY_MS: u64 = 50;
 /// An upper bound on the group's time, in milliseconds, which no real group reaches.
 const TIME_MS_MAX: u64 = 1 << 48;
@@ -114,7 +114,7 @@ pub(crate) struct RaftLog {
     /// Member id and era are durable. Until then the member sends nothing.
     is_member: bool,
     clock: GroupClock,
-    /// See [`Header::shared`].
+    /// Every member has the log up to here, as the leader last reported in [`Header::shared`].
     shared: u64,
     awaited: FastMap<Token, Awaited>,
     /// The store commits in flight, in order: each one's token until it is answered, and the last entry that it
@@ -194,18 +194,19 @@ impl RaftLog {
         })
     }
 
-    /// Founds the group under a descriptor that names this member id. The log continues with an entry that names the
-    /// descriptor's voters.
+    /// Begins the era of a founding whose first `voters` include this member. The log continues with an entry that
+    /// names those voters.
     pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
         let (term, vote) = (self.head.ballot.term + 1, None);
-        // A rescue takes the records as they are: there are no others.
+        // A rescue (a founding after the loss of a majority) accepts this member's records even if some are lacking,
+        // since no other copy is left.
         (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
         let content = Content::Voters(voters);
         self.restart_raft(&[Entry { term, content }], site);
     }
 
     /// Takes a new member id, because the disk may have forgotten a vote or an entry. Log and records stay, and the new
-    /// id has promised nothing.
+    /// id has neither voted nor acknowledged anything.
     pub(crate) fn change_member_id(&mut self, site: &mut Site) {
         (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
         self.restart_raft(&[], site);
@@ -298,8 +299,8 @@ impl RaftLog {
         self.raft.on_backpressure(from, header.is_full);
         self.raft.on(site.now.time, message, &mut effects);
         if self.raft.leader() == Some(from) && self.raft.term() == term {
-            // The group's time may always go back. It jumps forward only once this log ends in the leader's term: only
-            // then does the leader know all ttls in this log.
+            // A follower may always set its copy of the group's time back to the leader's. It sets it forward only once
+            // this log ends in the leader's term: only then does the leader know all ttls in this log.
             let is_level = self.raft.last().term == term;
             let latest = if is_level {
                 TIME_MS_MAX

@@ -8,8 +8,8 @@ use crate::base::time::Time;
 use crate::consistent::raft_log::{Awaited, RaftLog};
 use crate::site::Site;
 
-/// An idle leader appends an entry this often, in milliseconds. With it each member persists the group's time, and one
-/// that has missed it can't be elected with an older time.
+/// An idle leader appends an entry this often, in milliseconds. Each member persists the group's time with the entry. A
+/// member that has missed the entry, and so has an older time, can't be elected.
 const NOTE_TIME_MS: u64 = 10_000;
 /// The interval of those entries in a quiescent group (one that has stopped its heartbeats), in milliseconds. In
 /// between, each member saves the time by itself, and the group resumes if a member goes away.

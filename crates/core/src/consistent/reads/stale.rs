@@ -46,6 +46,7 @@ pub(crate) struct StaleReader {
     serves_until: Time,
     /// A commit index of the leader that the records have yet to reach, and what `serves_until` becomes once they have.
     goal: Option<(u64, Time)>,
+    /// Detects that this process was paused, after which the leader's messages may be old.
     stalls: Stalls,
     /// The state machine, with the last entry that was stored when it was opened. It caches the bucket's root record
     /// (its bookkeeping), so it is reopened after any further entry.
@@ -80,8 +81,8 @@ impl StaleReader {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX - ELECTION_TIMEOUT_MS), now);
     }
 
-    /// Extends the time for stale reads: this member is quiescent, and so was its leader at `at`. Their logs were
-    /// equal, and fully applied.
+    /// Extends the time for stale reads: this member is quiescent (idle, without heartbeats), and so was its leader at
+    /// `at`. Their logs were equal, and fully applied.
     pub(crate) fn on_quiescent(&mut self, at: Time) {
         self.serves_until = self.serves_until.max(at.plus_ms(STALE_MS_MAX));
     }
@@ -114,7 +115,8 @@ impl StaleReader {
     ) {
         self.stalls.note_awake(site.now.time);
         if raft_log.raft.is_quiescent() {
-            // A leader that resumes sends heartbeats before it knows whether it still has a majority.
+            // The group is idle, without heartbeats. Its leader resumes them before it knows whether it still has a
+            // majority, so the first ones are distrusted, as after a stall of this process.
             self.stalls.begin();
         }
         if let Some((_, until)) = self.goal.take_if(|(index, _)| *index <= raft_log.stored()) {

@@ -1,5 +1,5 @@
-//! Notices that the process has stood still. Afterwards messages may have waited in the sockets, and a leader may be
-//! deposed without knowing it, so for a while they prove nothing about the present.
+//! Detects that this process was paused (a *stall*). Afterwards messages may have waited in the sockets, and a leader
+//! may be deposed without knowing it, so for a while a leader's messages don't prove that a follower is up to date.
 
 use crate::base::time::Time;
 use crate::raft::{ELECTION_TIMEOUT_MS, HEARTBEAT_MS};
@@ -36,6 +36,7 @@ impl Stalls {
         self.awake_at = Time(0);
     }
 
+    /// True while messages must be distrusted after a stall.
     pub(crate) fn is_in_doubt(&self, now: Time) -> bool {
         now < self.doubts_until
     }

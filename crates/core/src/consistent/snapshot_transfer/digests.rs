@@ -1,5 +1,5 @@
 //! Shortens the pages of a snapshot transfer. A member that has missed many entries mostly still has the records. It
-//! sends a digest of each with its pull, and the answer leaves out those that are equal.
+//! sends a digest of each with its *pull* (its request for a page), and the answer leaves out those that are equal.
 
 use std::collections::BTreeMap;
 

@@ -36,8 +36,8 @@ const LOST_MS: u64 = 2_000;
 const RETRY_MS: u64 = 100;
 /// The pause while the pages of other groups take all the memory that there is for pages, in milliseconds.
 const OVER_BUDGET_MS: u64 = 20;
-/// The source delays a pull by at most this many milliseconds to keep its pace, since the pulling member applies no
-/// entries meanwhile.
+/// The source delays a pull by at most this many milliseconds to keep its *pace* (its rate limit for transfers), since
+/// the pulling member applies no entries meanwhile.
 const PULL_WAIT_MS_MAX: u64 = 250;
 /// For pacing, the bytes of records that were only compared, not sent, are divided by this.
 const EQUAL_SHARE: u64 = 8;
@@ -345,8 +345,8 @@ impl SnapshotTransfer {
             Some(mut page) => {
                 let sent = page.records.len();
                 page.records.extend(digests::known(std::mem::take(own), bits));
-                // The member's own records follow those that were sent, but the estimate of progress must see the root
-                // record before any key.
+                // The member's own records follow those that were sent, so they are sorted: the estimate of progress
+                // must see the root record (the bucket's bookkeeping) before any key.
                 let mut in_order = Vec::from_iter(&page.records);
                 in_order.sort_by_key(|(name, _)| name);
                 (in_order.into_iter()).for_each(|(name, record)| self.progress.pass(name, record));
@@ -373,7 +373,8 @@ impl SnapshotTransfer {
             let ServedPull {
                 pull, digests, reading, ..
             } = served;
-            // Damaged records of the only replica are lost. The rest must still be replicated.
+            // A page with damaged records is refused, unless this is the only replica: then those are lost anyway, and
+            // the rest must still be replicated.
             let is_given = |page: &ScanPage| page.damaged.is_empty() || !raft_log.has_others();
             let page = records::checked_page_in(reply, site).filter(is_given);
             page.iter()
@@ -423,9 +424,9 @@ impl SnapshotTransfer {
     }
 }
 
-/// Counts a served page against this node's pace. All groups share the rate that the node's clients leave; an
-/// operator's ceiling applies only at the member that pulls. No pull waits longer than [`PULL_WAIT_MS_MAX`], so each
-/// group gets a page in that time, even beyond the rate.
+/// Counts a served page against this node's pace. All groups share the background rate that clients' load leaves free;
+/// an operator's limit on transfers applies only at the member that pulls. No pull waits longer than
+/// [`PULL_WAIT_MS_MAX`], so each group gets a page in that time, even beyond the rate.
 fn pay_for_serving(bytes: u64, began_at: Time, site: &mut Site) {
     let pause_us = microseconds_at(site.background.transfers.share(), bytes);
     let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
@@ -439,9 +440,9 @@ fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
         .sum()
 }
 
-/// How many records the next page has: normally as many as the clients can bear. But each page waits behind the
-/// clients' entries, so enough writers would outrun the transfer. A page therefore has at least twice as many records
-/// as were applied since the last page, if that was recent.
+/// How many records the next page has: normally as many as the pace allows. But each page waits behind the clients'
+/// entries, so enough writers would outrun the transfer. A page therefore has at least twice as many records as were
+/// applied since the last page, if that was recent.
 fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &Site) -> u32 {
     let last = last_read.replace((site.now.time, raft_log.applied_records));
     let recent = last.filter(|(at, _)| site.now.time <= at.plus_ms(2 * LOST_MS));
