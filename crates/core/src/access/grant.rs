@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// As long as the name of a bucket.
+/// The longest bucket name in a grant, which is the longest that a bucket can have.
 const BUCKET_BYTES_MAX: usize = 64;
 /// To users, the DynamoDB table `Orders` is the bucket `ddb.Orders`.
 pub const TABLE_PREFIX: &str = "ddb.";
@@ -71,7 +71,8 @@ impl Names {
         }
     }
 
-    /// The names that begin with `prefix`, with that stripped: the rest of the name, and whether it is a prefix itself.
+    /// Narrows these names to those that begin with `prefix`. Returns the text after `prefix`, and whether that text is
+    /// itself a prefix; `None` if no name begins so.
     pub(super) fn below(&self, prefix: &str) -> Option<(&str, bool)> {
         let rest = self.text.strip_prefix(prefix);
         let rest = rest.or_else(|| self.include(prefix.as_bytes()).then_some(""));

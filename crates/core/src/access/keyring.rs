@@ -19,7 +19,7 @@ pub struct Identity {
     pub rights: Rights,
 }
 
-/// What a client has shown.
+/// The credential with which a client has authenticated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Credential {
     None,
@@ -42,7 +42,7 @@ impl Identity {
         }
     }
 
-    /// A caller at the admin socket, whose uid the shell has checked.
+    /// A caller at the admin socket, whose uid the server's IO layer has checked.
     #[must_use]
     pub fn account(uid: u32) -> Self {
         Self {
@@ -93,7 +93,7 @@ impl Keyring {
         Self { keys, signers }
     }
 
-    /// Lets one of this node's passwords sign, under the access key id `default`.
+    /// Lets one of this node's passwords sign SigV4 requests, under the access key id `default`.
     pub fn let_sign(&mut self, hash: KeyHash, password: Secret) {
         if let Some(identity) = self.keys.get(&hash) {
             let signers = self.signers.entry(DEFAULT_USER.into()).or_default();
@@ -120,7 +120,7 @@ impl Keyring {
     }
 
     /// What becomes of a connection that authenticated earlier. `None`: its key or one of its grants was revoked, and
-    /// it must be closed, since it may wait or listen under that grant.
+    /// it must be closed, since it may be blocked or subscribed under that grant.
     #[must_use]
     pub fn renew<'a>(&'a self, old: &'a Identity) -> Option<&'a Identity> {
         let (Credential::Key(_, hash) | Credential::Password(hash)) = old.credential else {

@@ -126,7 +126,7 @@ pub fn is_sentinel_channel(channel: &[u8]) -> bool {
 }
 
 impl Rights {
-    /// True if lists may show a bucket: the client may read it, or watches the cluster.
+    /// True if lists may show a bucket: the client may read it, or has the right to monitor the cluster.
     #[must_use]
     pub fn may_see(&self, bucket: &str) -> bool {
         allows(self, Need::Read(bucket)).is_ok() || allows(self, Need::Monitor).is_ok()

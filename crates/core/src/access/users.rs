@@ -20,7 +20,7 @@ const AUTHORITY_BYTES_MAX: usize = 8 << 10;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Access {
-    /// The entry of the metadata log that changed it last.
+    /// The index of the metadata log entry that last changed this state.
     pub(crate) revision: u64,
     /// The first authority issues certificates. A second one exists during a rotation.
     pub(crate) authorities: Vec<Authority>,
@@ -59,7 +59,7 @@ pub struct Key {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyId(pub u64);
 
-/// The SHA-256 of a key. It prints nothing: a password could be guessed against it.
+/// The SHA-256 of a key. `Debug` hides its bytes, since a password could be guessed against them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyHash(pub [u8; 32]);
 
@@ -126,7 +126,7 @@ pub enum Refusal {
 }
 
 impl Change {
-    /// True if a node without [`crate::base::features::TABLES`] could not read it.
+    /// True if a node without [`crate::base::features::TABLES`] could not decode this change.
     pub(crate) fn needs_tables(&self) -> bool {
         match self {
             Self::CreateUser(_, grants, key) => key.secret.is_some() || grants.iter().any(Grant::needs_tables),
@@ -157,7 +157,7 @@ impl Access {
         }
     }
 
-    /// The entry of the metadata log that changed it last.
+    /// The index of the metadata log entry that last changed this state.
     #[must_use]
     pub fn revision(&self) -> u64 {
         self.revision
@@ -204,7 +204,8 @@ impl Access {
         Ok(next)
     }
 
-    /// True if the state is as this change would leave it. A proposer that has missed the verdict finds out this way.
+    /// True if the state is as this change would leave it. A node that proposed the change and missed the result learns
+    /// this way that it was applied.
     #[must_use]
     pub fn shows(&self, change: &Change) -> bool {
         let has_key = |name, id| (self.users.get(name)).map(|user| user.keys.iter().any(|key| key.id == id));

@@ -1,7 +1,8 @@
 //! Applying a write to one record: a pure step from the current record to the next. Writes are *stamped* (given their
 //! dot or timestamp) here and nowhere else, on state that includes what is not yet durable, so that two puts in one
 //! batch never share a dot. A put's `base` is what a quorum read found before it. A record's `marks` remember the
-//! client request ids that it has answered, so that a retry is not applied twice.
+//! client request ids that it has answered, so that a retry is not applied twice. An *actor* is the writer named in a
+//! dot; it ends with its node's *actor epoch*.
 
 use std::sync::Arc;
 
@@ -98,7 +99,8 @@ fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site
         let is_held = |dot: Dot| merged.siblings.iter().any(|sibling| sibling.0 == dot);
         let replaced = before.siblings.iter().filter(|sibling| !is_held(sibling.0));
         fresh.extend(replaced.map(|sibling| sibling.0.actor));
-        // An entry without a growth time grew no later than now, but may be the newest of all.
+        // Pruning goes by when each context entry last grew. An entry without such a time is dated now, since it may be
+        // the newest of all.
         merged.note_growth(&merged.seen.clone(), site.now.wall);
         let dropped = merged.prune(&site.context_limits, &fresh);
         site.note_long_context(key, entries, dropped);
@@ -206,8 +208,9 @@ fn put_sibling(
     let PutKind::Siblings { context, siblings_max } = put.kind else {
         unreachable!("checked by the caller")
     };
-    // The client of a read-first put sent no context and saw nothing of what the read found. Its answer names only the
-    // put, and so does the answer to a retry, whatever came since.
+    // A read-first put (a Redis SET) replaces what its quorum read found, but its client sent no context and saw none
+    // of that. So the context in its answer covers only the put's own dot, and so does the answer to a retry, whatever
+    // came since.
     let (context, sent) = match (context, put.base.as_deref()) {
         (Some(context), _) => (context, None),
         (None, _) if active(Mutant::UnreadReplaced) => (record.seen.clone(), Some(Context::new())),
@@ -274,7 +277,8 @@ fn put_sibling(
         }
         if entries > limits.entries_max {
             let fresh = [record.grown_since(&before), replaced].concat();
-            // A fallback does not know which siblings the replicas hold: they prune what it stamped.
+            // A fallback (a stand-in for a replica that is down) does not know which siblings the replicas hold, so it
+            // leaves pruning to them.
             let dropped = match lineage {
                 Lineage::Record => record.prune(&limits, &fresh),
                 Lineage::Kept(_) => Vec::new(),

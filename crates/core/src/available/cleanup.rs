@@ -1,6 +1,6 @@
-//! Cleanup of obsolete records: those on this node's disk that other replicas have since collected, or whose partition
-//! has moved away. They are removed page by page in the background, and a *place* (one partition of one bucket) is
-//! clear once a full scan finds nothing.
+//! Cleanup of obsolete records: those on this node's restored disk that tombstone GC has since removed at the other
+//! replicas, or whose partition has moved away. They are removed page by page in the background, and a *place* (one
+//! partition of one bucket) is clear once a full scan finds nothing.
 //!
 //! ```text
 //! left ──a page: remove what it shows──▶ the next page ──at the end: was there any?──yes: look again──no: clear
@@ -26,7 +26,8 @@ use crate::site::background::{REMOVAL_PARTS, TRANSFERS_FLOOR, microseconds_at, p
 const PAGE_RECORDS_MAX: u32 = 250;
 /// Most payload bytes in a page.
 const PAGE_BYTES_MAX: usize = 1 << 20;
-/// The least that a page with a successor costs: it may be short because the store has passed many tombstones.
+/// The least that a page other than the last counts for against the rate limit: it may be short because the store has
+/// passed many tombstones.
 const PAGE_COST_BYTES_MIN: u64 = 16 << 10;
 /// Most pages whose removal is not durable yet.
 const REMOVING_MAX: usize = 8;
@@ -34,7 +35,8 @@ const REMOVING_MAX: usize = 8;
 const AGAIN_MS: u64 = 1;
 /// How soon a page that could not be read or removed is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// With `is_spread`, the rate is what is left times this, which would finish it in a quarter of a second.
+/// With `is_spread`, the rate per second is the bytes left times this, which would finish the cleanup in a quarter of a
+/// second.
 const SPREAD_PARTS: u64 = 4;
 
 /// How much of a place must go.
@@ -43,7 +45,7 @@ pub(crate) enum Extent {
     /// All records except the one with the time of the partition's last FLUSHDB, which only rises, and without which
     /// cleared records would show.
     Records,
-    /// All there is: this node is no replica any more.
+    /// All records, since this node has ceased to be a replica.
     Everything,
 }
 
@@ -60,10 +62,10 @@ pub(crate) struct Cleanup {
     /// A record of each page that is being removed, the oldest first.
     removing: VecDeque<RecordKey>,
     reading: Option<(Place, Token)>,
-    /// True if places come in batches while clients are served. All sources of a batch begin at the same moment, so
-    /// their work is spread out, although their budgets would allow a burst.
+    /// True if places come in batches while clients are served. All nodes that have handed over a batch of partitions
+    /// begin to clean up at the same moment, so their work is spread out, although their budgets would allow a burst.
     pub is_spread: bool,
-    /// About what was left at the last page.
+    /// An estimate of the bytes left to remove, as of the last page.
     bytes_left: u64,
     due: Time,
 }
@@ -164,7 +166,7 @@ impl Cleanup {
         self.charge(place, &page, site);
         let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
         let records = page.hashes.into_iter().filter(|entry| is_old(&entry.0));
-        // What is damaged has no hash, and goes only with everything else.
+        // A damaged record has no hash, and is removed only with `Extent::Everything`.
         let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
         let old = Vec::from_iter(records.chain(damaged.map(|key| (key.clone(), 0))));
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
@@ -189,7 +191,8 @@ impl Cleanup {
         }
     }
 
-    /// Notes the progress, and takes the pause that a page costs. An operator's ceiling is for copying alone.
+    /// Notes the progress, and delays the next page by this one's cost. An operator's limit on the transfer rate
+    /// applies to copying only, not to cleanup.
     fn charge(&mut self, place: Place, page: &ScanPage, site: &Site) {
         let partitions = site.routing.partitions();
         let whole = partitions.range(place);
@@ -199,7 +202,7 @@ impl Cleanup {
             self.density.note(place.1, page.hashes.len(), share);
         }
         self.scanned += share;
-        // A node with old records serves nobody until they are gone.
+        // A node with a restored disk serves nobody until its obsolete records are gone, so it does not pause.
         if !site.is_unsettled {
             let bytes = page.hashed_weight / REMOVAL_PARTS;
             let cost = bytes.max(page.next.as_ref().map_or(0, |_| PAGE_COST_BYTES_MIN));

@@ -91,11 +91,11 @@ pub(crate) fn is_unreadable_here(command: &Command, site: &Site) -> bool {
         return false;
     };
     let key = site.record_key(bucket, &target.key, &target.sort);
-    // The only copy is written anew, or the write is refused where it runs.
+    // No other replica could take over: the write replaces the only copy here, or is refused.
     if site.is_only_copy(&key) {
         return false;
     }
-    // An update writes a head and fields together.
+    // An update writes a Redis key's main record and its hash fields together, so damage to any of them counts.
     let is_update = matches!(command, Command::Update(_));
     if is_update {
         site.damage.is_known_under(&key)

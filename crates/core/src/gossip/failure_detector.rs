@@ -78,7 +78,8 @@ pub struct Watch {
     liveness: Liveness,
     reason: Reason,
     was_heard: bool,
-    /// Declared dead by this node alone: it needs no new incarnation to come back.
+    /// Declared dead by this node alone: it needs no new *incarnation* (a restart, or a refutation of its death) to
+    /// come back.
     is_dead_alone: bool,
     /// True once a reconnect was requested during the current suspicion.
     has_reconnected: bool,
@@ -241,8 +242,9 @@ impl Watch {
         }
     }
 
-    /// Another node has declared the member dead. If that node's news of it was older than this node's, the death is
-    /// believed only once the member is late here too. A member that this node hears directly is not dead.
+    /// Another node has declared the member dead. If that node's news of it was older than this node's (`is_latest` is
+    /// false), the death is believed only once the member is late here too. A member that this node hears directly is
+    /// not dead.
     pub(crate) fn on_called_dead(&mut self, witnesses: Witnesses, is_latest: bool, now: Time) {
         let is_late = is_latest || self.phi_at(now) >= LATE_PHI || !self.was_heard;
         if is_late && self.liveness != Liveness::Dead && self.direct_at.ms_until(now) >= DIRECT_MS_MIN {
@@ -256,7 +258,8 @@ impl Watch {
         is_due && !std::mem::replace(&mut self.has_reconnected, true)
     }
 
-    /// A period is over. `timeout_factor` is that of [`crate::gossip::health::LocalHealth`].
+    /// Judges the member again at the end of a gossip period. `timeout_factor` is that of
+    /// [`crate::gossip::health::LocalHealth`].
     pub(crate) fn on_period(&mut self, now: Time, timeout_factor: f64, called_dead: Option<Witnesses>) {
         if self.flaps > 0 && self.liveness == Liveness::Alive && self.flapped_at.ms_until(now) >= FLAP_MS {
             self.flaps -= 1;
@@ -278,8 +281,8 @@ impl Watch {
         }
     }
 
-    /// Who may be named beside this node as having failed to reach a suspect: somebody whose own probe failed within
-    /// `recent_ms`, if this node's did as well and nobody's succeeded.
+    /// The second source needed to declare a suspect dead: another node whose probe failed within `recent_ms`, if this
+    /// node's did as well and nobody's succeeded.
     #[must_use]
     pub(crate) fn second_source(&self, now: Time, recent_ms: u64) -> Option<NodeId> {
         let is_recent = |at: Time| at.ms_until(now) <= recent_ms;

@@ -4,7 +4,7 @@
 
 /// The worst score.
 const SCORE_MAX: u32 = 4;
-/// Periods on time after which the score falls by one.
+/// Gossip periods in a row without a sign of local trouble, after which the score falls by one.
 const CALM_PERIODS: u32 = 2;
 
 /// This node's health score; 0 is healthy.
@@ -21,7 +21,7 @@ impl LocalHealth {
         1.0 + f64::from(self.score)
     }
 
-    /// This node was paused.
+    /// This node's process stood still for a while, which gives it the worst score.
     pub(crate) fn on_paused(&mut self) {
         self.score = SCORE_MAX;
         self.calm = 0;

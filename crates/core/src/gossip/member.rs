@@ -47,7 +47,7 @@ pub struct Load {
     pub full: bool,
     /// Its syncs are slow.
     pub slow: bool,
-    /// `None` until it has measured that.
+    /// `None` until the member has measured its usage.
     pub usage: Option<Usage>,
 }
 
@@ -62,7 +62,7 @@ impl Load {
 /// What a member measures of itself every second: for plans, for operators, and for the autoscaler.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Usage {
-    /// The share of its time in which it works, 0 to 100.
+    /// The share of its time in which the member is busy, 0 to 100.
     pub busy_percent: u8,
     /// The share that its store takes of the space that it could take, 0 to 100.
     pub disk_percent: u8,
@@ -74,7 +74,7 @@ pub struct Usage {
     pub copied_bytes_per_second: u64,
     /// When its transfers will end, in seconds, if it can tell. Release 0.3.0 can't decode this.
     pub transfers_seconds_left: Option<u64>,
-    /// It can be relied on, and is not about to stop.
+    /// The member is ready to serve, and is not about to stop.
     pub is_ready: bool,
 }
 

@@ -93,7 +93,7 @@ pub struct Gossip {
     /// Added to heartbeats to make probe nonces, so that no reply to an earlier boot is taken for one to this boot.
     salt: u64,
     next_nonce: u64,
-    /// Where the search for members that were not heard directly goes on.
+    /// The index at which the search for members to probe starts. It rotates every period.
     turn: usize,
     out: VecDeque<Output>,
 }
@@ -182,7 +182,7 @@ impl Gossip {
         self.health.timeout_factor()
     }
 
-    /// Must be called first in each step: detects that this node was paused, so that the pause does not count as the
+    /// Call before handling each event. Detects that this node was paused, so that the pause does not count as the
     /// others' silence.
     pub fn enter(&mut self, now: Time) {
         let has_begun = self.table.state(self.table.own()).heartbeat > 0;
@@ -197,7 +197,7 @@ impl Gossip {
         }
     }
 
-    /// This node's boot number has become known to be higher.
+    /// Raises this node's boot number, after it has learned that the number it started with is too low.
     pub(crate) fn raise_boot(&mut self, boot: u64) {
         self.table.raise_boot(boot);
     }
@@ -330,7 +330,7 @@ impl Gossip {
         self.watch(index, |watch| watch.die(now, Reason::Witnessed(witnesses)));
     }
 
-    /// True if this node's report of a failed probe counts, because it is not suspect itself.
+    /// True if a report of a failed probe from `node` counts, because `node` is itself alive.
     fn is_trusted(&self, node: NodeId) -> bool {
         self.peer(node)
             .is_some_and(|index| self.watches[index].liveness() == Liveness::Alive)
@@ -404,9 +404,9 @@ impl Gossip {
     }
 }
 
-/// The intervals to expect, from the probability that a period brings no news of a given member. In each period a node
-/// exchanges digests with a few members that it draws and with about as many that draw it, and a digest covers 64
-/// members.
+/// The initial estimate of the intervals between news of a member, from the probability that a period brings no news of
+/// a given member. In each period a node exchanges digests with a few members that it draws and with about as many that
+/// draw it, and a digest covers 64 members.
 fn expected(members: usize) -> Phi {
     let missed = missed_share(members);
     let deviation = PERIOD_MS as f64 * missed.sqrt() / (1.0 - missed);

@@ -127,7 +127,7 @@ impl Gossip {
         unanswered
     }
 
-    /// Without a connection nothing is sent, and the probe fails in its time.
+    /// Starts a probe of a member. Without a connection nothing is sent, and the probe fails at its deadline.
     fn probe(&mut self, index: usize, asker: ProbeReason, now: Time) {
         let node = self.table.state(index).node;
         if !self.probes.has_room() || self.probes.is_asking(node, asker) {

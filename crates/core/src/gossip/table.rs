@@ -66,7 +66,8 @@ impl Table {
         let own = nodes.binary_search(&own).expect("it was added");
         entries[own].state.incarnation.boot = boot;
         let order = (0..entries.len() as u16).collect();
-        // Three times the rounds that doubling needs, so that loss does not stop the news.
+        // News needs about log2(members) rounds to reach all. It is told three times as often, so that message loss
+        // does not stop the news.
         let rounds = usize::BITS - entries.len().leading_zeros();
         Self {
             entries,
@@ -175,7 +176,7 @@ impl Table {
         self.is_news(index);
     }
 
-    /// Starts a new incarnation if another node has heard of an end of this one.
+    /// Starts a new incarnation if `said`, another node's version of this node, calls it dead or is ahead of its own.
     pub(crate) fn refute(&mut self, said: Freshness) {
         if active(Mutant::NeverRefutes) {
             return;

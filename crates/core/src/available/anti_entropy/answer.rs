@@ -18,7 +18,8 @@ use crate::site::Site;
 const LISTED_RECORDS_MAX: u32 = 250;
 /// Payload bytes of one such page.
 pub(super) const LISTED_BYTES_MAX: usize = 256 << 10;
-/// Most pages read for peers at a time; enough for the full windows of eight peers. A further request is refused.
+/// Most pages read for peers at a time; enough for eight peers that each have the most pages in flight. A further
+/// request is refused.
 const ANSWERS_MAX: usize = 64;
 
 /// A page being read for a peer.
@@ -36,7 +37,8 @@ pub(super) struct Answers {
 }
 
 impl Answers {
-    /// Tells the peer which of its digests differ from ours. Returns the numbers of those that are equal.
+    /// Tells the peer which of its digests differ from ours. Each digest comes with the number of its partition, block
+    /// or leaf. Returns the numbers of the equal ones.
     pub(super) fn on_digests(
         from: NodeId,
         op: OpId,
@@ -87,7 +89,7 @@ impl Answers {
         self.reading.contains_key(&token)
     }
 
-    /// The page has come; `None`: it could not be read.
+    /// Answers the peer once the store has read our page; `page` is `None` if the read failed.
     pub(super) fn on_page(&mut self, token: Token, page: Option<ScanPage>, site: &mut Site) {
         let Some(asked) = self.reading.remove(&token) else {
             return;

@@ -1,6 +1,6 @@
 //! The descent through two replicas' Merkle trees, one request at a time. It compares roots (twice, so that writes in
-//! flight can land), then blocks and leaves, and yields runs of leaves that differ. Those are then *listed*: compared
-//! record by record.
+//! flight can land), then blocks (of 64 leaves each) and leaves, and yields runs of leaves that differ. Those are then
+//! *listed*: compared record by record.
 
 use std::collections::VecDeque;
 
@@ -55,11 +55,12 @@ pub(super) struct Descent {
     group: TreeSet,
     asked: Option<Asked>,
     roots_left: Vec<PartitionId>,
-    /// Roots that differ are not compared again.
+    /// The next comparison of roots is final: the descent enters those that differ without a pause and a second look.
     pub(super) is_last_check: bool,
     partitions_left: VecDeque<PartitionId>,
     blocks_left: VecDeque<(PartitionId, Vec<u16>)>,
-    /// Runs that were listed without finding a record that differs.
+    /// Runs that were listed without finding a record that differs. If their leaves still differ, both nodes compute
+    /// those digests again from the records.
     pub(super) suspects: Vec<Run>,
     pub(super) runs: VecDeque<Run>,
     /// Partitions whose roots were found equal.
@@ -127,7 +128,8 @@ impl Descent {
         Some((Question::Blocks(partition), (0..FANOUT).collect()))
     }
 
-    /// Trees that are being rebuilt meanwhile are not asked about; false if all of these are.
+    /// Sends the peer our digests for `numbers`, except those of trees that are being rebuilt. False if none is left to
+    /// send.
     fn ask(&mut self, question: Question, numbers: Vec<u16>, flow: &mut Flow, site: &mut Site) -> bool {
         let group = self.group;
         let level = match question {
@@ -223,7 +225,7 @@ impl Descent {
     }
 }
 
-/// `None` if the tree is not built, or has no such block or leaf.
+/// This node's digest of a root, block or leaf. `None` if the tree is not built, or has no such block or leaf.
 pub(super) fn own_digest(group: TreeSet, level: Level, number: u16, site: &mut Site) -> Option<u128> {
     let tree_of = |partition| TreeId { partition, group };
     match level {

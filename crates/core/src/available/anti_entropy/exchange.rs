@@ -30,7 +30,7 @@ pub(super) struct Exchange {
     listings: Vec<Listing>,
     /// Repairs that listings have made.
     repairs: usize,
-    /// An answer has come since the last time that nothing could be begun.
+    /// False while the exchange can start nothing new; the next answer sets it again.
     may_advance: bool,
 }
 
@@ -67,7 +67,8 @@ impl Exchange {
         deadlines.min().unwrap_or(Time::NEVER)
     }
 
-    /// Begins what the pace and the window allow; false once everything is done.
+    /// Starts as many requests as the rate limit and the window of pages in flight allow; false once everything is
+    /// done.
     pub(super) fn advance(&mut self, site: &mut Site) -> bool {
         while self.may_advance && self.flow.due() <= site.now.time {
             self.may_advance = self.begin_next(site);
@@ -86,7 +87,7 @@ impl Exchange {
         listed.count() + self.replay.reads() + self.flow.writes()
     }
 
-    /// False if nothing can be done before the next answer.
+    /// Starts the next request of the replay, the descent or a listing. False if none can start before the next answer.
     fn begin_next(&mut self, site: &mut Site) -> bool {
         let has_room = self.pages() < self.flow.window;
         if self.is_replaying {
@@ -125,7 +126,8 @@ impl Exchange {
         for &partition in &self.descent.equal {
             replay::forget(self.flow.peer, partition, self.group, site);
         }
-        // A peer that has crashed need not wait for its trees.
+        // Missed writes are also replayed where the peer has no tree yet, so after a crash it gets them before its
+        // trees are rebuilt.
         for &partition in self.descent.differing.iter().chain(&self.descent.uncounted) {
             self.replay.add(self.flow.peer, partition, self.group, site);
         }

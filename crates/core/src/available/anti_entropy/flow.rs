@@ -1,6 +1,6 @@
 //! Flow control of an anti-entropy exchange with one peer: its pace, its window of pages in flight, and the repairs
 //! that are not durable yet. The window starts at one page and grows with each that succeeds, so a replica that takes
-//! nothing is sent little.
+//! nothing is sent little. A *place* is one partition of one bucket.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -84,25 +84,25 @@ impl Flow {
         self.rests_until = now;
     }
 
-    /// Digests that are sent count against the rate.
+    /// Charges `bytes` of sent digests to anti-entropy's rate limit, which delays the next request.
     pub(super) fn spend(&mut self, bytes: usize, site: &mut Site) {
         site.stats.entropy_bytes += bytes as u64;
         self.rests_until = after_pause(self.rests_until, bytes, site);
     }
 
-    /// A page begins. Returns what it is charged in advance.
+    /// Call when a page begins. Returns the pause charged for it in advance, in microseconds, for `end_page`.
     pub(super) fn begin_page(&mut self, site: &Site) -> u64 {
         self.pacer.begin(site.now.time)
     }
 
-    /// A page has turned out to cost so many bytes, read and sent.
+    /// Settles a page's advance charge against the pause for the `bytes` that it really read and sent.
     pub(super) fn end_page(&mut self, charged_us: u64, bytes: usize, site: &mut Site) {
         site.stats.entropy_bytes += bytes as u64;
         let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
         self.pacer.end(charged_us, pause_us);
     }
 
-    /// A page has succeeded.
+    /// Allows one more page in flight, after a page has succeeded.
     pub(super) fn widen(&mut self) {
         self.window = WINDOW_MAX.min(self.window + 1);
     }
@@ -124,8 +124,9 @@ impl Flow {
         }
     }
 
-    /// Sends the peer records of one place. `session` is its token from before they were read, so that it refuses them
-    /// once tombstone GC may have collected what replaced them. Returns the write's id, unless there are no records.
+    /// Sends the peer records of one place. `session` is the peer's session token (a number that it rotates, to detect
+    /// late messages) from before they were read, so that it refuses them once tombstone GC may have collected what
+    /// replaced them. Returns the write's id, unless there are no records.
     pub(super) fn repair_there(&mut self, records: Records, session: u64, site: &mut Site) -> Option<OpId> {
         let attempt = self.begin_write(&records, site)?;
         let write = WriteRecords {
@@ -167,7 +168,7 @@ impl Flow {
     }
 }
 
-/// What records count against the rate.
+/// The bytes that these records count for against the rate limit.
 pub(super) fn bytes_of(records: &Records) -> usize {
     let weights = records
         .iter()
@@ -175,7 +176,7 @@ pub(super) fn bytes_of(records: &Records) -> usize {
     weights.sum()
 }
 
-/// When work that was due at `due` may go on, after `bytes` more bytes.
+/// Postpones `due` by the pause that the rate limit requires for `bytes`.
 pub(super) fn after_pause(due: Time, bytes: usize, site: &Site) -> Time {
     let pause_us = site.background.anti_entropy.microseconds_for(bytes as u64);
     let from = due.0.max(site.now.time.0.saturating_sub(CREDIT_US));

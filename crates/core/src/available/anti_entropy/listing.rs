@@ -52,8 +52,10 @@ struct Page {
     /// From the page's first name to the end of the run.
     range: Range,
     stage: Stage,
-    /// The peer's session token from before the page was read.
+    /// The peer's session token from before the page was read. The peer rotates that token, and so refuses repairs that
+    /// come too late.
     session: u64,
+    /// The pause charged to the rate limit in advance for this page, in microseconds.
     charged_us: u64,
     deadline: Time,
 }
@@ -117,7 +119,8 @@ impl Listing {
         true
     }
 
-    /// The run, if none of its records differed: either another exchange has repaired them, or a leaf is wrong.
+    /// The run, if none of its records differed: either another exchange has repaired them, or a leaf's digest does not
+    /// match its records.
     pub(super) fn into_suspect(self) -> Option<Run> {
         (!self.is_explained).then_some(self.run)
     }
@@ -193,7 +196,7 @@ impl Listing {
     }
 
     /// Queues the rest of the range, from `next` on. Equal leaves are listed only if that costs no extra page, so the
-    /// remainder of one is skipped: it may be a hash of a million fields.
+    /// remainder of an equal leaf is skipped: it may hold a Redis hash of a million fields.
     fn list_later(&mut self, range: &Range, next: Bytes, site: &Site) {
         let place = (self.run.partition, range.bucket);
         let names = |leaf| range_of_leaves(place, (leaf, leaf), site.routing.partitions());

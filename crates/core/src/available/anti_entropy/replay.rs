@@ -1,5 +1,6 @@
-//! The replay of missed writes: reads the records whose names this node has noted for a peer, and sends their present
-//! state. It costs the same for each record, however many the partition has. A *place* is one partition of one bucket.
+//! Anti-entropy's replay of missed writes: reads the records whose writes this node has noted as missed by a peer, and
+//! sends their present state. It costs the same for each record, however many the partition has. A *place* is one
+//! partition of one bucket.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +15,17 @@ use crate::protocol::anti_entropy::TreeSet;
 use crate::protocol::message::{Attempt, ReadAnswer};
 use crate::site::Site;
 
-/// A batch has this many names for each page of the window, which makes a full page once the window is wide open.
+/// A batch has this many record names for each page that flow control allows in flight (its window), which makes a full
+/// page once the window is wide open.
 const NAMES_PER_STEP: usize = 32;
 
 /// A batch that the local replica reads.
 #[derive(Debug)]
 struct Read {
-    /// The peer's session token from before the batch was read.
+    /// The peer's session token from before the batch was read. The peer rotates that token, and so refuses repairs
+    /// that come too late.
     session: u64,
+    /// The pause charged to the rate limit in advance for this batch, in microseconds.
     charged_us: u64,
     deadline: Time,
 }
@@ -36,7 +40,7 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    /// Takes on the names that are noted now for a partition.
+    /// Adds to the replay the writes in a partition that the peer has missed so far.
     pub(super) fn add(&mut self, peer: NodeId, partition: PartitionId, group: TreeSet, site: &Site) {
         self.left.extend(noted(peer, partition, group, site));
     }
@@ -74,7 +78,7 @@ impl Replay {
             };
             self.reads.insert(op, read);
             self.batches.insert(op, (place, keys.clone()));
-            // Records that have grown beyond this are left to the trees.
+            // Records that have grown beyond this are left to the comparison of Merkle trees.
             let bytes_max = FIELDS_BYTES_MAX as u32;
             let want = ReadWant::Records { keys, bytes_max };
             site.ask_reads(&[site.id], Attempt { op, number: 0, epoch }, &want);
@@ -96,7 +100,7 @@ impl Replay {
         }
     }
 
-    /// A batch is durable at the peer, or would fail again.
+    /// Forgets a batch that needs no retry: it is durable at the peer, or would fail again.
     pub(super) fn drop_batch(&mut self, op: OpId) {
         self.batches.remove(&op);
     }

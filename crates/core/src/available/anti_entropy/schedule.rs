@@ -1,6 +1,7 @@
 //! Anti-entropy scheduling: when this node builds ("counts") its Merkle trees, and with whom it compares them. Ranges
 //! known to differ go first, then every peer and partition in turn, at the pace of `Work::AntiEntropy`. A *dirty* range
-//! is one known to differ. A *run* is a full pass that an operator has asked for.
+//! is one known to differ. A *run* is a full pass that an operator has asked for. A *replay* sends a peer the writes
+//! that it is known to have missed.
 //!
 //! ```text
 //! idle ──every 5 s, when a peer comes up, or asked for──▶ round: dirty ranges, then all peers ──one at a time──▶ idle
@@ -71,9 +72,9 @@ pub(crate) struct AntiEntropy {
     round_at: Time,
     /// Operators' runs: every partition is compared with every peer, after its tree is built if need be.
     runs: Runs,
-    /// Rounds since a peer came up: says whose turn it is to compare what.
+    /// Rounds since a peer came up. Its parity decides which of two replicas starts the exchange for a partition.
     rounds: u16,
-    /// The peers that are far behind, and can't be asked.
+    /// The peers that are down and have missed at least `FAR_BEHIND_NAMES` writes.
     away: Vec<NodeId>,
     /// The exchanges that this round has yet to begin.
     left: VecDeque<(NodeId, TreeSet, Vec<PartitionId>)>,
@@ -214,10 +215,11 @@ impl AntiEntropy {
         let now = site.now.time;
         loop {
             match &mut self.exchange {
-                // The exchange is not waited for: it may have a million records left.
+                // A pause ends the exchange at once: it may have a million records left.
                 Some(_) if !may_begin => self.end_early(site),
                 Some(exchange) if exchange.deadline() <= now => {
-                    // A batch that can't arrive in time is left to the trees, or it would hold up every exchange.
+                    // A replay batch that can't arrive in time is left to the comparison of trees, or it would hold up
+                    // every exchange.
                     if !exchange.flow.has_repaired {
                         exchange.replay = replay::Replay::default();
                     }
@@ -317,7 +319,7 @@ impl AntiEntropy {
         self.runs.begin_pass();
         self.open = 0;
         let mut peers: Vec<NodeId> = site.peers.up().collect();
-        // A replay is short, and a comparison may take hours.
+        // Peers that have missed the most writes go first: a replay is short, and a comparison may take hours.
         peers.sort_by_cached_key(|&peer| Reverse(site.missed.names_for(peer)));
         let groups = site.trees.groups();
         for is_dirty in [true, false] {
@@ -358,7 +360,8 @@ impl AntiEntropy {
         let exchange = self.exchange.as_mut().filter(|exchange| exchange.flow.peer == from);
         let is_replaying = exchange.as_ref().is_some_and(|exchange| exchange.is_replaying);
         match message {
-            // The peer would read whole leaves to find the records that are on their way to it.
+            // During our replay, claim to have no tree. Otherwise the peer would read whole leaves to find the records
+            // that are on their way to it.
             AntiEntropyMessage::Digests {
                 op,
                 level: Level::Blocks(_),
@@ -474,7 +477,7 @@ impl AntiEntropy {
             .retain(|peer, place| takes_writes(site.id, place) && takes_writes(peer, place));
     }
 
-    /// A peer can be asked: it may lack what was written without it.
+    /// A peer has come up. A round begins soon, since the peer may lack what was written without it.
     pub(crate) fn on_peer_up(&mut self, node: NodeId, site: &mut Site) {
         // An exchange with another peer may take hours, and loses little if it starts again.
         let is_with_another = self
@@ -484,7 +487,7 @@ impl AntiEntropy {
         if is_with_another && site.missed.names_for(node) > 0 {
             self.end_early(site);
         }
-        // The peer's rounds begin now, too.
+        // The peer resets its count of rounds now too, so both agree on whose turn it is.
         self.rounds = 0;
         self.round_at = self.round_at.min(site.now.time.plus_ms(UP_MS));
     }

@@ -54,6 +54,7 @@ pub(crate) struct Batching {
     left: usize,
     /// The bytes that reads have found, which count against the memory budget.
     found_bytes: usize,
+    /// The reservation of `found_bytes` in the memory budget.
     share: Option<Share>,
     /// Why further reads are refused.
     no_more_reads: Option<Cause>,

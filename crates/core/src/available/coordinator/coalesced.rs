@@ -14,11 +14,11 @@ use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
 
-/// Most updates in one group: the first is answered no sooner than the last.
+/// Most updates that join one leader. Bounded because the first is answered no sooner than the last.
 const COALESCED_MAX: usize = 256;
 /// Most bytes that the updates of a group write, with [`FIELD_BYTES`] for each field.
 const WEIGHT_MAX: usize = 64 << 10;
-/// Most bytes of a string that all of them together copy in one step.
+/// Most bytes that a group's updates copy in total: each may copy the key's whole string value.
 const COPIED_BYTES_MAX: usize = 4 << 20;
 /// What a field counts for beside its payload.
 const FIELD_BYTES: usize = 32;
@@ -71,6 +71,7 @@ impl CoalescedFate {
 #[derive(Debug)]
 pub(crate) struct CoalescedUpdate {
     waiting: WaitingUpdate,
+    /// This update's own reply.
     pub share: CoalescedFate,
 }
 
@@ -171,7 +172,8 @@ impl CoalescedUpdates {
         }
     }
 
-    /// This node can't stamp and has done nothing: each update looks for another replica.
+    /// This node can't give the writes their timestamps and has done nothing: tells each update to look for another
+    /// replica.
     pub(crate) fn requeue(&mut self, site: &mut Site) {
         for update in std::mem::take(&mut self.coalesced) {
             site.notify(update.waiting.op, Event::Coalesced(None));
@@ -212,7 +214,7 @@ fn suits(leader: &UpdateKey, deadline: Time, waiting: &WaitingUpdate, site: &Sit
         && waiting.deadline <= deadline.plus_ms(DEADLINE_SLACK_MS)
 }
 
-/// How many records it writes, and its weight.
+/// How many records an update writes, and the bytes that it counts for against `WEIGHT_MAX`.
 fn size_of_update(update: &Update) -> (usize, usize) {
     let fields = match keyspace::want_of(update) {
         Want::Fields(fields) => fields.len(),

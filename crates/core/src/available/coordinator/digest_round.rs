@@ -23,7 +23,8 @@ use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::memory_budget::Share;
 
-/// Once a merge could have been answered, a round waits twice as long as that took, and this many milliseconds more.
+/// Once a quorum has answered without agreeing, a round waits for the others twice as long as that took, and this many
+/// milliseconds more.
 const EXTRA_WAIT_MS: u64 = 20;
 /// A round waits no longer than the time until its deadline, divided by this, so that the merge still fits.
 const WAIT_PARTS: u64 = 4;
@@ -58,11 +59,11 @@ pub(crate) struct DigestRound {
     listed: Option<(ReadAnswer, Summary)>,
     /// Digests that wait to be compared with the lister's.
     digests: SmallVec<[(NodeId, u128); 3]>,
-    /// Counts the replicas whose records a merge would count.
+    /// The replicas that have answered, whatever their digest: a record-by-record read would count them.
     heard: Tally,
-    /// Counts those whose digest is the lister's.
+    /// The replicas whose digest equals the lister's.
     agreed: Tally,
-    /// Once a merge could have been answered, the others are awaited only until then.
+    /// When to stop waiting for an agreement. Set once `heard` is a quorum.
     given_up_at: Time,
     /// The memory for a long answer.
     _share: Option<Share>,
@@ -138,7 +139,7 @@ impl DigestRound {
             Event::Read(from, attempt, answer) if attempt == own => self.on_answer(from, answer),
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != own => {}
             Event::Refused(_, _, Refusal::WrongEpoch) => return Agreement::Missed,
-            // A replica refuses summaries sooner than records, so a merge might count it.
+            // A busy replica refuses summaries sooner than records, so it might still answer a record-by-record read.
             Event::Refused(node, _, Refusal::Busy) if self.is_awaited(node) => {
                 self.heard.count(node);
                 self.agreed.fail(node);

@@ -36,8 +36,8 @@ pub(crate) struct Forwarding {
     command: Command,
     /// The replicas that have not been tried, best first.
     candidates: VecDeque<NodeId>,
-    /// The nodes that may take the write as a hint when no replica would run it, best first; this node may be one of
-    /// them.
+    /// The non-replicas that may take the write as a hint when no replica would run it, best first; this node may be
+    /// one of them.
     fallbacks: VecDeque<NodeId>,
     /// The node that was asked last is a fallback.
     asks_fallback: bool,
@@ -53,7 +53,7 @@ pub(crate) struct Forwarding {
     needed: u8,
     /// A replica may have run the command.
     may_have_run: bool,
-    /// This node is a replica itself, and merely slow.
+    /// This node is a replica itself, and forwards only because its disk syncs are slow.
     may_run_here: bool,
     /// Why replicas have refused.
     refusals: SmallVec<[Refusal; 3]>,
@@ -110,7 +110,7 @@ impl Forwarding {
             return self.plan_anew(site);
         }
         match event {
-            // The only replica is waited for: the next command could go nowhere else either.
+            // Give up on a silent replica, unless it is the only one: the next command could go nowhere else either.
             Event::Check if self.n > 1 && wait.is_in_vain(self.meta.id, site) => self.on_lost(site),
             // The replica has a bug: nobody can tell what it did.
             Event::Forwarded(from, outcome) if from == at && !is_answer_to(&self.command, &outcome) => {
@@ -121,7 +121,7 @@ impl Forwarding {
                 let certainty = Certainty::Unknown;
                 self.end(Failure { certainty, ..failure }, site)
             }
-            // The replica has no space for the write; the next node may.
+            // This fallback can't take the write; the next one may.
             Event::Forwarded(from, Outcome::Failed(failure))
                 if from == at && self.asks_fallback && is_for_others(&failure) && !self.fallbacks.is_empty() =>
             {

@@ -9,7 +9,7 @@ use crate::base::time::Time;
 use crate::model::quorum::{Tally, Verdict};
 use crate::site::Site;
 
-/// Replicas that a round has not asked, because the others are enough.
+/// Slow replicas that a quorum read has not asked, because the others are enough.
 #[derive(Debug)]
 pub(crate) struct HeldBack {
     pub replicas: SmallVec<[NodeId; 3]>,

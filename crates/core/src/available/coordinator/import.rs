@@ -4,8 +4,8 @@
 //! existing one it may not exceed the limits of a put, and a clock in the future is not taken over, since a later `DEL`
 //! of a hash would not hide such a field.
 //!
-//! A hidden bucket takes every record of its kind as it is, without a read. Only a restore can reach such a bucket, and
-//! a backup holds what merges at the replicas have made, which may exceed any limit of a put.
+//! A bucket that is *hidden* from clients takes every record of its kind as it is, without a read. Only a restore can
+//! reach it, and a backup holds the results of merges at the replicas, which may exceed any limit of a put.
 
 use std::sync::Arc;
 
@@ -46,8 +46,9 @@ pub(crate) struct Importing {
 
 #[derive(Debug)]
 enum Stage {
-    /// What the replicas hold of the keys.
+    /// A quorum read finds what the replicas hold of the keys.
     Reading(Box<ReadRound>),
+    /// The records are being written to the replicas.
     Spreading(Replication),
 }
 
@@ -159,7 +160,7 @@ impl Importing {
 
     /// Decides what to write, given what the replicas hold.
     fn reconcile(&mut self, merged: &Merged, site: &mut Site) -> Result<(), Failure> {
-        // The clock decides what has expired, and may have to stamp.
+        // This node's clock decides what has expired, and may have to give records new timestamps.
         if !site.is_clock_healthy() {
             let text = "this node's clock is too far off its peers'; set it right, or import at another node";
             return Err(Failure::refused(Cause::Unavailable(text.into())));
@@ -234,7 +235,8 @@ fn names_of(records: &Records) -> Vec<RecordKey> {
     names
 }
 
-/// Makes an imported record into the one to write. Whatever is not above `cleared_at` is hidden.
+/// Makes an imported record into the one to write. `held` is what the replicas have. `cleared_at` is the clock of the
+/// last FLUSHDB, or deletion of the hash, which hides all records up to it.
 fn reconcile_one(
     record: &mut Arc<Record>,
     held: Option<&Arc<Record>>,
@@ -330,7 +332,8 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
         let text = format!("the key would {what}; write it anew where it comes from, and export it again");
         Err(Failure::refused(Cause::BadRequest(text)))
     };
-    // Each sibling may have been stamped at two replicas.
+    // A record has a mark for each request id that it remembers. A sibling may have two, if two replicas coordinated
+    // its request.
     let (most, marks) = (
         REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize,
         merged.marks().as_slice().len(),

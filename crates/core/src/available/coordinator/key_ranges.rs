@@ -41,7 +41,7 @@ pub(super) enum RangeState {
 #[derive(Debug)]
 pub(super) struct RangeRead {
     pub merged: Merged,
-    /// Visible keys whose records are left out.
+    /// The number of visible keys that a replica has only counted, so that they are not in `merged`.
     pub counted: u32,
     pub answered: Answered,
     /// Where the next range begins; `None` at the end of the scan.
@@ -54,14 +54,15 @@ pub(super) struct KeyRanges {
     bucket: Arc<Bucket>,
     want: KeysWant,
     options: Options,
-    /// The range that is being read: its first name, and the most records of a summary.
+    /// The range that is being read: its first record name, and about how many records to read.
     start: Bytes,
     records_max: u32,
     /// The first name after its partitions; `None` if the scan ends with them.
     window_end: Option<Bytes>,
     round: Option<Round>,
+    /// This is the first range of the page.
     is_first: bool,
-    /// After digests have missed, this many records are merged before digests are tried again.
+    /// After digests have failed to agree, this many records are merged before digests are tried again.
     records_to_merge: u32,
     /// A slow replica has held up the digests, so the rest of the page is merged.
     has_waited: bool,
@@ -145,8 +146,8 @@ impl KeyRanges {
         self.on_merge(state, site)
     }
 
-    /// A merge over several partitions can't follow a ring change, after which they may have different replicas, nor
-    /// write back where their epochs differ.
+    /// True if the read must start again with one partition. A merge over several can't follow a ring change, after
+    /// which they may have different replicas, nor write back where their epochs (versions in the ring) differ.
     fn must_narrow(&self, event: &Event, site: &Site) -> bool {
         let Some(Round::Merge(round)) = &self.round else {
             return false;

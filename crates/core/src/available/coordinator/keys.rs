@@ -48,9 +48,10 @@ pub(crate) struct Walking {
     items: Vec<KeyItem>,
     counted: u64,
     bytes: usize,
-    /// The hash of the last record that was looked at.
+    /// The key hash (ring position) of the last record that was looked at.
     last_hash: u64,
-    /// Nothing before this name is returned. If it is inside a hash, the hash's head is read first, alone.
+    /// Nothing before this name is returned. If it is among the fields of a Redis hash, that key's head is read first,
+    /// alone.
     begin: Bytes,
     answered: Option<Answered>,
 }
@@ -206,7 +207,8 @@ impl Walking {
             KeysWant::Keys(_) => {}
             KeysWant::Records(_) => self.give(name, name.sort_key_bytes(), kind, None),
             KeysWant::Whole(_) => {
-                // No field says when its hash expires, nor what it replaced: the head does.
+                // Return the head before the first field: only the head says when the hash expires and what it
+                // replaced.
                 if kind == KeyKind::Hash
                     && is_first
                     && let Some(head) = self.head.clone()

@@ -218,7 +218,7 @@ fn sort_of(name: &Bytes) -> Bytes {
     RecordKey::from_bytes(name).map_or_else(Bytes::new, |key| key.sort_key_bytes())
 }
 
-/// A page reports the weakest quorum of its reads.
+/// Of two reads' quorums, the one with fewer answers: a page reports the weakest of its reads.
 pub(crate) fn weaker(known: Option<Answered>, new: Answered) -> Option<Answered> {
     match known {
         Some(known) if known.answered <= new.answered => Some(known),

@@ -13,15 +13,16 @@ use crate::site::memory_budget::{Share, Turn};
 pub(crate) enum LongAnswers {
     /// No long replies are expected, or memory is reserved for them.
     Welcome(Option<Share>),
-    /// Waiting for memory: the bytes that each replica has to send, when to give up, when to check again, and the turn.
+    /// Waiting for memory: the bytes that each replica has to send, when to give up, when to check again, and this
+    /// read's place in the queue for memory.
     Awaited(usize, Time, Time, Turn),
-    /// The budget is exhausted, or the replies are longer than a part may be.
+    /// The budget is exhausted, or the replies are longer than this read allows.
     GivenUp(Cause),
 }
 
 impl LongAnswers {
-    /// Many records make a long reply. If the budget has no memory for it, replicas send a short one: the beginning of
-    /// a range, or the length of the named records.
+    /// Reserves memory in advance if `want` expects long replies. If the budget has none, limits `want` to short ones:
+    /// replicas then send the beginning of a range, or only the length of the named records.
     #[must_use]
     pub(crate) fn expected(want: &mut ReadWant, replicas: usize, site: &Site) -> Self {
         let short = site.memory_budget.short_bytes_max;
@@ -37,7 +38,7 @@ impl LongAnswers {
         Self::Welcome(share)
     }
 
-    /// A replica has `bytes` to send. A smaller reservation is released.
+    /// Starts to wait for memory, since a replica has `bytes` to send. An earlier, smaller reservation is released.
     pub(crate) fn want(&mut self, bytes: usize, meta: Meta, site: &Site) {
         let command = match meta.origin {
             Origin::Child(batch, _) => batch,

@@ -26,16 +26,17 @@ pub(crate) struct Merged {
     pub partitions: Partitions,
     /// In key order; for a range, only what every counted answer covers.
     pub records: Records,
-    /// For a range: complete below this name; `None` to its end.
+    /// For a range: `records` is complete below this name; `None` if it is complete to the range's end.
     pub complete_up_to: Option<Bytes>,
-    /// For a partition's head: the highest clock of any record of its partition and bucket at the counted replicas.
+    /// If a partition's head was read: the highest clock of any record of its partition and bucket at the counted
+    /// replicas.
     pub highest: Hlc,
     /// The clears of the partitions that the answers touch, in order.
     pub cleared: Vec<(PartitionId, BucketId, Hlc)>,
 }
 
 impl Merged {
-    /// Merges the answers. `bounds` says whose end of a range counts.
+    /// Merges the answers. A range ends where the shortest answer does, among the nodes for which `bounds` is true.
     #[must_use]
     pub(crate) fn of(
         answers: &[(NodeId, ReadAnswer)],
@@ -80,7 +81,7 @@ impl Merged {
             .map(|record| &record.1)
     }
 
-    /// `cleared_at` of the key's partition.
+    /// The clock of the last clear of the key's partition; zero if there was none.
     #[must_use]
     pub(crate) fn cleared_at(&self, key: &RecordKey) -> Hlc {
         if self.cleared.is_empty() {
@@ -90,7 +91,7 @@ impl Merged {
     }
 }
 
-/// The highest clear of a place; `clears` must be sorted.
+/// The highest clear of one partition of one bucket; `clears` must be sorted.
 fn highest_clear(clears: &[(PartitionId, BucketId, Hlc)], place: Place) -> Hlc {
     let up_to = &clears[..clears.partition_point(|clear| (clear.0, clear.1) <= place)];
     let of_place = up_to.last().filter(|clear| (clear.0, clear.1) == place);

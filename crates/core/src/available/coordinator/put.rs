@@ -34,7 +34,8 @@ use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
 
-/// The failure of a write that waited too long for the disk's backlog. The disk then needs more than a moment.
+/// The failure of a write that waited too long for the disk's backlog. The retry delay is long, since such a disk needs
+/// more than a moment.
 pub(crate) const DISK_IS_BEHIND: Cause = Cause::Busy { retry_after_ms: 1_000 };
 
 #[derive(Debug)]
@@ -43,7 +44,7 @@ pub(crate) struct Putting {
     plan: CheckedTarget,
     need: Need,
     command: command::Put,
-    /// Set if this node is no replica of the key, and stamps as the fallback for this one.
+    /// Set if this node is no replica of the key, and stamps as the fallback for the named replica.
     fallback_for: Option<NodeId>,
     /// The hash of what the client asked for, by which a retry is recognized.
     body: u64,
@@ -54,6 +55,7 @@ pub(crate) struct Putting {
     floor: Hlc,
     /// 1, plus one for each time the put was *outbid* (a replica held a greater timestamp) and stamped again.
     attempt: u16,
+    /// The dot or timestamp that the put was given.
     stamped: Stamped,
     stage: Stage,
 }
@@ -184,7 +186,8 @@ impl Putting {
 
     fn read(&mut self, site: &mut Site) -> OperationProgress {
         let n = self.plan.replicas.len() as u8;
-        // A request may be repeated in another data centre, where fewer count.
+        // With a local quorum, an earlier attempt may have run in another data centre, so assume that only one replica
+        // holds it.
         let w = match self.command.options.write.unwrap_or(self.plan.bucket.w) {
             size if size.is_local() => 1,
             _ => self.need.count(),
@@ -208,7 +211,8 @@ impl Putting {
             Err(failure) => return self.finish(Outcome::Failed(failure), site),
         };
         let want = ReadWant::records(vec![self.plan.key.clone()]);
-        // A lookup alone needs no strict quorum: a request that it finds is answered only after being replicated again.
+        // The lookup of a request id alone needs no strict quorum: a request that it finds is answered only after being
+        // replicated again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
         let round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
         self.stage = Stage::Reading(Box::new(round));
@@ -381,7 +385,8 @@ impl Putting {
                 site.stats.restamps += 1;
                 self.stamp(site)
             }
-            // Others write faster than this put can pass them: it is one of several concurrent writes, and it lost.
+            // The put is not stamped again, since it has a request id or others write faster than it can overtake them:
+            // it is one of several concurrent writes, and it lost.
             ReplicationState::Outbid(_) => {
                 let state = replication.yield_to_winner();
                 self.on_spread(state, site)
@@ -485,7 +490,8 @@ pub(crate) fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
 }
 
-/// The replicas of a put's key, if it has any: where it may run. Cheaper than a plan, which follows where it does run.
+/// The replicas of a put's key, if it has any, for choosing the coordinator. Cheaper than `plan_of`, which the
+/// coordinator then calls.
 #[must_use]
 pub(crate) fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Replica]> {
     let bucket = site.catalog.bucket(command.target.bucket)?;

@@ -59,7 +59,7 @@ impl PutAlone {
     }
 }
 
-/// What such a put stamps; `None` if it needs a read first, or is invalid.
+/// Prepares a put for this fast path, ready to get its timestamp; `None` if it needs a read first, or is invalid.
 #[must_use]
 pub(crate) fn plain(command: &command::Put, bucket: &Bucket, site: &Site) -> Option<PutToStamp> {
     let floor = match &command.context {

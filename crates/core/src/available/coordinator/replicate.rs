@@ -21,15 +21,16 @@ use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::event::Event;
 
-/// How often one replica may say that our session token is too old.
+/// How often a write is sent again to a node that refuses it for an old session token. Each node rotates its token, so
+/// that it can refuse long-delayed writes.
 const SESSION_RETRIES_MAX: u8 = 3;
 
-/// Who gave the records their dots or timestamps, and who else may count for them.
+/// Who gave the records their dots or timestamps (*stamped* them), and whether fallbacks count towards w.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum StampedBy {
     /// A replica.
     Replica {
-        /// Replicas alone count.
+        /// Only replicas count towards w; no fallback is asked.
         strict: bool,
     },
     /// A fallback for this replica.
@@ -70,10 +71,11 @@ pub(crate) struct Replication {
     taken_by: SmallVec<[NodeId; 3]>,
     /// The greatest timestamp that has beaten these records without having seen them.
     outbid: Option<Timestamp>,
-    /// Being outbid is accepted, and no longer reported.
+    /// The write accepts losing to a greater timestamp, so `Outbid` is not reported.
     yields: bool,
     /// How many replicas have refused because their disk is full.
     full: u8,
+    /// Nodes to retry, which have refused because their ring differs from this node's.
     other_ring: OtherRing,
     busy: BusyReplicas,
 }
@@ -325,7 +327,7 @@ impl Replication {
 
     /// Notes the records for anti-entropy to send from the local replica.
     fn note_missed(&self, replica: NodeId, site: &mut Site) {
-        // Reading a partition's head reads all of its records.
+        // A partition's head (the record of its last FLUSHDB) is left out, since reading it reads the whole partition.
         for (key, record) in self.records.iter().filter(|entry| !entry.0.is_partition_head()) {
             let place = site.routing.place_of(key);
             if replica != site.id && site.routing.is_replica(site.id, place) && !active(Mutant::MissedWritesUnnoted) {

@@ -12,8 +12,9 @@ use crate::site::Site;
 
 #[derive(Debug, Default)]
 pub(crate) struct OtherRing {
-    /// The replicas that refused, each with its ring number at that time.
+    /// The replicas that refused, each with the version of its ring at that time.
     nodes: SmallVec<[(NodeId, u64); 3]>,
+    /// When they are retried even if they have named no newer ring.
     until: Time,
 }
 
@@ -42,7 +43,8 @@ impl OtherRing {
     }
 }
 
-/// Why waiting for a peer's ring is futile, if it is: a ring counts only once it is on this node's disk.
+/// The failure to report if this node can never catch up with a peer's newer ring: it uses a ring only once that is on
+/// its disk, and its store is out of service.
 pub(crate) fn never_comes(peer: NodeId, site: &Site) -> Option<Cause> {
     let is_ahead = site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
     let why =

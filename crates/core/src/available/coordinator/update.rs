@@ -49,6 +49,7 @@ pub(crate) struct Updating {
     /// This update's own reply, held until the commit ends.
     share: CoalescedFate,
     coalesced: CoalescedUpdates,
+    /// What this update's outbid attempts have read and written.
     earlier: Earlier,
     /// The first and last timestamps of the current attempt.
     stamped: Option<(Timestamp, Timestamp)>,
@@ -62,7 +63,7 @@ pub(crate) struct Updating {
 #[derive(Debug)]
 enum Stage {
     Locking,
-    /// Another replica is about to become the primary.
+    /// The update waits, because another replica is about to become the primary.
     Held,
     Reading,
     Committing,
@@ -211,7 +212,7 @@ impl Updating {
         OperationProgress::Done
     }
 
-    /// The update's partition and its epoch, if this node is the primary replica there.
+    /// The update's partition and its epoch (version in the ring), if this node is the primary replica there.
     fn led(&self, site: &Site) -> Option<(cluster::PartId, u64)> {
         self.plan.replicas.first().filter(|first| first.node == site.id)?;
         let (partition, bucket) = site.routing.place_of(&self.plan.key);
@@ -278,7 +279,8 @@ impl Updating {
         }
     }
 
-    /// Computes the new registers and asks the local replica to commit them, on top of what the quorum holds.
+    /// Computes the new last-writer-wins registers (value, expiry, time of deletion) and asks the local replica to
+    /// commit them, on top of what the quorum holds.
     fn compute(&mut self, site: &mut Site) -> OperationProgress {
         // The clock may have jumped since the update began.
         if !site.is_clock_healthy() {

@@ -14,7 +14,8 @@ use crate::model::keyspace::Gathered;
 /// What the earlier attempts of one update have read and written.
 #[derive(Debug, Default)]
 pub(crate) struct Earlier {
-    /// The first and the last timestamp that each attempt stamped with. Nothing else is stamped by this node meanwhile.
+    /// The first and the last timestamp that each attempt wrote with. This node issues none between them to other
+    /// writes.
     stamped: Vec<(Timestamp, Timestamp)>,
     /// What the last attempt was computed on.
     found: Gathered,
@@ -51,7 +52,8 @@ impl Earlier {
         Cow::Owned(before)
     }
 
-    /// Undoes this update's writes in one record, register by register.
+    /// Undoes this update's writes in one record. Value, expiry and `cleared_at` (the time of deletion) are each
+    /// restored from `found` if this update wrote them.
     fn before(&self, shown: &Arc<LwwRecord>, found: Option<&LwwRecord>) -> Arc<LwwRecord> {
         let owns = (
             self.has_stamped(shown.timestamp),
@@ -76,7 +78,8 @@ impl Earlier {
         Arc::new(before)
     }
 
-    /// Compares counters: above a clock that is far ahead, a node may stamp two records with the same reading.
+    /// True if an earlier attempt issued this timestamp. Compares its counter, not its clock: when writing above a
+    /// clock that is far ahead, a node may give two records the same reading.
     fn has_stamped(&self, timestamp: Timestamp) -> bool {
         let is_between = |(first, last): &(Timestamp, Timestamp)| (first.dot..=last.dot).contains(&timestamp.dot);
         self.stamped.iter().any(is_between)

@@ -113,8 +113,8 @@ pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, sit
     reachable(plan, tally, strict, site)
 }
 
-/// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks count for replicas that
-/// are down.
+/// Refuses at once if fewer nodes are reachable than a tally needs. Unless `strict`, fallbacks (non-replicas that keep
+/// hints) count for replicas that are down.
 ///
 /// # Errors
 /// `NotEnoughReplicas`.
@@ -139,7 +139,7 @@ pub(crate) fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, si
     }
 }
 
-/// Refuses Redis updates and views where records are not registers.
+/// Refuses a command that needs a last-writer-wins bucket if the bucket keeps siblings. `what` names it in the error.
 ///
 /// # Errors
 /// `WrongMode`.
@@ -154,7 +154,7 @@ pub(crate) fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
     }
 }
 
-/// Refuses what names more fields than one step may read or write.
+/// Refuses a command that names more hash fields than the node may read or write at once.
 ///
 /// # Errors
 /// `BadRequest`.

@@ -107,6 +107,7 @@ pub(crate) struct Gathering {
     pub records: Vec<(RecordKey, Arc<Record>)>,
     /// The round in flight, or the last one.
     pub round: ReadRound,
+    /// The current page's request, if the fields are read as a range.
     range: Option<ReadWant>,
     bytes: usize,
 }
@@ -219,7 +220,8 @@ impl Gathering {
         self.gathered.next.clone_from(&merged.complete_up_to);
         for (key, record) in &merged.records {
             self.gathered.absorb(key, record);
-            // The only question is whether some field is visible, and many may not be.
+            // `Want::Head` asks only whether some field is visible. Many may not be, so its fields are neither kept
+            // here nor counted against the size limit.
             if *want != Want::Head || !key.is_field() {
                 self.bytes += record.weight();
                 self.records.push((key.clone(), Arc::clone(record)));

@@ -46,7 +46,7 @@ impl Hints {
         site.peers.is_up(replica) || self.given_up.contains(&replica)
     }
 
-    /// Looks for hints that need not wait for their replica any longer.
+    /// Periodically finds the replicas that have hints which need not wait for them (`is_given_up`).
     fn check_for_given_up(&mut self, site: &mut Site) {
         if self.check_at > site.now.time {
             return;
@@ -209,8 +209,8 @@ impl Hints {
     }
 
     /// Sends the next hints of one partition to their replica, and to as many other replicas as w requires. A replica
-    /// that already holds them writes nothing. Looks at no more than `unseen` hints, and returns how many; `None` if
-    /// none could be sent.
+    /// that already holds them writes nothing. Looks at no more than `unseen` hints, and returns how many it looked at;
+    /// `None` if none could be sent.
     fn send_batch(&mut self, replica: NodeId, records_max: usize, unseen: usize, site: &mut Site) -> Option<usize> {
         let mut records: Vec<(RecordKey, Arc<Record>)> = Vec::new();
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
@@ -417,7 +417,7 @@ impl Hints {
             *due = (*due).max(site.now.time.plus_ms(RETRY_MS));
             self.taking.remove(&replica);
         } else {
-            // The pauses of a wave add up, from the time at which it was sent.
+            // The rate limit's pauses for a wave's deliveries add up, from the time at which it was sent.
             due.0 = due
                 .0
                 .saturating_add(site.background.hints.microseconds_for(delivery.bytes));
@@ -462,7 +462,7 @@ impl Hints {
             self.resting.remove(&replica);
             self.taking.remove(&replica);
         }
-        // Until now a read may have taken the hint, so it counts as sent now.
+        // A read may just have fetched the hint, so tombstone GC must treat it as sent at this moment.
         self.sent_at.insert(site.routing.place_of(key), site.now.time);
         let token = site.ask_store(StoreOp::PutMeta(Meta::Delivered(replica, key.clone())));
         self.forgetting.insert(token, (replica, key.clone()));

@@ -32,7 +32,8 @@ use crate::site::background::Runs;
 use crate::site::backlog::{Account, Charge, JOB_BYTES};
 use crate::site::event::Event;
 
-/// Most records in the first delivery to a replica, and in the first after a failure: it may take nothing.
+/// Most records in the first delivery to a replica, and in the first after a failure. Small, since the replica may
+/// refuse them all.
 const PROBE_RECORDS_MAX: usize = 64;
 /// Most records in any other delivery: the replica's thread merges so many in about a millisecond.
 const BATCH_RECORDS_MAX: usize = 250;
@@ -49,13 +50,15 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 const ANSWER_MS: u64 = 5_000;
 /// How soon a replica that did not take its hints is tried again, in milliseconds.
 const RETRY_MS: u64 = 1_000;
-/// How often an operator's run tries each hint: the replica may be down, or an answer lost, for a moment.
+/// How often a *run*, a full pass that an operator has asked for, tries each hint: the replica may be down, or an
+/// answer lost, for a moment.
 const RUN_TRIES: u8 = 3;
 /// Most hints of a replica examined in one step: each costs a lookup of its record's replicas.
 const CHECKED_MAX: usize = 1_000;
-/// How soon the next ones are looked at if none of these can be sent, in milliseconds.
+/// How soon a replica's next hints are examined if none of the last `CHECKED_MAX` could be sent, in milliseconds.
 const CHECK_NEXT_MS: u64 = 20;
-/// When all are looked at again if none of them can be sent, in milliseconds; at once, if a peer has come up.
+/// How soon a replica's hints are examined again if none at all could be sent, in milliseconds; at once, if a peer has
+/// come up.
 const REST_MS: u64 = 30_000;
 /// The interval between checks for hints that have waited too long, in milliseconds.
 const CHECK_MS: u64 = 10_000;
@@ -69,8 +72,8 @@ const OVERHEAD_BYTES: usize = 96;
 pub struct HintLimits {
     /// Most bytes of all hints together.
     pub bytes_max: u64,
-    /// How long a hint waits for a replica that is away, in milliseconds, before it goes as soon as w other replicas
-    /// hold it.
+    /// How long a hint waits for a replica that is away, in milliseconds, before it may be deleted once w other
+    /// replicas hold it.
     pub age_ms_max: u64,
 }
 
@@ -160,10 +163,11 @@ pub struct Hints {
     forgetting: BTreeMap<Token, (NodeId, RecordKey)>,
     limits: HintLimits,
     started: Time,
-    /// When hints of each place were last in flight to a replica.
+    /// When hints of each partition and bucket were last in flight to a replica.
     sent_at: BTreeMap<Place, Time>,
-    /// Replicas found to have hints that need not wait for them.
+    /// Replicas with hints that need not wait for them: they have been down too long, or don't replicate the key.
     given_up: BTreeSet<NodeId>,
+    /// When `given_up` is next computed.
     check_at: Time,
     op: u64,
     runs: Runs,

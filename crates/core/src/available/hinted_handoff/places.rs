@@ -1,4 +1,5 @@
-//! Hints by place (partition and bucket): the queries that tombstone GC, partition moves and restarts depend on.
+//! Hints by place (partition and bucket): the queries that tombstone GC, partition moves and restarts depend on. A
+//! *hint* is a write that this node keeps for a replica that could not take it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use crate::model::quorum::Replica;
 use crate::site::Site;
 
 impl Hints {
-    /// True if there may be a hint for a place. It could be older than what the replicas agree on.
+    /// True if there may be a hint for a place. Such a hint could bring back a record that the replicas have deleted.
     #[must_use]
     pub(crate) fn has_for(&self, place: Place, site: &Site) -> bool {
         let is_of_it = |key: &RecordKey| site.routing.place_of(key) == place;
@@ -24,8 +25,8 @@ impl Hints {
         firsts.any(|first| is_of_it(first.0)) || self.forgetting.values().any(|forgotten| is_of_it(&forgotten.1))
     }
 
-    /// True if there is no hint for a place and none in flight can still be accepted, because its session token has
-    /// expired. Of hints sent before its restart a node knows only their minimum age.
+    /// True if there is no hint for a place and none in flight can still be accepted, because the receiver's session
+    /// token that it carries has expired. Hints sent before a restart count as sent at this node's start.
     #[must_use]
     pub fn is_clear(&self, place: Place, site: &Site) -> bool {
         let sent_at = self.sent_at.get(&place).copied().unwrap_or(self.started);
@@ -60,8 +61,8 @@ impl Hints {
         let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
         let must_go = |place, hint: &Hint| {
             let Some(part) = ring.part(place) else { return true };
-            // Removed replicas never answer. Their successor may be this node after its cleanup; it will then read all
-            // the others.
+            // Replicas that were removed from the cluster never confirm a hint, so they are not waited for. This node
+            // may succeed one after its cleanup, and will then read all the other replicas.
             let is_removed = |replica: &Replica| ring.member(replica.node).is_none();
             let (replicas, (epoch, confirmed)) = (ring.replicas(place), &hint.confirmed);
             let is_served = |replica: Replica| {

@@ -23,7 +23,7 @@ use crate::site::event::Event;
 /// When a client may retry a write refused at the hint limit: hints drain once a replica is back.
 const RETRY_AFTER_MS: u32 = 1_000;
 /// Most keys whose last dot is remembered, so that their next put continues from it. Beyond this all are forgotten, and
-/// later puts begin new actors, each of which adds an entry to its key's context.
+/// later puts use new actor ids (the writer named in a dot), each of which adds an entry to its key's context.
 pub(super) const STAMPED_MAX: usize = 16_384;
 
 impl Hints {
@@ -89,7 +89,8 @@ impl Hints {
         site: &mut Site,
     ) {
         let Some((record, since)) = self.merge(replica, key, record, site) else {
-            // The hint for this replica is of another kind than those for others: it came from elsewhere.
+            // The stored hint for this replica is of the other kind of record (siblings or last-writer-wins), so the
+            // two can't be merged.
             answer(site.id, Some(op), attempt, WriteResult::Failed, site);
             return;
         };

@@ -34,7 +34,7 @@ impl StampWait {
 }
 
 impl Purpose {
-    /// Where its commits are charged.
+    /// The backlog account to which the commits of such writes are charged.
     pub(super) fn account(self) -> Account {
         match self {
             Self::Stamp => Account::Stamped,
@@ -66,7 +66,8 @@ impl LocalReplica {
         }
     }
 
-    /// Pushes back on a write that does not fit the backlog. It holds no record and has had no effect.
+    /// Handles a write that does not fit the backlog: queues it if it is to be stamped here, and refuses it otherwise.
+    /// The write must hold no record and have had no effect.
     pub(super) fn push_back(&mut self, id: JobId, job: WriteJob, site: &mut Site) {
         if job.purpose == Purpose::Stamp {
             let until = job.stamp_wait.until;

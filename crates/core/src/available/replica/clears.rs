@@ -26,9 +26,9 @@ use crate::site::change::{Change, PutKind};
 
 #[derive(Debug)]
 struct Clear {
-    /// Everything up to this is gone.
+    /// The clear hides every record with a clock up to this.
     at: Hlc,
-    /// The commit that brought it; 0: it was there at the boot.
+    /// The commit that wrote the clear; 0 if it was on disk at the boot.
     commit: CommitId,
 }
 
@@ -43,7 +43,9 @@ struct ClockScan {
 enum State {
     Counting {
         range: Range,
+        /// The reads that wait for the result.
         waiting: Vec<JobId>,
+        /// False once the scan has met a damaged record that other replicas may repair.
         is_intact: bool,
     },
     Known,
@@ -70,7 +72,7 @@ impl Cleared {
         }
     }
 
-    /// Everything of the key's partition and bucket up to this is gone.
+    /// The clock of the last clear of the key's partition and bucket; zero if there was none.
     #[must_use]
     pub(crate) fn at(&self, key: &RecordKey) -> Hlc {
         self.clear_of(key).map_or(Hlc::ZERO, |clear| clear.at)
@@ -116,7 +118,7 @@ impl Cleared {
         highest.is_some_and(|highest| Some(highest) <= cleared_at)
     }
 
-    /// A partition's head was written.
+    /// Notes the clear in a partition's head that `commit` writes, if it is later than the known one.
     pub(crate) fn note_head(&mut self, key: &RecordKey, at: Hlc, commit: CommitId) {
         let clear = self.clears.entry(self.partitions.place_of(key)).or_insert(Clear {
             at: Hlc::ZERO,
@@ -132,7 +134,7 @@ impl Cleared {
         self.clears.remove(&self.partitions.place_of(head));
     }
 
-    /// A record was written.
+    /// Raises the partition's highest clock, if that is tracked, to that of a written record.
     pub(crate) fn note_record(&mut self, key: &RecordKey, record: &Record) {
         if !self.clock_scans.is_empty()
             && let Some(clock_scan) = self.clock_scans.get_mut(&self.partitions.place_of(key))
@@ -275,8 +277,9 @@ impl LocalReplica {
     }
 }
 
-/// Raises a put above the partition's clear, which would otherwise hide it. A repaired head is raised too: an older one
-/// would overwrite the clear noted on disk, and the other replicas would never learn of it.
+/// Makes a put's timestamp exceed the partition's clear, which would otherwise hide it. The clear in a repaired head is
+/// raised to the known one too: an older one would overwrite the clear noted on disk, and the other replicas would
+/// never learn of it.
 pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) -> Change {
     if let Change::Put(put) = &mut change
         && let PutKind::Lww { floor, .. } = &mut put.kind

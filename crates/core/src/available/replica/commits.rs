@@ -23,7 +23,8 @@ impl LocalReplica {
         site: &mut Site,
     ) {
         job.charge = None;
-        // Copied records would push those that clients use out of the cache.
+        // Records copied in bulk by a rebuild or repair are *cold*: they stay out of the cache, or they would push out
+        // those that clients use.
         let is_copy = job.purpose == Purpose::Merge && job.asker.is_some_and(|asker| !is_of_a_write(asker.attempt));
         let is_cold = job.purpose == Purpose::Rebuild || (is_copy && writes.len() > 1);
         self.ask_commit(Committer::Job(id), job.purpose, writes, durability, is_cold, site);

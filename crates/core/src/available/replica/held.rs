@@ -10,7 +10,7 @@ use crate::base::map::{FastMap, tighten};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 
-/// A write or read of the replica that waits for something.
+/// Identifies a *job*: a read or write at the local replica that waits for the store.
 pub(crate) type JobId = u64;
 
 /// What is known of a held record.

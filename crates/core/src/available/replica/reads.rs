@@ -35,10 +35,10 @@ pub(crate) struct ReadJob {
     pub is_late: bool,
     /// For a range: records without a clock above this are left out.
     pub above: Hlc,
-    /// The range of which the store makes a summary.
+    /// The range, if the asker wants its *summary*: a digest of its records, perhaps with their keys or count.
     pub summarized: Option<Range>,
     pub limit: AnswerLimit,
-    /// The memory that it holds, except for records that writes hold too.
+    /// Accounts for the memory that the read holds, except for records that writes hold too.
     pub charge: Charge,
 }
 
@@ -99,8 +99,9 @@ impl ReadJob {
 impl LocalReplica {
     /// Reads; answers the asker with a `ReadAnswer` or refuses.
     pub(crate) fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
-        // A read of what is being written waits for the commit. On a healthy disk that is over before many have
-        // gathered. A scan goes on at the pace of its fastest replicas, so summaries would pile up at any other.
+        // A read of what is being written waits for the commit. On a healthy disk few reads gather meanwhile, so only a
+        // slow one refuses them. Summaries are limited on any disk: a key scan goes at the pace of its fastest
+        // replicas, so they would pile up at the others.
         let is_summary = matches!(want, ReadWant::Range { summary: Some(_), .. });
         if (site.health.slow || is_summary) && site.backlog.is_full(Account::Reads) {
             return asker.refuse_as(Refusal::Busy, site);
@@ -126,7 +127,7 @@ impl LocalReplica {
             } => {
                 job.above = above;
                 let class = site.class_of(range.bucket);
-                // A partition in it may have another replica by now.
+                // The answer counts towards no quorum if a partition of the range has moved away or is incomplete here.
                 job.answer.rebuilding = !site.routing.is_own_range(&range)
                     || !site.replica_states.are_complete(&range, site.routing.partitions());
                 job.awaited = 1;
@@ -190,7 +191,7 @@ impl LocalReplica {
         storage: &'a mut impl AtHand,
     ) -> Option<Option<&'a Arc<Record>>> {
         let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
-        // What clears the partition must be durable before it hides anything.
+        // The partition's clear must be durable before it hides anything.
         let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
         if site.out_of_service || is_held || !site.replica_states.is_complete(site.routing.place_of(key)) {
             return None;
@@ -198,7 +199,7 @@ impl LocalReplica {
         storage.at_hand(key, bucket.storage)
     }
 
-    /// Everything of the key's partition and bucket up to this is gone.
+    /// The clock of the last clear of the key's partition and bucket; zero if there was none.
     #[must_use]
     pub(crate) fn cleared_at(&self, key: &RecordKey) -> Hlc {
         self.cleared.at(key)
@@ -210,7 +211,7 @@ impl LocalReplica {
         (self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable)).then_some(commit)
     }
 
-    /// Makes a read wait for one thing more.
+    /// Makes a read also wait for `commit`, if there is one.
     pub(super) fn wait_for_commit(&mut self, id: JobId, commit: Option<CommitId>) {
         if let (Some(commit), Some(ReplicaJob::Read(job))) = (commit, self.jobs.get_mut(&id)) {
             job.awaited += 1;
@@ -218,7 +219,7 @@ impl LocalReplica {
         }
     }
 
-    /// What the answer must say of the partition and bucket that it touches.
+    /// Adds to the answer the clear of the key's place, and whether that place is still being rebuilt.
     fn note_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
         let place = site.routing.place_of(key);
         job.answer.rebuilding |= !site.replica_states.is_complete(place);
@@ -241,8 +242,8 @@ impl LocalReplica {
         }
     }
 
-    /// A page comes from a snapshot but a single record does not, so the replica must still be complete once it has
-    /// loaded.
+    /// Handles a record that the store has loaded. Unlike a page, it comes from no snapshot, so this checks again that
+    /// the replica still holds the whole place.
     pub(super) fn on_record(&mut self, id: JobId, key: RecordKey, reply: StoreReply, site: &mut Site) {
         let result = match reply {
             StoreReply::Record(record) => Ok(record),

@@ -36,7 +36,7 @@ use crate::site::event::Event;
 use crate::site::merkle::trees::Delta;
 use crate::site::{Site, is_of_a_write};
 
-/// What a store effect was for.
+/// What an outstanding request to the store is for.
 #[derive(Debug)]
 pub(super) enum Awaited {
     /// A record that a write needs.
@@ -69,8 +69,8 @@ pub(crate) struct LocalReplica {
     pub(super) jobs: FastMap<JobId, ReplicaJob>,
     pub(super) next_job: JobId,
     pub(super) last_commit: CommitId,
-    /// Commits that are not answered. Those of buffered buckets are answered before older ones of synced buckets are
-    /// durable, so the newest answer says nothing of the others.
+    /// Commits that are not answered. It is a set because answers come out of order: commits of buffered buckets are
+    /// answered before older ones of synced buckets are durable.
     pub(super) unanswered: BTreeSet<CommitId>,
     /// Jobs that wait for a commit to become durable.
     pub(super) waiting_for_commit: BTreeMap<CommitId, SmallVec<[JobId; 1]>>,
@@ -80,7 +80,7 @@ pub(crate) struct LocalReplica {
     pub(super) unstamped_due: Option<Time>,
     /// The clear of each partition of each `lww` bucket.
     pub(super) cleared: Cleared,
-    /// Pages of rebuilds that are not durable yet.
+    /// For each place being *rebuilt* (copied from other replicas), how many pages are not durable yet.
     pub(super) merging: BTreeMap<Place, usize>,
     /// Places whose rebuild brought a record that could not be merged: the old state may remain in memory or on disk.
     pub(super) missed: BTreeSet<Place>,
@@ -104,7 +104,8 @@ impl LocalReplica {
         space: Space,
         site: &mut Site,
     ) {
-        // Anti-entropy's writes have the number 0, as those of hints do. No quorum counts them.
+        // Attempt number 0 marks the writes of anti-entropy and hints. No quorum counts them, so records that would
+        // undo a removal by tombstone GC can be left out.
         if asker.is_some_and(|asker| asker.attempt == 0) {
             site.collected.drop_from(&mut records);
         }
@@ -141,7 +142,7 @@ impl LocalReplica {
         self.begin(id, job, site);
     }
 
-    /// Handles a store reply; false if it is not for the replica.
+    /// Handles a store reply; returns it if it is not for the replica.
     pub(crate) fn on_stored(&mut self, token: Token, reply: StoreReply, site: &mut Site) -> Option<StoreReply> {
         let Some(awaited) = self.awaited.remove(&token) else {
             return Some(reply);
@@ -422,8 +423,8 @@ impl LocalReplica {
             }
         }
         if lost_dots {
-            // The other replicas may lack a dot of this actor epoch that never left this node, and no dot may be
-            // stamped twice.
+            // The damaged record may have held a dot that never left this node. No dot may be stamped twice, so the
+            // node begins a new actor epoch: a new identity for its dots.
             site.new_actor_epoch("a damaged record was replaced");
         }
         let refused = results.iter().any(|result| matches!(result.1, Changed::Refused(_)));
@@ -477,7 +478,7 @@ impl LocalReplica {
         {
             self.end_merge(key, site);
         }
-        // A refused stamp was already told, with its reason.
+        // The asker of a refused write is told separately, with the reason.
         if !refused {
             answer_write(job.asker, job.result, site);
         }

@@ -13,7 +13,8 @@ use crate::model::storage::{Range, StoreOp};
 use crate::model::summary::{Detail, Summarize};
 use crate::site::Site;
 
-/// The request to the store. The job's answer must have the clears (FLUSHDB) of the range already.
+/// Builds the store request for a summary. `job.answer.cleared` must already list the FLUSHDB clocks of the range's
+/// partitions, since the summary leaves out what they hide.
 pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detail: Detail, site: &Site) -> StoreOp {
     let (partitions, mut clears) = (site.routing.partitions(), Vec::new());
     for &(partition, _, at) in &job.answer.cleared {

@@ -1,6 +1,7 @@
 //! Replica writes: load the records, change them, commit, and answer once the commit is durable (or applied, in
 //! buffered buckets). To *stamp* a write is to give it its dot or timestamp. A *place* is one partition of one bucket.
-//! A record is *at hand* if the store can show it without waiting for the disk.
+//! A record is *at hand* if the store can show it without waiting for the disk. A *rebuild* copies a place from other
+//! replicas, page by page.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
@@ -29,12 +30,13 @@ use crate::site::event::Event;
 /// What a write is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Purpose {
-    /// A local operation stamps: it is told what was stamped before that is durable, so that it can send the record to
-    /// the other replicas in parallel.
+    /// A write that this node coordinates, and that gets its version here. The coordinator is told the new record
+    /// before it is durable, so that it can send it to the other replicas in parallel.
     Stamp,
-    /// Another replica's record, for an operation that counts it.
+    /// A record to merge, whose sender waits for the acknowledgement, for example to count it towards a quorum.
     Merge,
-    /// A repair, which nobody counts. It may replace a damaged record: its sender merged it from all other replicas.
+    /// A read repair, which is not acknowledged. It may replace a damaged record, since its sender then merged the
+    /// answers of all other replicas.
     Repair,
     /// A page of a rebuild: the replica is complete only once all pages are durable.
     Rebuild,
@@ -45,12 +47,12 @@ pub(crate) enum Purpose {
 /// A write that waits for its records or for its commit.
 #[derive(Debug)]
 pub(crate) struct WriteJob {
-    /// Who asked; without an operation nobody waits for the answer.
+    /// Who gets the answer; `None` if nobody waits for one.
     pub asker: Option<Asker>,
     pub purpose: Purpose,
-    /// What to do; taken when it is done.
+    /// The changes to make. Emptied when they are applied.
     pub changes: Vec<(RecordKey, Change)>,
-    /// Records held for this job.
+    /// The records that this write keeps pinned in memory.
     pub held: SmallVec<[RecordKey; 1]>,
     /// Records still being loaded.
     pub loading: u32,
@@ -58,11 +60,11 @@ pub(crate) struct WriteJob {
     pub winner: Option<Timestamp>,
     /// What to answer once everything is durable.
     pub result: WriteResult,
-    /// Whether a full disk refuses it.
+    /// Whether the write needs free space, so that a nearly full disk refuses it.
     pub space: Space,
     /// How long it may wait to be stamped.
     pub stamp_wait: StampWait,
-    /// The memory that it holds until it has a commit of its own.
+    /// Accounts for the write's memory in the backlog, until its commit is charged instead.
     pub charge: Option<Charge>,
 }
 
@@ -118,7 +120,7 @@ impl LocalReplica {
         self.merging.contains_key(&place)
     }
 
-    /// True if something that a place's rebuild brought since this was last asked could not be merged.
+    /// True if a record from a place's rebuild could not be merged since the last call.
     pub(crate) fn take_missed(&mut self, place: Place) -> bool {
         self.missed.remove(&place)
     }
@@ -143,15 +145,15 @@ impl LocalReplica {
         }
     }
 
-    /// Removes records that are still exactly what was agreed upon; nobody waits.
+    /// Removes each record if it still has the given hash, on which tombstone GC has agreed. No answer is sent.
     pub(crate) fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
         let changes = records.into_iter().map(|(key, hash)| (key, Change::Gc(hash))).collect();
         self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
-    /// As [`Self::gc`], for the records that a scan has shown of one place. While that is being cleared, all there
-    /// must go and its Merkle tree is void, so they need not be read again. Siblings must be, for the actors that have
-    /// stamped them.
+    /// As [`Self::gc`], for the records that a scan has shown of one place. While the place is being emptied, all its
+    /// records must go and its Merkle tree is void, so they are removed without being read again. Records with siblings
+    /// are still read, to retire the actor ids in their dots, so that no dot is issued twice.
     pub(crate) fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
         let Some((first, _)) = records.first() else { return };
         let (place, class) = (site.routing.place_of(first), site.class_of(first.bucket()));
@@ -181,7 +183,8 @@ impl LocalReplica {
         self.commit(id, job, writes, Durability::Synced, site);
     }
 
-    /// Drops the context entries of ended actor epochs from records that are still exactly as agreed; nobody waits.
+    /// Shortens the causal context of each record that still has the given hash: drops the entries of actors (writer
+    /// ids) that can write no more, given each node's current epoch in `actor_epochs`. No answer is sent.
     pub(crate) fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site) {
         let changes = records
             .into_iter()
@@ -209,7 +212,7 @@ impl LocalReplica {
             Some(Current::Loading | Current::Damaged | Current::Unreadable) => return None,
             None => storage.at_hand(key, bucket.storage)?.cloned(),
         };
-        // A record of another kind is refused, which is left to the operation.
+        // A record with siblings can't take this put. The ordinary path reports that error.
         if current.as_ref().is_some_and(|record| record.as_lww().is_none()) {
             return None;
         }
@@ -224,7 +227,8 @@ impl LocalReplica {
             unreachable!("a put without a request id is new, and a register's stamp is a timestamp")
         };
         self.cleared.note_record(key, &record);
-        // Other partitions of the bucket may have a second replica already.
+        // Although this key has one replica, it may be in a Merkle tree that needs updating: other partitions of the
+        // bucket may have a second replica already.
         if let Some(delta) = site.trees.delta(key, Some(current.as_deref()), Some(&record)) {
             site.trees.on_asked(self.last_commit + 1, [delta].into());
         }
@@ -286,7 +290,7 @@ pub(super) fn is_cleared_out(purpose: Purpose, changes: &[(RecordKey, Change)], 
     !clearing.is_empty() && purpose != Purpose::Gc && changes.first().is_some_and(is_there)
 }
 
-/// True if this actor epoch may have stamped a dot for the record.
+/// True if the record may hold a dot that this node has stamped under its current identity (actor epoch).
 pub(super) fn may_have_held_dots(key: &RecordKey, site: &Site) -> bool {
     site.stamper.has_stamped_dots() && has_siblings(key, site)
 }

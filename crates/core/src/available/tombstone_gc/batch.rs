@@ -20,7 +20,7 @@ use crate::site::recent_writes::age_ms;
 
 /// Most records in a batch that waits in memory. Nodes of release 0.3.0 take no more.
 pub(super) const LISTED_ENTRIES_MAX: usize = 256;
-/// Most records in a batch of aged ones.
+/// Most records in a batch of *aged* ones: those that have already waited out the grace period on disk.
 pub(super) const AGED_ENTRIES_MAX: usize = 4_096;
 /// A batch of aged records also ends when its names have this many bytes.
 pub(super) const AGED_BYTES_MAX: usize = 512 << 10;
@@ -40,17 +40,18 @@ pub(super) struct Candidate {
     pub key: RecordKey,
     pub hash: u128,
     pub bytes: u64,
-    /// For a live record: the actors of its context that have no sibling.
+    /// For a live record: the actors (writer ids) in its context that wrote none of its current siblings.
     pub idle: Vec<ActorId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
-    /// Dead records whose wait is over. Each replica proves that from its recent writes.
+    /// Dead records that have been unchanged for the grace period. Each replica proves that from its recent writes.
     Aged,
-    /// Dead records that wait in the batch.
+    /// Dead records that wait out the grace period in this batch, in memory.
     Listed,
-    /// Live records that wait in the batch. Their contexts then drop the entries of ended actor epochs.
+    /// Live records with long contexts, which wait in this batch too. Their contexts then drop the entries of ended
+    /// actor epochs.
     Long,
 }
 
@@ -76,14 +77,14 @@ pub(super) struct Batch {
     /// The nodes that may keep hints for the records.
     pub keepers: SmallVec<[NodeId; 3]>,
     pub kind: Kind,
-    /// What the clock said when the scan found these expired.
+    /// The wall clock by which the scan judged these records expired.
     pub found_at: Wall,
     /// Sorted by name.
     pub records: Vec<Candidate>,
     /// The actor epoch that each node reported after all replicas were seen to hold the records.
     pub actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     pub stage: Stage,
-    /// When it began to ask about hints; for aged records, when it last did.
+    /// When the batch began to ask about hints; for aged records, when it last asked.
     pub since: Time,
     /// The nodes that have yet to answer the last question.
     pub waiting: SmallVec<[NodeId; 3]>,
@@ -192,7 +193,7 @@ impl Batch {
     }
 }
 
-/// Sees that a later scan meets these records again. Long contexts are revisited anyway.
+/// Schedules a later scan of these records. Long contexts are revisited anyway.
 pub(super) fn leave_for_later(kind: Kind, records: &[Candidate], site: &mut Site) {
     let at = site.now.time.plus_ms(retry_ms(site));
     for record in records

@@ -28,12 +28,14 @@ pub(super) struct Question {
     pub generation: u64,
     /// The records must have been here for the whole grace period.
     pub is_aged: bool,
+    /// The name and hash of each record.
     pub entries: Vec<(RecordKey, u128)>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Seen {
-    /// The highest clock of what makes the record dead, once it was found as the question names it.
+    /// The highest clock of the record, or of the expired head that hides it. `None` until the record is found with the
+    /// hash that the question gives.
     clock: Option<Hlc>,
     has_fields: bool,
 }
@@ -41,7 +43,7 @@ struct Seen {
 #[derive(Debug)]
 pub(super) struct Check {
     pub question: Question,
-    /// The place's epoch when the question came.
+    /// The place's epoch (its version in the ring) when the question came.
     pub epoch: Epoch,
     pub asked_at: Time,
     /// What the scan has seen of each entry.
@@ -114,8 +116,8 @@ impl Check {
         differing
     }
 
-    /// A field that an expiry hides has been dead only for as long as that head has been here. Until then a `PERSIST`
-    /// could still read the hash as alive.
+    /// The clock of a field's head if that has expired, else zero. Such a field has been dead only for as long as that
+    /// head has been here: before that, a `PERSIST` could still read the hash as alive.
     fn expired_head_clock(&self, key: &RecordKey, wall: Wall) -> Hlc {
         let head = (self.head.as_ref()).filter(|head| key.is_field() && head.0.as_bytes() == key.group());
         let expired = head.filter(|head| head.1.as_lww().is_some_and(|head| head.is_expired(wall)));

@@ -25,9 +25,10 @@ const BATCHES_MAX: usize = 256;
 const CLEAR_RETRY_MS: u64 = 10_000;
 /// How long a batch that is not aged waits for nodes with hints, in milliseconds. Then it is dropped.
 const CLEAR_MS_MAX: u64 = 30 * 60 * 1_000;
-/// How soon a batch looks again whether another of its place still pins, in milliseconds.
+/// How soon a batch checks again whether another batch of the same partition and bucket is still pinning, in
+/// milliseconds.
 const TURN_MS: u64 = 500;
-/// How often the last message is repeated. If it is lost, only tombstones are left behind.
+/// How often the order to collect or fold is repeated. If it is lost, only tombstones are left behind.
 const REPEATS: u8 = 2;
 /// The interval between those messages, in milliseconds.
 const REPEAT_MS: u64 = 2_000;
@@ -61,13 +62,14 @@ pub(super) struct Lead {
     /// The next that is due comes first.
     agreements: VecDeque<Agreement>,
     next_op: u64,
-    /// The actor epochs that nodes last reported. Only saves requests; no decision rests on it.
+    /// The actor epoch (the current identity for its writes) that each node last reported. This only saves requests; no
+    /// removal rests on it.
     actor_epochs: BTreeMap<NodeId, ActorEpoch>,
     blocks: BTreeMap<NodeId, (Block, Time)>,
     /// Another walk over this node's partitions would find more: a collectable batch was dropped, or a collected record
     /// was hiding others.
     pub(super) has_left_some: bool,
-    /// A walk after another grace period would find more.
+    /// Some dead records were too recent to collect, so a walk after another grace period would find more.
     pub(super) has_left_young: bool,
 }
 
@@ -167,7 +169,7 @@ impl Lead {
             Stage::Comparing if batch.op == OpId(0) => self.ask(batch, now, site, questions),
             // Somebody stayed silent.
             Stage::Comparing | Stage::Pinning => false,
-            // Aged records lose nothing by being dropped, so they wait for nobody.
+            // An aged batch loses no waiting time by being dropped, so it is dropped if a node stays silent.
             Stage::Clearing if batch.kind == Kind::Aged => {
                 batch.since = now;
                 batch.waiting.is_empty() && self.clear(batch, site, questions)
@@ -200,7 +202,8 @@ impl Lead {
         OpId(self.next_op)
     }
 
-    /// Asks all replicas whether they hold exactly these; false if one is away. Their time runs from `since`.
+    /// Asks all replicas whether they hold exactly the batch's records; false if one is away. The timeout for their
+    /// answers runs from `since`.
     fn ask(&mut self, batch: &mut Batch, since: Time, site: &Site, questions: &mut Questions) -> bool {
         let replicas: SmallVec<[NodeId; 3]> = batch
             .replicas
@@ -221,7 +224,8 @@ impl Lead {
         true
     }
 
-    /// Only one batch of a place may pin at a time: another would overwrite its pins or take its generation.
+    /// Only one batch of a place may pin at a time: another would overwrite its pins or take its *generation*, the
+    /// number of its round of pins. True if this batch must wait for that reason.
     fn must_wait(&self, batch: &mut Batch, site: &Site) -> bool {
         let is_pinning = |other: &Batch| other.place == batch.place && other.stage == Stage::Pinning;
         let must_wait = self.batches.iter().any(is_pinning);
@@ -231,7 +235,7 @@ impl Lead {
         must_wait
     }
 
-    /// Asks the nodes that may have hints.
+    /// Asks the nodes that may keep hints whether they have any. False if the batch is to be dropped.
     fn clear(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
         batch.due = site.now.time.plus_ms(CLEAR_RETRY_MS);
         if self.must_wait(batch, site) {
@@ -366,7 +370,8 @@ impl Lead {
         let fields = pinned.records.iter().filter(|record| record.key.is_field());
         let heads = BTreeSet::from_iter(fields.map(|record| record.key.group()));
         self.batches.retain_mut(|other| {
-            // The answers to a comparison name records by their positions. Its wait has yet to begin.
+            // A batch that is being compared stays whole: the answers name its records by position, and its wait has
+            // yet to begin.
             if other.place != pinned.place || other.kind != Kind::Listed || other.stage == Stage::Comparing {
                 return true;
             }

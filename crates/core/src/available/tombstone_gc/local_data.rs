@@ -13,13 +13,13 @@ use crate::site::Site;
 pub trait Copies {
     /// A read or write of the record is under way.
     fn is_busy_with(&self, key: &RecordKey) -> bool;
-    /// Everything of the key's partition and bucket up to this is gone.
+    /// The clock of the last FLUSHDB of the key's place, which hides all records up to it.
     fn cleared_at(&self, key: &RecordKey) -> Hlc;
     /// True if there are no hints for a place, and none in flight can still be accepted.
     fn is_clear_of_hints(&self, place: Place, site: &Site) -> bool;
-    /// Folds the contexts of records that still hash to this.
+    /// Folds the context of each record that still has the given hash.
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site);
-    /// Removes records that still hash to this.
+    /// Removes each record that still has the given hash.
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
     /// Like `gc`, for records that a scan has just shown, of a place that is to become empty.
     fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);

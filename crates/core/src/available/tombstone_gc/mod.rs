@@ -49,7 +49,7 @@ const FULL_MS: u64 = 10_000;
 const AGAIN_MS: u64 = 10_000;
 /// Most such repeats, so that a run ends despite an unreadable page or a peer that never answers.
 const AGAIN_MAX: u8 = 4;
-/// How soon a walk that may not go on asks again, in milliseconds.
+/// How soon a walk checks again while tombstone GC is paused or the store is out of service, in milliseconds.
 const RETRY_MS: u64 = 1_000;
 /// How often the backlog is estimated, in milliseconds.
 const ESTIMATE_MS: u64 = 5_000;
@@ -150,8 +150,8 @@ impl TombstoneGc {
         }
     }
 
-    /// An operator's run walks through everything, and again for what it had to leave. Other walks scan only where
-    /// garbage is expected.
+    /// Starts the next walk. An operator's run scans every place, and walks again for records that it had to skip.
+    /// Other walks scan only where garbage is expected.
     fn begin_walk_if_due(&mut self, pace: &Pace, site: &mut Site) {
         let now = site.now.time;
         let is_idle = !self.walk.is_walking() && self.lead.is_idle() && self.removals.is_idle();
@@ -233,7 +233,8 @@ impl TombstoneGc {
         }
         if self.estimate_at <= now {
             self.estimate_at = now.plus_ms(ESTIMATE_MS);
-            // Each walk does this too, but none may begin for long, and the deaths meanwhile are backlog.
+            // Each walk also updates the places whose garbage is estimated. But it may be long until one begins, and
+            // records that die meanwhile must count as backlog.
             if site.background.tombstone_gc.paused || self.walk.walks == 0 {
                 walk::follow_led_places(site);
             }

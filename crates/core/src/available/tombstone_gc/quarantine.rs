@@ -19,8 +19,9 @@ use crate::site::Site;
 
 #[derive(Debug, Default)]
 pub(crate) struct Quarantine {
+    /// The quarantine is in progress.
     is_open: bool,
-    /// The directory is new: nothing in it is older than anything, and nothing is removed.
+    /// The data directory is new, so it holds no obsolete records and nothing is removed.
     is_new: bool,
     /// Places for which no complete replica has reported, each with the replicas that have not answered at all.
     unknown: BTreeMap<Place, BTreeSet<NodeId>>,
@@ -66,7 +67,7 @@ impl Quarantine {
                     .map(|replica| replica.node)
                     .filter(|&node| site.peers.is_known(node));
                 let others: BTreeSet<NodeId> = others.collect();
-                // Also in a memory bucket: this node may have handed an old hint to itself.
+                // Memory buckets are in doubt too: this node may have delivered an old hint from its disk to itself.
                 let is_concerned = site.routing.is_to_hold(place) || self.kept.contains(&place);
                 if is_concerned && is_asked(place) && !others.is_empty() {
                     self.unknown.insert(place, others);
@@ -89,7 +90,7 @@ impl Quarantine {
 
     /// Handles another replica's report of what was collected.
     pub(crate) fn on_generations(&mut self, from: NodeId, collected: &Generations, cleanup: &mut Cleanup, site: &Site) {
-        // It is asked again once this node knows who is a replica today.
+        // Ignore a peer with a newer ring. It is asked again once this node knows the current replicas.
         let theirs = site.peers.ring_number_of(from);
         if !self.is_open || theirs > site.routing.ring_epoch().number {
             return;
@@ -101,7 +102,8 @@ impl Quarantine {
             .collect();
         for &(partition, bucket, generation) in &collected.known {
             let place = (partition, bucket);
-            // A place with one replica has no other to report on it, but its fallbacks have promised generations too.
+            // A place with one replica has no other to report on it, but its fallbacks (the nodes that may keep its
+            // hints) have promised generations too.
             if !site.routing.is_replica(from, place) {
                 continue;
             }
@@ -140,7 +142,8 @@ impl Quarantine {
 
     /// Once nothing is left to learn or remove: the generations to take over.
     pub(crate) fn take_known(&mut self, cleanup: &Cleanup, site: &Site) -> Option<BTreeMap<Place, Generation>> {
-        // Also a peer whose connection has broken since: its ring may name replicas that this node has not asked.
+        // Wait while any member has a newer ring, even one whose connection has broken since: its ring may name
+        // replicas that this node has not asked.
         let mut members = site.routing.members().iter().map(|member| member.id);
         let is_ahead = |peer| site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
         let is_clear = self.behind.keys().all(|place| cleanup.is_clear(*place));

@@ -14,7 +14,8 @@ use crate::site::backlog::Account;
 const CHUNK_RECORDS: usize = 128;
 /// Most chunks that wait for the store.
 const BEGUN_MAX: usize = 4;
-/// A chunk counts as done after this long, in milliseconds: clients may keep its record busy for ever.
+/// A chunk counts as done after this long, in milliseconds: its progress is judged by whether its first record is busy,
+/// and clients may keep that busy for ever.
 const BEGUN_MS_MAX: u64 = 1_000;
 /// The time between two chunks on a node that has nothing else to do, in milliseconds.
 const GAP_MS: u64 = 1;
@@ -32,7 +33,7 @@ struct Chunk {
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     waiting: VecDeque<Chunk>,
-    /// A record of each chunk that is being removed, and until when it counts.
+    /// The first record of each chunk that is being removed, and when the chunk counts as done at the latest.
     begun: Vec<(RecordKey, Time)>,
     due: Time,
 }
@@ -48,7 +49,8 @@ impl Removals {
         self.waiting.is_empty()
     }
 
-    /// True if no further batch should be checked. That slows the primary replicas down to this one's pace.
+    /// True if so many removals wait that this replica should confirm no further batch. That slows the primary
+    /// replicas, which propose the batches, down to its pace.
     pub(super) fn is_behind(&self) -> bool {
         self.waiting.len() * CHUNK_RECORDS > AGED_ENTRIES_MAX
     }

@@ -29,6 +29,7 @@ const PIN_MS: u64 = 30_000;
 
 #[derive(Debug)]
 struct Pin {
+    /// The primary replica that asked for the pin. Only it may order the removal.
     lead: NodeId,
     /// The place's epoch (its version in the ring): an agreement holds for one epoch only.
     epoch: Epoch,
@@ -84,8 +85,8 @@ impl ReplicaSide {
         }
     }
 
-    /// Handles a store reply, or returns it if it is not for this. Also returns an answer that is now due, with its
-    /// recipient.
+    /// Handles a store reply, or returns it as `Err` if it was not asked for here. Also returns an answer that is now
+    /// due, with its recipient.
     pub(super) fn on_stored(
         &mut self,
         token: Token,
@@ -181,8 +182,8 @@ impl ReplicaSide {
         answer(op, place, Some(differing), site)
     }
 
-    /// Reports that there are no hints for a place, but only once the generation is durable: a disk without that
-    /// generation may hold hints.
+    /// Reports that there are no hints for a place, but only once the generation is durable: after a restore, a lower
+    /// generation then reveals that the disk may hold old hints.
     pub(super) fn on_clear(
         &mut self,
         asker: NodeId,
@@ -210,7 +211,8 @@ impl ReplicaSide {
         None
     }
 
-    /// All replicas have pinned: returns what may now be collected or folded. Empty if it is not pinned here.
+    /// All replicas have pinned: returns what may now be collected or folded. `spared` has the indexes of the pinned
+    /// records that must stay. Empty if this generation is not pinned here.
     pub(super) fn on_agreed(
         &mut self,
         lead: NodeId,

@@ -26,12 +26,12 @@ const BATCH_PAGES_MAX: u32 = 16;
 /// How soon a long context is looked at again, in milliseconds.
 const FOLD_AGAIN_MS: u64 = 5 * 60 * 1_000;
 
-/// True if all members can prove a record's age. Otherwise every dead record waits in a list.
+/// True if all members can prove a record's age. Otherwise every dead record waits out the grace period in memory.
 pub(super) fn proves_age(site: &Site) -> bool {
     site.routing.ring().cluster().has_feature(features::UPKEEP)
 }
 
-/// What a page has brought.
+/// The candidates that a page has yielded.
 #[derive(Debug, Default)]
 pub(super) struct Finds {
     /// A whole batch of dead records that this replica has held for long enough.
@@ -72,7 +72,8 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// `None` if nothing is due.
+    /// Starts a scan of the parts of a place where garbage is due, or of all of it if `is_whole`. `None` if nothing is
+    /// due.
     pub(super) fn begin(place: Place, is_whole: bool, site: &mut Site) -> Option<Self> {
         let covered = site.deaths.begin_scan(place, is_whole, site.now.time)?;
         let whole = site.routing.partitions().range(place);
@@ -182,8 +183,8 @@ impl Scan {
 
     fn end(&self, site: &mut Site) {
         site.deaths.end_scan(self.place);
-        // No head is collected where fields were removed during the wait. Without a pause, later fields would keep the
-        // heads for ever.
+        // A head is not collected if fields near it were removed during the grace period. So scans of this place pause
+        // for that long, or removals of further fields would keep the heads for ever.
         if self.has_aged_fields {
             site.deaths.rest(self.place, site.garbage_at(Wall(0)));
         }
@@ -193,6 +194,7 @@ impl Scan {
 /// What the records of one page are judged by.
 struct Judge {
     proves_age: bool,
+    /// The proof, from this replica's recent writes, of which records have been here for the grace period.
     age: Option<Age>,
     /// The clock of the partition's last FLUSHDB.
     cleared: Hlc,
@@ -200,7 +202,8 @@ struct Judge {
 }
 
 impl Judge {
-    /// `head` is that of a field; `field` is the first under a head, if it is known to have one.
+    /// Judges one record. If it is a field, `head` is its head. If it is a head, `field` is its first field, if one is
+    /// known.
     fn verdict(
         &self,
         key: &RecordKey,

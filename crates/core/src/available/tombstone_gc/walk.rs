@@ -14,7 +14,7 @@ use crate::site::Site;
 
 /// How long after the node's start the first walk begins, in milliseconds.
 const FIRST_WALK_MS: u64 = 60_000;
-/// Most walks that begin within one grace period.
+/// Most walks that begin within one grace period, the time that a dead record must wait before its removal.
 const WALKS_PER_GRACE: u64 = 6;
 /// The least time between the starts of walks, in milliseconds.
 const WALK_MS_MIN: u64 = 1_000;
@@ -89,7 +89,7 @@ impl Walk {
         self.due = now;
     }
 
-    /// A batch may have ended.
+    /// Lets a walk that waits for batches go on, since one may have ended.
     pub(super) fn resume(&mut self) {
         self.is_held = false;
     }
@@ -169,7 +169,8 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     }
     let replicas = replicas.iter().map(|replica| replica.node);
     let replicas = replicas.filter(|_| !active(Mutant::GcWithoutAReplica));
-    // A fallback is asked after the wait, so listed records may begin to wait without it.
+    // Fallbacks (nodes that may keep hints) are asked only after the grace period. So they need not be up yet if
+    // records still have to wait that out in memory.
     let fallbacks = site.routing.fallbacks(place).into_iter().filter(|_| proves_age(site));
     let away = replicas.chain(fallbacks).find(|&node| !site.is_reachable(node));
     if let Some(node) = away {

@@ -45,7 +45,7 @@ pub(crate) enum RoundState {
 /// The records that a strict read must bring to enough replicas before it answers, so that no later read misses them.
 #[derive(Debug)]
 struct WriteBack {
-    /// How many answers the write-back rests on.
+    /// How many answers had come when the write-back began. Only those are shown to the client.
     answers: usize,
     records: Records,
     holders: Tally,
@@ -54,14 +54,14 @@ struct WriteBack {
 #[derive(Debug)]
 pub(crate) struct ReadRound {
     meta: Meta,
-    /// The number and the epoch of what was asked last.
+    /// The number of the last request, and the partition's epoch (its version in the ring) under which it was sent.
     attempt: Attempt,
     want: ReadWant,
     partitions: Partitions,
     /// The partitions being read.
     places: Option<ReadPlaces>,
     replicas: Replicas,
-    /// Kept symbolic, since the count may change with the replicas.
+    /// The read quorum as requested, not as a count, since the count may change with the replicas.
     r: QuorumSize,
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
@@ -76,7 +76,7 @@ pub(crate) struct ReadRound {
     write_back: Option<Box<WriteBack>>,
     /// Slow replicas that have not been asked yet.
     held_back: Option<Box<HeldBack>>,
-    /// The memory that the round holds after the reply.
+    /// Accounts for the memory that the round holds after the reply, while it waits to do read repair.
     charge: Option<Charge>,
 }
 
@@ -152,7 +152,7 @@ impl ReadRound {
     fn ask(&mut self, epoch: Epoch, site: &mut Site) {
         self.attempt.number = site.next_attempt();
         self.attempt.epoch = epoch;
-        // Hints appear in no listing.
+        // Fallbacks answer only for named records: range reads don't see hints.
         self.may_ask_fallbacks = !self.sources.replicas_alone && matches!(self.want, ReadWant::Records { .. });
         let mut ask: SmallVec<[NodeId; 3]> = SmallVec::new();
         for replica in self.tally.replicas() {
@@ -397,13 +397,14 @@ impl ReadRound {
     }
 
     fn on_answer(&mut self, from: NodeId, answer: ReadAnswer, site: &mut Site) {
-        // A summary is a late answer to a digest round of the same number. Read repair must never store its records.
+        // An answer with a summary (a digest of a range) is a late one to a digest round of the same number. Read
+        // repair must never store its records.
         if answer.summary.is_some() || !self.tally.waiting().any(|node| node == from) {
             return;
         }
         if answer.withheld_bytes > 0 {
-            // A reply that was given without it stands. A replica that withholds what fits the limit will never send
-            // it.
+            // The replica has withheld its records as too long. Do without them if the client can be answered already,
+            // or if they fit the limit: then that replica will never send them.
             if self.is_ready() || answer.withheld_bytes <= self.want.bytes_max() {
                 return self.tally.fail(from);
             }
@@ -448,7 +449,8 @@ impl ReadRound {
             return self.advance_with_ring(site);
         }
         match (&mut self.write_back, reason) {
-            // The receiver has rotated its token since we last heard of it; this operation is live, so it may go again.
+            // The replica has rotated its session token, which guards against long-delayed writes. This operation is
+            // still live, so the write-back may be sent again.
             (Some(back), Refusal::StaleSession) => {
                 let records = back.records.clone();
                 site.ask_merge(&[from], Some(self.attempt), records, Space::NotNeeded);
@@ -466,8 +468,8 @@ impl ReadRound {
         }
     }
 
-    /// A tally of the replicas that hold a record: N−R+1 of them intersect every later read, on both sides of a ring
-    /// change.
+    /// A tally of the replicas that hold a record: N−R+1 of them intersect every later read, among both the old and the
+    /// new replicas while a partition moves.
     fn holders(&self, local: DcId) -> Tally {
         let r = |side: &[Replica]| self.r.need_or_all(side, local).count();
         let need = |side: &[Replica]| Need::Any((side.len() as u8 + 1).saturating_sub(r(side)).max(1));
@@ -477,7 +479,8 @@ impl ReadRound {
         Tally::of_sides(&self.replicas, need)
     }
 
-    /// At least N−R+1 replicas must hold what a strict read returns, and whatever hides the rest.
+    /// At least N−R+1 replicas must hold what a strict read returns, and the tombstones and clears (FLUSHDB) that hide
+    /// the rest.
     fn start_write_back(&mut self, site: &mut Site) {
         let merged = self.merged();
         let clears = self.clears();

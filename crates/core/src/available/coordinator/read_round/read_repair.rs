@@ -49,9 +49,9 @@ impl ReadRound {
         }
     }
 
-    /// A damaged record is repaired only from all other replicas together: until then what its replica had acknowledged
-    /// is unknown. Replicas whose record is damaged too have nothing to add, but one replica at least must know the
-    /// record.
+    /// True if a damaged record may be overwritten. That takes the answers of all other replicas, since any of them may
+    /// be the only other holder of a write that the damaged one had acknowledged. Replicas whose record is damaged too
+    /// have nothing to add, but one replica at least must know the record.
     fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
         let speaks_of = |answer: &ReadAnswer| {
             let end = answer.complete_up_to.as_ref();
