@@ -53,6 +53,7 @@ pub(crate) struct Faults {
     data_centres_rng: Rng,
     /// Decides how full a full disk is.
     spaces_rng: Rng,
+    /// Indexed by the number in `Alarm::Repair`; `None` once the fault has ended.
     ongoing: Vec<Option<Ongoing>>,
     until_us: u64,
 }

@@ -56,6 +56,7 @@ pub(super) struct Requests {
     rng: Rng,
     /// By host.
     open: BTreeMap<usize, Open>,
+    /// All commands proposed so far, of which `duplicate` sends copies.
     proposed: Vec<Command>,
 }
 

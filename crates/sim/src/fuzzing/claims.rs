@@ -50,6 +50,7 @@ struct Play<'a> {
     seals: Seals,
     connections: Vec<Connection>,
     script: Script<'a>,
+    /// The causal contexts that nodes have given out, to be altered and sent back. So are `cursors` and `records`.
     contexts: Vec<String>,
     cursors: Vec<String>,
     records: Vec<Bytes>,

@@ -43,7 +43,8 @@ struct Second {
     puts_ms: Vec<u64>,
 }
 
-/// A replica's thread is busy. The importing node sees neither that nor the client.
+/// A replica's thread is busy. The importing node sees neither that nor the client. The import must slow to about its
+/// floor beside the client, with no request timing out, and speed up without it.
 pub(crate) fn an_import_meets_a_busy_replica(seed: u64) {
     let mut load = ImportLoad::new(seed, OUTSIDER);
     load.is_jammed = true;
@@ -61,7 +62,8 @@ pub(crate) fn an_import_meets_a_busy_replica(seed: u64) {
     assert!(alone > 3 * FLOOR_REQUESTS, "{alone} requests a second without clients");
 }
 
-/// The links carry 10 MB a second, so the client's put waits 2 ms for each request before it.
+/// The links carry 10 MB a second, so the client's put waits 2 ms for each request before it. The median put must take
+/// at most 10 ms, while the import runs well above its floor.
 pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
     let mut load = ImportLoad::new(seed, A);
     load.fixture.world.network.bandwidth = Some(Bandwidth::new(10_000));
@@ -71,7 +73,8 @@ pub(crate) fn an_import_shares_a_narrow_link(seed: u64) {
     assert!(imports > 3 * FLOOR_REQUESTS / 2, "{imports} requests a second");
 }
 
-/// The links carry 1 MB a second, so the put would wait a third of a second behind all requests under way.
+/// The links carry 1 MB a second, so the put would wait a third of a second behind all requests under way. The import
+/// must keep that queue short (a median put of at most 160 ms), and still get a quarter of its floor.
 pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
     let mut load = ImportLoad::new(seed, A);
     load.fixture.world.network.bandwidth = Some(Bandwidth::new(1_000));
@@ -81,7 +84,8 @@ pub(crate) fn an_import_shares_a_link_below_its_floor(seed: u64) {
     assert!(imports > FLOOR_REQUESTS / 4, "{imports} requests a second");
 }
 
-/// Syncs are so slow that one window of requests for each round trip would be far less than the floor.
+/// Syncs are so slow that one window of requests for each round trip would be far less than the floor. The import must
+/// still reach more than half of its floor.
 pub(crate) fn an_import_waits_for_slow_syncs(seed: u64) {
     let mut load = ImportLoad::new(seed, OUTSIDER);
     load.fixture.world.hosts[B].disk.mode = SyncMode::Slow(60_000);

@@ -67,7 +67,8 @@ pub(crate) fn the_network_parts_after_a_step_back(seed: u64) {
     }
 }
 
-/// The clocks are set back while the nodes are stopped.
+/// The clocks are set back while the nodes are stopped. Timestamps after the restart must still be above those before
+/// it.
 pub(crate) fn all_nodes_restart_with_earlier_clocks(seed: u64) {
     for nodes in [3, 1] {
         let mut writes = Writes::begin(seed, nodes);
@@ -79,7 +80,8 @@ pub(crate) fn all_nodes_restart_with_earlier_clocks(seed: u64) {
     }
 }
 
-/// The power fails everywhere just after a write, and the machines come back with earlier clocks.
+/// The power fails everywhere just after a write, and the machines come back with earlier clocks. Later writes must get
+/// greater timestamps than that write.
 pub(crate) fn all_nodes_crash_and_start_with_earlier_clocks(seed: u64) {
     for nodes in [3, 1, 2, 5] {
         for by_ms in [-HOUR_MS, -30_000, -68_000] {
@@ -93,7 +95,8 @@ pub(crate) fn all_nodes_crash_and_start_with_earlier_clocks(seed: u64) {
     }
 }
 
-/// One node of five has stored the last write. The others have only heard of its timestamp.
+/// One node of five has stored the last write. The others have only heard of its timestamp. After all crash and their
+/// clocks step back, each must still give its writes greater timestamps.
 pub(crate) fn all_nodes_crash_after_a_write_to_one(seed: u64) {
     let mut writes = Writes::with_replicas(seed, 5, 1);
     writes.fixture.pass_ms(120_000);

@@ -95,7 +95,8 @@ pub(crate) fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["1", "2", "3"]);
 }
 
-/// The source can't reach the replica from which it could repair the record.
+/// The source's record is damaged, and the source can't reach the replica from which it could repair it. The target
+/// must still get the write.
 pub(crate) fn a_record_of_the_source_is_damaged(seed: u64) {
     move_what_one_replica_has_missed(seed, |fixture| {
         let name = fixture.name();
@@ -104,11 +105,13 @@ pub(crate) fn a_record_of_the_source_is_damaged(seed: u64) {
     });
 }
 
+/// The source is lost with its disk before the move. The target must still get the write that one of the remaining
+/// replicas has missed.
 pub(crate) fn the_source_is_lost(seed: u64) {
     move_what_one_replica_has_missed(seed, |fixture| fixture.lose(SOURCE));
 }
 
-/// The target must get the write from the third replica.
+/// Only `B` and the source have a write, and the source is then harmed. The target must get the write from `B`.
 fn move_what_one_replica_has_missed(seed: u64, harm_source: fn(&mut Fixture)) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", Quorum, &[A]);
@@ -117,6 +120,7 @@ fn move_what_one_replica_has_missed(seed: u64, harm_source: fn(&mut Fixture)) {
     assert_eq!(fixture.get(A, Quorum, &[B]), ["v"]);
 }
 
+/// Only the source has a write, and it is down for 30 s during the move. The write must survive the move.
 pub(crate) fn the_source_alone_has_a_write_and_is_away(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(SOURCE, "v", One, &[A, B]);
@@ -167,8 +171,8 @@ pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     assert_eq!(fixture.get(A, All, &[]), ["new"]);
 }
 
-/// If the plan dismissed the fallbacks at once, while the replicas that they substitute for can't leave, requests would
-/// fail.
+/// The replica count n drops from 3 to 1 while two replicas are down. Reads must go on: they would fail if the plan
+/// dismissed the fallbacks at once, while the replicas that they substitute for can't leave.
 pub(crate) fn n_is_lowered_while_replicas_are_down(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.is_strict = false;

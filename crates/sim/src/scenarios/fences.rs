@@ -31,10 +31,13 @@ pub(crate) fn a_replica_leaves_and_returns_within_a_put(seed: u64) {
     assert!(matches!(fixture.outcomes[&put], Outcome::Written(_)) && fixture.holds(SOURCE));
 }
 
+/// A replica that has missed the switch reads from itself and the source. It must see every acknowledged write.
 pub(crate) fn a_late_reader_asks_the_source(seed: u64) {
     read_late(seed, |_| {});
 }
 
+/// As `a_late_reader_asks_the_source`, but the source is removed from the cluster after the switch. The read must still
+/// see every acknowledged write.
 pub(crate) fn a_late_reader_asks_a_removed_source(seed: u64) {
     read_late(seed, |fixture| fixture.decide(|_| Command::Remove(id(SOURCE))));
 }

@@ -152,6 +152,7 @@ impl Fixture {
         }
     }
 
+    /// Lets time pass until the condition holds. Panics after 90 simulated seconds.
     #[track_caller]
     pub(crate) fn until(&mut self, holds: impl Fn(&Self) -> bool) {
         let give_up_us = self.world.now_us + 90_000_000;
@@ -172,6 +173,7 @@ impl Fixture {
         self.until(|fixture| hosts.iter().all(|host| known(fixture, *host) == Some(stage)));
     }
 
+    /// Waits until all moves are over.
     #[track_caller]
     pub(crate) fn come_to_rest(&mut self) {
         self.until(|fixture| fixture.cluster().is_at_rest());
@@ -205,6 +207,7 @@ impl Fixture {
         self.cluster().epoch() > epoch
     }
 
+    /// As `propose`, but panics unless the command changes the cluster.
     #[track_caller]
     pub(crate) fn decide(&mut self, command: impl FnOnce(u64) -> cluster::Command) {
         assert!(self.propose(command), "the group refuses it at {:?}", self.part());
@@ -260,6 +263,7 @@ impl Fixture {
         RecordKey::new(self.bucket, placement_hash(BUCKET, KEY), KEY, b"")
     }
 
+    /// True if the host has a record of the key, be it a value or a tombstone.
     pub(crate) fn holds(&self, host: usize) -> bool {
         self.world.current(host, &self.name()).is_some()
     }

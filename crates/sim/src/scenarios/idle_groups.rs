@@ -35,7 +35,8 @@ fn cut_off(fixture: &mut Fixture, hosts: &[usize]) {
     }
 }
 
-/// A key's ttl is extended by the outage, and by at most 10 s more.
+/// All nodes lose power for 30 s. The idle time before that must count towards a key's ttl: the ttl may be extended by
+/// the outage, and by at most 10 s more.
 pub(crate) fn all_nodes_of_an_idle_group_crash(seed: u64) {
     let (mut fixture, ..) = idle(seed, 3);
     fixture.pass_ms(42_000);
@@ -70,7 +71,8 @@ pub(crate) fn the_leader_of_an_idle_group_is_cut_off(seed: u64) {
     assert_eq!(fixture.reply_within(10, followers[0], "GET n"), Some(Reply::bulk("1")));
 }
 
-/// The other three followers elect a leader, and write.
+/// The leader and one follower are cut off, and the other three followers elect a leader and write. The one follower
+/// must stop answering stale reads, although it still hears its old leader.
 pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 5);
     cut_off(&mut fixture, &[leader, followers[0]]);
@@ -84,7 +86,8 @@ pub(crate) fn an_idle_leader_is_left_with_one_follower_of_four(seed: u64) {
 }
 
 /// The leader's periodic reports that it still leads wait in the follower's socket, and the news of a later write does
-/// not reach the follower.
+/// not reach the follower. When it resumes, the follower must not take those old reports as permission for stale
+/// reads.
 pub(crate) fn a_follower_of_an_idle_group_is_paused(seed: u64) {
     let (mut fixture, leader, followers) = idle(seed, 3);
     fixture.world.pause(followers[0], 7_000_000);

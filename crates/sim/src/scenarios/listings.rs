@@ -27,6 +27,7 @@ fn keys_at(fixture: &mut Fixture, host: usize, want: KeysWant, r: QuorumSize) ->
     }
 }
 
+/// The lister is a replica that lacks the key. A count or listing at a quorum must still include the key.
 pub(crate) fn the_lister_has_missed_a_put(seed: u64) {
     let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", Quorum, &[A]);
@@ -35,7 +36,8 @@ pub(crate) fn the_lister_has_missed_a_put(seed: u64) {
     assert_eq!(keys_at(&mut fixture, A, want, Quorum), Some(1));
 }
 
-/// All replicas have a record of the deleted key, so a digest of names alone would not differ.
+/// The lister still has the value of a deleted key. A count or listing at a quorum must leave the key out. All replicas
+/// have a record of it, so a digest of names alone would not differ.
 pub(crate) fn the_lister_has_missed_a_delete(seed: u64) {
     let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", All, &[]);
@@ -57,7 +59,8 @@ pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
     assert_eq!(keys_at(&mut fixture, A, want, All), Some(1));
 }
 
-/// Each of two replicas is cut off in turn. One of them is the replica that the lister asks first.
+/// Each of two replicas is cut off in turn. One of them is the replica that the lister asks first. A listing at a
+/// quorum must still be answered promptly, with the help of the other replica.
 pub(crate) fn a_replica_hears_nothing(seed: u64) {
     for deaf in [B, SOURCE] {
         let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);

@@ -29,17 +29,20 @@ const CONSISTENT: [BucketId; 4] = [BucketId(2), BucketId(3), BucketId(4), Bucket
 const KEYS_PER_ROUND: i64 = 16;
 const DOWN_MS: u64 = 30_000;
 
+/// Each machine loses power in turn. The other two must keep serving all buckets, and commit changes of the cluster.
 pub(crate) fn each_machine_crashes(seed: u64) {
     let mut clients = Clients::new(seed);
     (0..MACHINES).for_each(|machine| clients.outlive(machine));
 }
 
-/// That machine's nodes have the lowest ids, which decide between equal candidates for a vote.
+/// The founder's machine crashes, and the others must still commit changes of the cluster. Its nodes have the lowest
+/// ids, which break ties when the voters of the cluster's Raft group are chosen.
 pub(crate) fn the_machine_of_the_founder_crashes(seed: u64) {
     Clients::new(seed).outlive(0);
 }
 
-/// The cluster has data when it learns that other nodes share a machine than it thought.
+/// The cluster has data when it learns that other nodes share a machine than it thought. It must rearrange its replicas
+/// so that it survives the crash of each of the newly named machines.
 pub(crate) fn the_nodes_name_other_machines(seed: u64) {
     let mut clients = Clients::new(seed);
     clients.work(0);

@@ -52,6 +52,7 @@ fn next_event<O: Order>(order: &mut Running<O>, fixture: &mut Fixture) -> O::Eve
     panic!("the order reports nothing");
 }
 
+/// The network drops the first proposal. The order must propose again, and succeed.
 pub(crate) fn the_first_proposal_is_lost(seed: u64) {
     let (mut fixture, leader, follower) = three(seed);
     let mut order = propose_at(follower, &fixture);
@@ -90,6 +91,7 @@ pub(crate) fn the_verdict_is_lost(seed: u64) {
     assert_eq!(address(&fixture), "new");
 }
 
+/// Another decision makes the order's command stale. The order must ask for the command to be built again, and succeed.
 pub(crate) fn another_decision_comes_first(seed: u64) {
     let (mut fixture, leader, _) = three(seed);
     let mut order = Running::new(leader, ChangeOrder::retried(), &fixture.world);

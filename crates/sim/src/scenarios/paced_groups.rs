@@ -23,7 +23,8 @@ const VALUE: &[u8] = &[7; 1_000];
 /// The client pauses so long between two writes, in milliseconds.
 const THINK_MS: u64 = 10;
 
-/// Clients wait at the members that have the records, and not at the one that gets them.
+/// Clients wait at the members that have the records, and not at the one that gets them. The transfer must still slow
+/// to about the floor, and the member must catch up.
 pub(crate) fn a_snapshot_comes_from_busy_members(seed: u64) {
     let mut fixture = founded(seed);
     let leader = leader(&fixture, 0);
@@ -42,7 +43,8 @@ pub(crate) fn a_snapshot_comes_from_busy_members(seed: u64) {
     fixture.until(|fixture| view(fixture, behind).copy.is_some_and(|copy| copy.is_caught_up));
 }
 
-/// Clients wait at all nodes. The leader of the group that splits is not the one that leader balancing prefers.
+/// Clients wait at all nodes. The leader of the group that splits is not the one that leader balancing prefers. The
+/// split must copy at about the floor and end, with no change of leader, which would restart the copy.
 pub(crate) fn a_split_meets_busy_threads(seed: u64) {
     let mut fixture = founded(seed);
     let first = leader(&fixture, 0);
@@ -71,7 +73,8 @@ pub(crate) fn a_split_meets_busy_threads(seed: u64) {
     fixture.until(|fixture| fixture.cluster().splits().count() == 0);
 }
 
-/// The clients of another bucket wait at all nodes.
+/// A bucket is dropped while the clients of another bucket wait at a node. That node must delete all the dropped
+/// records, at about the floor.
 pub(crate) fn a_bucket_is_dropped_beside_busy_threads(seed: u64) {
     let mut fixture = founded(seed);
     fill(&mut fixture, 0);

@@ -25,14 +25,16 @@ const VALUE: &[u8] = &[7; 20_000];
 /// The client pauses so long between two puts, in milliseconds.
 const THINK_MS: u64 = 10;
 
-/// The target's disk writes 10 MB a second, and the client's commits queue behind the pages.
+/// The target's disk writes 10 MB a second, and the client's commits queue behind the pages. The move must go on, and
+/// add at most 6 ms to the median put.
 pub(crate) fn a_move_shares_a_narrow_disk(seed: u64) {
     let mut fixture = ready_to_move(seed);
     fixture.world.hosts[TAKES].disk.bytes_per_second = Some(10_000_000);
     assert_median_rises_at_most(6, 1_800, fixture);
 }
 
-/// The links carry 10 MB a second, and the client's puts queue behind pages of full size.
+/// The links carry 10 MB a second, and the client's puts queue behind pages of full size. The move must go on, and add
+/// at most 30 ms to the median put.
 pub(crate) fn a_move_shares_a_narrow_link(seed: u64) {
     let mut fixture = ready_to_move(seed);
     fixture.world.network.bandwidth = Some(Bandwidth::new(10_000));
@@ -65,7 +67,8 @@ fn assert_median_rises_at_most(ms: u64, watched_ms: u64, mut fixture: Fixture) {
     fixture.come_to_rest();
 }
 
-/// Clients wait for the target's thread, then for the source's, and then for neither.
+/// Clients wait for the target's thread, then for the source's, and then for neither. The move must keep to about the
+/// floor in the first two cases, and run over four times as fast in the last.
 pub(crate) fn a_move_meets_busy_threads(seed: u64) {
     let mut fixture = ready_to_move(seed);
     let mut copied_in_ms = |ms: u64, jammed: Option<usize>| {

@@ -40,7 +40,8 @@ fn with_unused_database(seed: u64) -> (Fixture, BucketId) {
     (fixture, bucket)
 }
 
-/// The bucket's creation takes longer than a founding waits for its replicas.
+/// Slow disks make the bucket's creation take longer than the founding of its Raft group waits for replicas. The group
+/// must still get all three voters, and retries must not flood the cluster's log.
 pub(crate) fn a_database_is_first_used_on_slow_disks(seed: u64) {
     let (mut fixture, bucket) = with_unused_database(seed);
     let entries = |fixture: &Fixture| {
@@ -61,7 +62,8 @@ pub(crate) fn a_database_is_first_used_on_slow_disks(seed: u64) {
     assert!(added <= 6, "a creation and a founding took {added} entries of the log");
 }
 
-/// All hosts use a database at once, for the first time. Later its bucket is dropped.
+/// All hosts use a database at once, for the first time, and must share one new bucket. Once that is dropped, a request
+/// with its id must fail, and must not create it again.
 pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
     let (mut fixture, bucket) = with_unused_database(seed);
     let requests = Vec::from_iter((0..NODES).filter_map(|host| fixture.world.request(host, to_count(bucket))));
@@ -84,7 +86,9 @@ pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
     assert_eq!(fixture.cluster().buckets().count(), 1);
 }
 
-/// Registries of several pages change while messages are lost, repeated and late, and while a host restarts.
+/// Registries of several pages change while messages are lost, repeated and late, and while a host restarts. Every host
+/// must end with an exact copy of each peer's registry, also if the very last change is lost, and must forget that of a
+/// dead peer.
 pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
     let mut fixture = serving(seed);
     let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
@@ -133,7 +137,8 @@ pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
     assert_followed(&fixture, &tables);
 }
 
-/// All hosts name the leader as the primary. It dies and returns, and then its successor withdraws.
+/// All hosts name the leader as the primary. It dies and returns, and then its successor withdraws. No host may go on
+/// naming a dead or withdrawn node, and the old leader's return must not move the clients back.
 pub(crate) fn the_primary_dies(seed: u64) {
     let mut fixture = serving(seed);
     let first = fixture.world.request(0, to_count(STRONG)).expect("the host runs");

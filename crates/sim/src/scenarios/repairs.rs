@@ -104,7 +104,7 @@ pub(crate) fn a_replica_returns_with_a_slow_disk(seed: u64) {
     fixture.until(|fixture| (0..MISSED).all(|key| fixture.has(2, key)));
 }
 
-/// A page with a value arrives after the value was deleted, and its tombstone collected.
+/// A page with a value arrives after the value was deleted, and its tombstone collected. The value must not come back.
 pub(crate) fn a_page_outlasts_tombstone_gc(seed: u64) {
     const LATE_MS: u64 = 600_000;
     let mut fixture = Fixture::founded(seed, 2, 2);
@@ -127,7 +127,8 @@ pub(crate) fn a_page_outlasts_tombstone_gc(seed: u64) {
     assert!(is_gone(&fixture), "the deleted value is back");
 }
 
-/// A page arrives after the node that asked for it has left the partition, and cleaned it up.
+/// A page arrives after the node that asked for it has left the partition, and cleaned it up. That node must not store
+/// the page's record.
 pub(crate) fn a_page_outlasts_a_move(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, SOURCE]);
     let run = PaceChange {

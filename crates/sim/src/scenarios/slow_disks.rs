@@ -59,7 +59,7 @@ pub(crate) fn one_replica_of_three_is_slow(seed: u64) {
     fixture.until(|fixture| (0..PUTS).all(|key| fixture.has(2, key)));
 }
 
-/// Clients wait or are told `busy`, and then nothing was written.
+/// The only replica's disk is slow. Each put must either be written, or be refused as `busy` and leave nothing behind.
 pub(crate) fn the_only_replica_is_slow(seed: u64) {
     let mut fixture = small_set(seed, 1, 1, Conflict::Lww);
     fixture.world.hosts[0].disk.mode = SyncMode::Slow(1_000_000);
@@ -80,8 +80,8 @@ pub(crate) fn the_only_replica_is_slow(seed: u64) {
     assert!(refused > 0 && refused < PUTS, "{refused} were refused");
 }
 
-/// Each put adds a short sibling to a long record, which is written whole. All are let in before the first record is
-/// loaded.
+/// Each put adds a short sibling to a long record, which is written whole. All puts are admitted before the first
+/// record is loaded. All must succeed, with memory within its bounds.
 pub(crate) fn short_puts_make_long_records(seed: u64) {
     const KEYS: usize = 50;
     let mut fixture = small_set(seed, 1, 1, Conflict::Siblings);
@@ -93,7 +93,8 @@ pub(crate) fn short_puts_make_long_records(seed: u64) {
     assert_all_written(&fixture.flood(0, |fixture, at| (0, fixture.to_put(at % KEYS, 1, One))));
 }
 
-/// A replica is away. Its few keys are overwritten, so the hints stay few while their versions pile up.
+/// A replica is away, and the fallback that keeps its writes as hints has a slow disk. A few keys are overwritten, so
+/// the hints stay few while their versions pile up. All puts must succeed, with memory within its bounds.
 pub(crate) fn the_fallback_is_slow(seed: u64) {
     let mut fixture = small_set(seed, 4, 3, Conflict::Lww);
     fixture.is_strict = false;
@@ -112,7 +113,8 @@ pub(crate) fn the_fallback_is_slow(seed: u64) {
     assert!(fixture.world.hosts[fallback].disk.hints() > 0);
 }
 
-/// All nodes coordinate writes at once, and the backlog of each is full for a moment. Every write needs them all.
+/// All nodes coordinate writes at once, and the backlog of each is full for a moment. Every write needs all replicas,
+/// and must succeed although some replica refuses it at first.
 pub(crate) fn a_burst_meets_healthy_disks(seed: u64) {
     let mut fixture = small_set(seed, 5, 5, Conflict::Lww);
     fixture.world.hosts[0].disk.mode = SyncMode::Slow(10_000);
@@ -122,12 +124,13 @@ pub(crate) fn a_burst_meets_healthy_disks(seed: u64) {
 }
 
 /// A follower of a consistent bucket falls behind and catches up. Its leader keeps the whole log, so the follower needs
-/// no snapshot transfer.
+/// no snapshot transfer. All writes must succeed, and the follower's memory must stay within its bounds.
 pub(crate) fn a_follower_is_slow(seed: u64) {
     flood_beside_a_slow_follower(seed, Budget::default(), 1);
 }
 
-/// The leader keeps a short log, so the follower's log restarts many times during one sync.
+/// The leader keeps a short log, so the follower's log restarts many times during one sync. The follower's memory must
+/// stay within its bounds all the same, and it must catch up.
 pub(crate) fn a_slow_follower_loses_the_log_again_and_again(seed: u64) {
     let log = BACKLOG_BYTES as u64;
     flood_beside_a_slow_follower(

@@ -78,7 +78,8 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
     assert_eq!(sent_bytes / (2 * VALUE_BYTES as u64), 4);
 }
 
-/// The group's messages stop, while its leader's node keeps its links full with others.
+/// The group's messages stop, while its leader's node keeps its links full with others. Busy links must not excuse the
+/// silence for ever: the followers must elect another leader.
 pub(crate) fn a_leader_falls_silent_on_busy_links(seed: u64) {
     let mut fixture = upgraded(seed);
     let silent = leader(&fixture);
@@ -97,7 +98,8 @@ pub(crate) fn a_leader_falls_silent_on_busy_links(seed: u64) {
     assert!(successor.is_some_and(|node| node != id(silent)), "{successor:?}");
 }
 
-/// A follower has missed more than the logs keep.
+/// A follower has missed more than the logs keep, and each page of its snapshot takes ten seconds. The follower must
+/// catch up, and not give up on slow pages.
 pub(crate) fn each_page_of_a_snapshot_takes_long(seed: u64) {
     let mut fixture = upgraded(seed);
     let (leader, value) = (leader(&fixture), vec![7; VALUE_BYTES]);

@@ -14,8 +14,8 @@ use crate::world::lifecycle::Death;
 
 const STRONG: BucketId = BucketId(1);
 
-/// The other members go on writing. The follower shows the old value for a while, then nothing, and in the end the new
-/// one.
+/// A follower is cut off while the other members go on writing. It must show the old value for a while, fail stale
+/// reads after `STALE_MS_MAX`, and show the new value once it is back.
 pub(crate) fn a_follower_is_cut_off(seed: u64) {
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
     let options = Options {
@@ -53,8 +53,9 @@ pub(crate) fn a_follower_is_cut_off(seed: u64) {
     assert_eq!(ask(&mut fixture, follower, b"GET"), Some(Reply::Bulk("2".into())));
 }
 
-/// The last write is left only in the logs. A new leader does not know that it is committed until its own first entry
-/// is, and slow syncs delay that.
+/// All members lose power, and the last write is left only in the logs. A new leader does not know that it is committed
+/// until its own first entry is, and slow syncs delay that. No stale read may miss that write, which is older than
+/// `STALE_MS_MAX`.
 pub(crate) fn all_members_lose_power(seed: u64) {
     const DOWN_MS: u64 = 2 * STALE_MS_MAX;
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));

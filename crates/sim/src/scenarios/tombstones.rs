@@ -41,6 +41,8 @@ pub(crate) fn a_tombstone_reaches_a_replica_late(seed: u64) {
     assert_goes_after_the_wait(&mut fixture);
 }
 
+/// A replica with the old value is down for longer than the wait. The tombstone must stay, so that the value does not
+/// come back with that replica.
 pub(crate) fn a_replica_misses_a_delete_for_long(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     delete_at_the_primary_alone(&mut fixture, |fixture| fixture.kill(B));
@@ -50,6 +52,8 @@ pub(crate) fn a_replica_misses_a_delete_for_long(seed: u64) {
     assert!(fixture.get(A, All, &[]).is_empty(), "the value is back");
 }
 
+/// A stand-in node keeps the old value as a *hint* (a write for a replica that was down) for longer than the wait. Its
+/// delivery must not bring the value back, and the tombstone must go one wait later.
 pub(crate) fn a_hint_outlasts_the_wait(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Siblings);
     fixture.decide(goal(&[A, B], &[TARGET]));

@@ -13,8 +13,9 @@ use crate::rng::Rng;
 use crate::scenarios::fixture::Fixture;
 use crate::scenarios::split_bucket::STRONG;
 
-/// The key's hash slot is in the upper half, which the split moves. Members 0 and 3,000 are trimmed and added again, so
-/// that each of the sweep's two ways of deleting meets a member that it must spare.
+/// The sweep must free the space of the trimmed members, and leave all others with the right ranks. The key's hash slot
+/// is in the upper half, which the split moves. Members 0 and 3,000 are trimmed and added again, so that each of the
+/// sweep's two ways of deleting meets a member that it must spare.
 pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
     let mut fixture = Fixture::with_split_bucket(seed, 3);
     for start in (0..4_000).step_by(500) {

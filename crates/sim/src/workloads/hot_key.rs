@@ -68,10 +68,13 @@ pub(crate) struct HotKeyWorkload {
     until_us: u64,
     /// The number of the latest timer. Alarms of earlier ones are ignored.
     last_wait: u64,
+    /// The number in the current key's name. Odd keys are hashes, and even ones strings.
     key: u64,
+    /// How many tokens, the unique texts that updates write, have been made.
     tokens: u64,
     burst_kind: BurstKind,
     updates: Vec<SentUpdate>,
+    /// The unanswered requests, each with its index in `updates`.
     pending: BTreeMap<RequestId, usize>,
     read_request: Option<RequestId>,
     /// The actors (a node's identities as a writer) that have made writes to the key since the burst began.

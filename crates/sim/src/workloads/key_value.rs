@@ -91,6 +91,7 @@ pub(crate) struct KeyValueClients {
     closed_loop: ClosedLoop<InFlight>,
     /// The last context that any client was given, by key.
     shared: BTreeMap<KeyId, HeldContext>,
+    /// By key: the strict reads so far, against which later ones are checked.
     reads: Vec<Vec<StrictRead>>,
     rng: Rng,
     /// Decides who reads first. A separate stream, so that it shifts no other draws.

@@ -45,8 +45,10 @@ enum Expected {
 struct InFlight {
     host: usize,
     sent_us: u64,
+    /// The command as text, for the report of a violation.
     asked: String,
     expected: Expected,
+    /// The model of the key once the command is applied.
     after: RedisKey,
     /// This is the first command on the key since a clear was acknowledged, so the key is certainly absent.
     is_cleared: bool,

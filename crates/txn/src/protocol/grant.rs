@@ -12,19 +12,30 @@ use crate::model::statistics::Statistics;
 /// A granted lock, with the state of its group at that time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Grant {
+    /// A random number that names this grant in later requests, so that a late release of an earlier grant can't end
+    /// it.
     pub ticket: u64,
+    /// The hash slots that are locked.
     pub slots: SlotSet,
+    /// The last revision (the number of a write) that the group has given out.
     pub revision: u64,
+    /// The group's new revisions are above this. A restore or a rescue (see `is_unaligned`) raises it.
     pub revision_min: u64,
     /// None of the job's keys in this group was deleted after this revision, unless [`Appendix::deletions`] says so.
     pub deleted: u64,
+    /// The group's time, by which its keys expire.
     pub time_ms: u64,
+    /// How many flushes (deletions of all keys) the group has applied.
     pub flushes: u64,
+    /// For how many of those flushes the background sweep has deleted the old records.
     pub flushes_swept: u64,
+    /// No key expires before this time of the group; 0 if expiry is not held back.
     pub expiry_held_until_ms: u64,
     /// The latest wall-clock time in the group's feed.
     pub wall_ms: u64,
+    /// The leader's disk is full, so operations that add data are refused.
     pub is_full: bool,
+    /// The group's background sweep fails to keep up with its writers.
     pub is_behind: bool,
     /// The group may have lost writes in a rescue (a refounding after the loss of a majority). It takes no transaction
     /// but the one that aligns it with the other groups again.
@@ -61,6 +72,7 @@ pub(crate) struct GroupSize {
 }
 
 impl Grant {
+    /// False if a counter is implausibly large.
     pub(crate) fn is_valid(&self) -> bool {
         let numbers = [self.revision, self.time_ms, self.flushes, self.flushes_swept];
         numbers.iter().all(|number| *number < NUMBER_MAX) && self.statistics.keys < 1 << 48

@@ -17,27 +17,41 @@ use crate::state::scope::Scope;
 
 #[derive(Default)]
 pub(crate) struct State {
+    /// The root (the record with the bucket's counters), with the running job's changes.
     pub root: Root,
-    /// The root (the record with the bucket's counters) before this job; `None` until it has been read.
+    /// The root before this job; `None` until it has been read.
     pub stored_root: Option<Root>,
+    /// The revisions at which keys were last deleted, for `WATCH`.
     pub deletions: Deletions,
+    /// Where the sweep, the background job that deletes expired and unused records, stands.
     pub sweep: SweepCursors,
+    /// What the leader remembers of trims: removals from collections whose records the sweep deletes later.
     pub trims: Trims,
+    /// Counts from which the sweep's outstanding work is estimated.
     pub backlog: Backlog,
+    /// The last count of the keys that have a ttl, if there was one.
     pub expiring: Option<ExpiringKeys>,
+    /// The progress of the first count of the bucket's size, while that is under way.
     pub count: Option<SizeCount>,
+    /// The approximate size of an unsplit bucket, as last given to `Tx::estimate_size`.
     pub estimated_bytes: u64,
+    /// What the leader remembers of the use of keys, to choose which to evict.
     pub uses: KeyUses,
+    /// The keys that have changed recently, for clients that cache them.
     pub changed: Option<ChangedKeys>,
     /// Where the sweep stands in trimming the feed.
     pub trimming: FeedTrimCursor,
+    /// The values of `Tx::memo`, one for each type, which a language keeps for the leader's term.
     pub memos: Vec<Rc<dyn Any>>,
+    /// Where jobs run: in an unsplit bucket, at the leader of one group, or at a transaction's coordinator.
     pub scope: Scope,
+    /// The time and the settings that the driver has given the running job.
     pub context: JobContext,
     pub write_set: WriteSet,
 }
 
 impl State {
+    /// The revision of the running operation. Its first call takes the next one from the root.
     pub(crate) fn revision(&mut self) -> u64 {
         *self.write_set.revision.get_or_insert_with(|| {
             self.root.revision += 1;
