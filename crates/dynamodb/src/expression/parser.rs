@@ -11,6 +11,7 @@ use crate::protocol::error::{Error, Result};
 pub(super) enum Node<'a> {
     /// A document path, as the tokens of its names, placeholders and indexes.
     Path(Vec<Token<'a>>),
+    /// A value placeholder, such as `:v`.
     Value(&'a str),
     /// A function, or `+` or `-`.
     Call {
@@ -25,6 +26,7 @@ pub(super) enum Node<'a> {
     Logic(Term),
     /// An action of an update, with its keyword. Its operands are a path and, unless it is `REMOVE`, a value.
     Action(&'static str),
+    /// The end of an update's `SET`, `REMOVE`, `ADD` or `DELETE` clause, with that keyword.
     EndOfSection(&'static str),
 }
 
@@ -40,7 +42,9 @@ enum Shape {
 pub(super) enum Fault {
     /// The next token is not allowed here.
     Unexpected,
+    /// Doubled parentheses, as in `((a = :v))`, which AWS refuses.
     Redundant,
+    /// Parentheses are nested deeper than `PARENTHESES_MAX`.
     TooDeep,
 }
 
@@ -255,6 +259,7 @@ impl<'a> Parser<'a> {
         Ok(count)
     }
 
+    /// Parses `content` in parentheses, and refuses doubled ones.
     fn group(&mut self, content: fn(&mut Self) -> Parsed<Shape>) -> Parsed<Shape> {
         let start = self.at;
         self.open()?;

@@ -12,6 +12,7 @@ impl Dice<'_> {
         self.0.split_off_first().map_or(0, |byte| *byte)
     }
 
+    /// Chooses a number in `0..count`.
     pub(super) fn below(&mut self, count: usize) -> usize {
         let high = if count > 64 { self.byte() } else { 0 };
         usize::from(u16::from_be_bytes([high, self.byte()])) % count
@@ -39,6 +40,7 @@ const NUMBERS: &[&str] = &[
 /// Lengths around the limits of names and keys.
 const LENGTHS: &[usize] = &[0, 1, 255, 256, 1_024, 1_025, 2_048, 2_049, 5_000];
 
+/// Changes one value anywhere in a request, often to a part of another sample request.
 pub(super) fn json(request: &mut Value, dice: &mut Dice<'_>) {
     let pointer = dice.pick(&pointers(request)).clone();
     let json = request.pointer_mut(&pointer).expect("it was found there");
@@ -97,6 +99,7 @@ fn words(text: &str) -> Vec<String> {
         .collect()
 }
 
+/// A copy of `old` with one or two small edits.
 pub(super) fn bytes(old: &[u8], dice: &mut Dice<'_>) -> Vec<u8> {
     let mut bytes = old.to_vec();
     for _ in 0..=dice.below(2) {

@@ -14,6 +14,7 @@ use crate::value::Item;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReturnUsage {
     pub capacity: ReturnCapacity,
+    /// True if the request asks for `ItemCollectionMetrics`.
     pub has_metrics: bool,
 }
 
@@ -65,6 +66,7 @@ impl<'a> Usage<'a> {
         known.extend(metrics.filter(|metrics| !known.contains(metrics)));
     }
 
+    /// The table's entry, which is added if it is missing.
     fn of(&mut self, table: &'a TableName) -> &mut TableUsage<'a> {
         let known = self.0.iter().position(|known| known.table.name == table.name);
         let at = known.unwrap_or_else(|| {

@@ -27,10 +27,12 @@ pub(super) struct Branch<'a> {
 }
 
 impl<'a> Branch<'a> {
+    /// The branch's comparisons of this key attribute.
     pub(super) fn on(&self, key: &KeyAttribute) -> impl Iterator<Item = &Comparison<'a>> {
         self.comparisons.iter().filter(move |own| own.key == key)
     }
 
+    /// The value that the branch requires this key attribute to equal, if any.
     pub(super) fn value_of(&self, key: &KeyAttribute) -> Option<&'a Value> {
         self.on(key).find(|own| own.test == Test::Eq).map(|own| own.values[0])
     }
@@ -48,6 +50,7 @@ impl<'a> Branch<'a> {
         Self::other(branches.any(|branch| branch.is_loose || !branch.comparisons.is_empty()))
     }
 
+    /// A single branch for a test that does not narrow the range of keys.
     fn other(is_loose: bool) -> Vec<Self> {
         vec![Self {
             comparisons: Vec::new(),

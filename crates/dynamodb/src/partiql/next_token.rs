@@ -19,7 +19,9 @@ const VERSION: u8 = 1;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct NextToken {
+    /// The index of the span in which the next page begins.
     pub span: u8,
+    /// The bound of record names at which the unread rest of that span begins.
     pub front: Vec<u8>,
 }
 

@@ -23,8 +23,10 @@ pub(super) enum Kind {
         digits: String,
         is_negative: bool,
     },
+    /// The literal `MISSING`, which stands for an absent attribute.
     Missing,
     List(Vec<Node>),
+    /// A set literal: `<<a, b>>`.
     Bag(Vec<Node>),
     /// Names and values, alternating.
     Tuple(Vec<Node>),
@@ -51,7 +53,9 @@ enum Level {
 pub(super) struct Parser<'a> {
     /// The remaining tokens in reverse order, so that the next one is last.
     tokens: Vec<(Token<'a>, Position)>,
+    /// The request's parameters that no `?` has taken yet.
     parameters: std::vec::IntoIter<Value>,
+    /// True if a `?` found no parameter left. `finish` reports that, so syntax errors come first.
     lacks_parameter: bool,
     /// The depth of the parser's recursion. Its limit and that of `operators` together bound the depth of the tree,
     /// which is walked by recursion.
@@ -132,6 +136,7 @@ impl<'a> Parser<'a> {
         self.node_above(Level::Any)
     }
 
+    /// Parses an expression, and stops at the first infix operator that binds no tighter than `level`.
     fn node_above(&mut self, level: Level) -> Result<Node> {
         self.nesting += 1;
         if self.nesting > STATEMENT_NESTING_MAX {
@@ -200,6 +205,7 @@ impl<'a> Parser<'a> {
         Ok(Node { at, kind })
     }
 
+    /// Counts an operation or call towards the clause's limit of operators, and passes it through.
     fn counted(&mut self, operation: Kind) -> Result<Kind> {
         self.operators += 1;
         if self.operators > OPERATORS_MAX {
@@ -245,6 +251,7 @@ impl<'a> Parser<'a> {
         self.counted(Kind::Call(name.to_ascii_lowercase(), arguments))
     }
 
+    /// Parses a path, a scalar literal or a `?` that begins with this token.
     fn simple(&mut self, token: Token<'_>) -> Result<Kind> {
         Ok(match token {
             Token::Word(name) => Kind::Path(self.path(name.into())?),

@@ -26,8 +26,10 @@ pub(super) struct SelectPlan {
 
 /// What is read for a branch.
 struct BranchRead<'a> {
+    /// The values of the partition key's attributes.
     partition: Vec<&'a Value>,
     span: Span,
+    /// True if the branch has a test of a key that is no range, so its span may overlap another branch's.
     is_loose: bool,
 }
 
@@ -63,6 +65,7 @@ impl SelectPlan {
         Self::ordered(source, reads, order)
     }
 
+    /// The plan that reads the whole table or index. It allows no ORDER BY.
     fn scan(source: TableOrIndex<'_>, order: &[Order]) -> Result<Self> {
         if !order.is_empty() {
             return Err(messages::order_without_partition());

@@ -135,12 +135,16 @@ impl<'a> Json<'a> {
     }
 }
 
+/// What the parse of one body has met so far.
 #[derive(Default)]
 struct Tally {
+    /// The number of JSON values, which `JSON_VALUES_MAX` limits.
     values: Cell<usize>,
+    /// True if a value nested too deeply was replaced by null.
     is_cut: Cell<bool>,
 }
 
+/// The serde visitor that builds the `Json` of one value at nesting level `depth`.
 #[derive(Clone, Copy)]
 struct Builder<'t> {
     depth: usize,

@@ -14,6 +14,7 @@ use crate::value::Value;
 /// next one.
 pub(super) struct Selection<'a> {
     pub partition: Vec<&'a Value>,
+    /// The fixed values of the leading sort key attributes.
     equal: Vec<&'a Value>,
     pub test: Option<&'a KeyTest>,
 }

@@ -33,6 +33,7 @@ pub(crate) enum Output<'a> {
     Part(&'a dyn Fn(&Item) -> Item, usize),
 }
 
+/// The parameters with which a page is read.
 pub(crate) struct Reader<'a> {
     pub source: TableOrIndex<'a>,
     pub direction: Direction,
@@ -44,15 +45,20 @@ pub(crate) struct Reader<'a> {
     pub output: Output<'a>,
 }
 
+/// The items of a page so far, and how much of its limits it has used.
 #[derive(Default)]
 pub(crate) struct Page {
     pub items: Vec<StoredItem>,
     /// The number of items that have passed the filter.
     pub count: usize,
+    /// The number of items read, before the filter.
     pub scanned_count: usize,
     pub consumed: ConsumedCapacity,
+    /// The size of what was read, before filter and projection.
     bytes: usize,
+    /// The estimated CPU time used, in nanoseconds.
     work: usize,
+    /// The number of range scans of the store.
     scans: usize,
 }
 
@@ -69,6 +75,7 @@ impl Reader<'_> {
         self.has_all_items(page) || page.scans >= PAGE_SCANS_MAX
     }
 
+    /// True if the page has reached its `Limit`, or its limit of bytes or of work, and so takes no further item.
     fn has_all_items(&self, page: &Page) -> bool {
         self.records_left(page) == 0 || page.bytes >= PAGE_BYTES_MAX || page.work >= PAGE_WORK_MAX
     }

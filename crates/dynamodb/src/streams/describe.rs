@@ -21,6 +21,7 @@ const PAGE_STREAMS_MAX: u8 = 100;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct ListStreams {
+    /// The tables that the caller may see; `None` for all.
     visible: Option<Vec<TableNames>>,
     table: Option<String>,
     after: Option<StreamId>,

@@ -20,6 +20,7 @@ pub(super) struct Shard {
     began_ms: Option<u64>,
 }
 
+/// The shard that a shard continues, and how the shard ended. An open shard has no `end`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Lineage {
     pub parent: Option<Shard>,

@@ -12,7 +12,8 @@ pub fn bucket_of(table: &str) -> String {
 /// Checks a request's grants before any table is looked up, so a forbidden table answers the same whether it exists or
 /// not.
 ///
-/// # Errors The first grant that is missing. A request that names no table still needs an authenticated client.
+/// # Errors
+/// The first grant that is missing. A request that names no table still needs an authenticated client.
 pub fn permit(rights: &Rights, needs: &[Need]) -> Result<Permit, Denied> {
     let of_key = allows(rights, access::Need::Key)?;
     needs.iter().try_fold(of_key, |_, need| {

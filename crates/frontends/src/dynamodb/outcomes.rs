@@ -59,7 +59,8 @@ impl From<Refused> for Error {
 
 /// The command that runs a job in the tables' bucket.
 ///
-/// # Errors Some node runs a release without tables, or the job is too large for one message.
+/// # Errors
+/// Some node runs a release without tables, or the job is too large for one message.
 pub fn command(catalog: &Catalog, job: Job, options: Options) -> Result<Command> {
     let Some(tables_bucket) = catalog.tables_bucket() else {
         let text = "Tables are served once all nodes of the cluster run a release that has them; upgrade the others";

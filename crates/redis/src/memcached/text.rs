@@ -1,4 +1,4 @@
-//! The classic text protocol.
+//! Runs the commands of memcached's classic text protocol, such as `get`, `set` and `incr`.
 
 use std::str::FromStr;
 
@@ -9,6 +9,8 @@ use crate::memcached::item::{Item, KEY_BYTES_MAX, Mode, NOT_A_NUMBER, NotWritten
 use crate::memcached::{Answer, BAD_LINE, UNKNOWN, number};
 use crate::protocol::error::{Error, Result};
 
+/// Runs the command `name`. `words` are the rest of its line, and `data` is the block that follows the line.
+/// For `stats`, `data` holds the statistics of the client's node.
 pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mut Answer) -> Result<()> {
     match (name, words) {
         (b"get" | b"gets", [_, ..]) => get(tx, words, None, name == b"gets", answer).await,
@@ -38,6 +40,7 @@ pub(super) async fn run(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, ans
     }
 }
 
+/// Answers `get`, `gets`, `gat` and `gats`. `time` is the new expiry that the last two set.
 async fn get(tx: &Tx, keys: &[&[u8]], time: Option<i64>, with_cas: bool, answer: &mut Answer) -> Result<()> {
     for key in keys {
         let Some(mut item) = Item::find(tx, checked(key)?).await? else {
@@ -135,6 +138,7 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
     })
 }
 
+/// Refuses a key that is too long.
 fn checked(key: &[u8]) -> Result<&[u8]> {
     if key.len() > KEY_BYTES_MAX {
         return Err(Error::new(format!(
@@ -144,6 +148,7 @@ fn checked(key: &[u8]) -> Result<&[u8]> {
     Ok(key)
 }
 
+/// Parses a numeric argument.
 fn field<T: FromStr>(word: &[u8]) -> Result<T> {
     number(word).ok_or(BAD_LINE)
 }

@@ -17,6 +17,7 @@ use crate::rdb::Damage;
 const TRUSTED_BYTES_MAX: u64 = 64 << 10;
 
 pub(super) struct Input<R> {
+    /// The version of the RDB format that is being read.
     pub version: u32,
     /// The key that is being read, for errors.
     pub key: Option<Bytes>,
@@ -47,6 +48,7 @@ impl<R: Read> Input<R> {
         }
     }
 
+    /// An error for malformed input at the current offset and key.
     pub(super) fn damage(&self, what: impl Into<String>) -> Damage {
         Damage {
             offset: self.offset,
@@ -116,6 +118,7 @@ impl<R: Read> Input<R> {
         Ok(bytes.into())
     }
 
+    /// Refuses a string's length if it exceeds `string_bytes_max`.
     fn checked(&self, length: u64) -> Result<usize, Damage> {
         let limit = self.string_bytes_max;
         if length > limit {
@@ -124,6 +127,7 @@ impl<R: Read> Input<R> {
         Ok(length as usize)
     }
 
+    /// Reads the rest of a length whose first byte has been read.
     fn length_after(&mut self, first: u8) -> Result<u64, Damage> {
         match first {
             ..0x40 => Ok(first.into()),

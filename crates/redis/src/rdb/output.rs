@@ -22,6 +22,7 @@ const REDIS_7_4: u16 = 12;
 /// The entries in each node of a dumped stream. This is Redis's default.
 const NODE_ENTRIES: usize = 100;
 
+/// The bytes of a payload that is being written.
 struct Output(Vec<u8>);
 
 /// The pending entries and the consumers of one consumer group.
@@ -31,6 +32,7 @@ struct GroupState<'a> {
     consumers: BTreeMap<&'a Bytes, ConsumerState>,
 }
 
+/// When a pending entry was last delivered, and how often it has been.
 struct Delivery {
     last_ms: u64,
     count: u64,

@@ -19,6 +19,7 @@ use crate::protocol::number;
 use crate::protocol::reply::Reply;
 use crate::protocol::word::Word;
 
+/// The positions of a command's keys, as first, last and step: all arguments but the last, which is the timeout.
 const BUT_LAST: (i8, i8, i8) = (1, -2, 1);
 
 #[rustfmt::skip]
@@ -218,6 +219,7 @@ fn end_of(word: &[u8], kind: Kind) -> Result<End> {
         .ok_or(Error::SYNTAX)
 }
 
+/// The ends that LMOVE takes from and adds to. RPOPLPUSH names none: it moves from right to left.
 fn ends_of_move(words: &[Bytes]) -> Result<(End, End)> {
     match &words[3..] {
         [from, to, ..] => Ok((end_of(from, List)?, end_of(to, List)?)),
@@ -225,15 +227,18 @@ fn ends_of_move(words: &[Bytes]) -> Result<(End, End)> {
     }
 }
 
+/// Parses a timeout in seconds, and returns milliseconds.
 fn timeout(seconds: &[u8]) -> Result<u64> {
     let seconds = number::float(seconds).ok_or(Error::fixed("ERR timeout is not a float or out of range"))?;
     wait_ms((seconds * 1000.0).ceil() as i64)
 }
 
+/// The timeout of a blocking command that has it as its first argument.
 fn by_first(words: &[Bytes]) -> Option<u64> {
     timeout(&words[1]).ok()
 }
 
+/// The timeout of a blocking command that has it as its last argument.
 fn by_last(words: &[Bytes]) -> Option<u64> {
     timeout(words.last()?).ok()
 }

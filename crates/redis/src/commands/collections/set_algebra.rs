@@ -54,6 +54,7 @@ enum SetOperation {
     Difference,
 }
 
+/// What a command does with the resulting members: returns them, stores them in a key, or counts them.
 #[derive(Clone, Copy, PartialEq)]
 enum Outcome {
     List,
@@ -64,6 +65,7 @@ enum Outcome {
 /// Scores by hash and member. A set's B+tree is sorted by hash too, so filling it in this order only appends.
 type Scores = BTreeMap<(u64, Bytes), f64>;
 
+/// One union, intersection or difference of `keys`, with its options.
 struct Combination<'a> {
     tx: &'a Tx,
     operation: SetOperation,
@@ -71,11 +73,14 @@ struct Combination<'a> {
     weights: Vec<f64>,
     /// The lengths and indexes of the inputs, in the order of their use.
     inputs: BTreeSet<(u64, usize)>,
+    /// AGGREGATE: combines the scores that a member has in two inputs.
     aggregate: fn(f64, f64) -> f64,
+    /// LIMIT: counting stops at this many members.
     count_max: u64,
     has_scores: bool,
 }
 
+/// SUNION, SINTER, SDIFF and their STORE forms.
 async fn plain(tx: &Tx, words: &[Bytes], operation: SetOperation, outcome: Outcome) -> Result<Reply> {
     let keys = &words[if outcome == Store { 2 } else { 1 }..];
     let scores = Combination::new(tx, operation, keys, &[Set]).await?.scores().await?;
@@ -108,6 +113,7 @@ async fn sintercard(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     combination.sift(None).await.map(Reply::unsigned)
 }
 
+/// ZUNION, ZINTER, ZDIFF, their STORE forms, and ZINTERCARD.
 async fn scored(tx: &Tx, words: &[Bytes], operation: SetOperation, outcome: Outcome) -> Result<Reply> {
     let rest = &words[if outcome == Store { 2 } else { 1 }..];
     let keys @ 1.. = rest[0].integer()? else {

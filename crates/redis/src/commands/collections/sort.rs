@@ -25,12 +25,17 @@ const NOT_A_NUMBER: Error = Error::fixed("ERR One or more scores can't be conver
 
 #[derive(Default)]
 struct Options<'a> {
+    /// BY: the pattern of the keys whose values the elements are sorted by.
     by: Option<&'a Bytes>,
+    /// GET: the patterns of what is returned for each element.
     gets: Vec<&'a Bytes>,
+    /// STORE: the key that gets the result as a list.
     target: Option<&'a Bytes>,
+    /// LIMIT: how many elements to skip, and how many to return.
     limit: Option<(u64, u64)>,
     is_descending: bool,
     is_alphabetic: bool,
+    /// True if a BY pattern has no `*`, which tells Redis not to sort.
     keeps_order: bool,
 }
 

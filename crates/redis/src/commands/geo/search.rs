@@ -16,9 +16,13 @@ use crate::protocol::word::Word;
 /// How a command names its key, its centre and its area.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Form {
+    /// GEOSEARCH.
     Search,
+    /// GEOSEARCHSTORE.
     Store,
+    /// GEORADIUS, whose centre is a longitude and a latitude.
     Position,
+    /// GEORADIUSBYMEMBER, whose centre is a member of the set.
     Member,
 }
 
@@ -31,12 +35,15 @@ enum Centre<'a> {
 struct Query<'a> {
     centre: Option<Centre<'a>>,
     area: Option<SearchArea>,
+    /// The order of the matches: `Low` for the nearest first (ASC), `High` for the farthest first (DESC).
     first: Option<End>,
     count: Option<usize>,
     /// ANY: the search stops at the first `count` matches, and does not look for the nearest.
     is_any: bool,
     shows: Details,
+    /// The key in which the matches are stored, instead of being returned.
     target: Option<&'a Bytes>,
+    /// STOREDIST: the stored scores are distances, not encoded coordinates.
     stores_distance: bool,
 }
 

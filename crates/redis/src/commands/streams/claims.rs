@@ -22,10 +22,13 @@ struct Claim<'a> {
     stream: Collection<'a>,
     group: Group,
     consumer: Consumer,
+    /// Only entries whose last delivery is at least this long ago are claimed.
     idle_ms_min: u64,
+    /// The time of delivery that claimed entries get.
     delivered_ms: u64,
     /// The delivery count that RETRYCOUNT sets.
     deliveries: Option<u64>,
+    /// JUSTID: the reply has the ids without the entries' fields.
     is_ids_only: bool,
     taken: Vec<Reply>,
 }

@@ -29,9 +29,12 @@ const FULL_COUNT: u64 = 10;
 /// The figures from which to derive how many entries were added up to an id. After XDEL that can't always be known.
 pub(super) struct Counts {
     length: u64,
+    /// The number of entries ever added, including those removed since.
     added: u64,
     first: StreamId,
+    /// The last id that was generated, even if its entry is gone.
     last: StreamId,
+    /// The highest id that XDEL has removed; 0 if none.
     deleted_max: StreamId,
 }
 
@@ -54,6 +57,7 @@ impl Counts {
         }
     }
 
+    /// How many entries the group has yet to be delivered; `None` if deletions make that unknown.
     fn lag(&self, group: &Group) -> Option<u64> {
         match group.entries_read {
             _ if self.length == 0 => Some(0),
@@ -63,10 +67,12 @@ impl Counts {
         }
     }
 
+    /// True if XDEL has removed an entry with this id or a higher one.
     fn has_gaps_from(&self, id: StreamId) -> bool {
         self.deleted_max > StreamId(0) && self.deleted_max >= id
     }
 
+    /// How many entries were ever added up to and including this id; `None` if the counts do not tell.
     fn added_upto(&self, id: StreamId) -> Option<u64> {
         if id > StreamId(0) && id < self.deleted_max {
             None

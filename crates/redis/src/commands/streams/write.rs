@@ -25,17 +25,24 @@ const ID_TOO_LOW: Error =
 const NO_ID_LEFT: Error = Error::fixed("ERR The stream has exhausted the last possible ID, unable to add more items");
 const TWO_RULES: Error = Error::fixed("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
 
+/// The options of XADD and XTRIM.
 #[derive(Default)]
 struct Options {
     kept: Option<Kept>,
+    /// `~`: the trim may keep more entries than asked, as it removes whole blocks.
     is_rough: bool,
+    /// LIMIT: the most entries that a trim with `~` removes; 0 for no limit.
     limit: Option<u64>,
+    /// NOMKSTREAM: XADD does not create the stream.
     must_exist: bool,
 }
 
+/// Which entries a trim keeps.
 #[derive(Clone, Copy)]
 enum Kept {
+    /// MAXLEN: this many of the newest.
     Newest(u64),
+    /// MINID: those from this id on.
     From(StreamId),
 }
 

@@ -9,6 +9,7 @@
 
 use crate::protocol::error::{Error, Result};
 
+/// The low bits of a hash, which choose its register.
 const INDEX_BITS: u32 = 14;
 const REGISTERS: usize = 1 << INDEX_BITS;
 /// The bits of a hash whose trailing zeros are counted.
@@ -23,6 +24,7 @@ const NO_SKETCH: Error = Error::fixed("WRONGTYPE Key is not a valid HyperLogLog 
 const DAMAGED: Error = Error::fixed("INVALIDOBJ Corrupted HLL object detected");
 
 pub(crate) struct Sketch {
+    /// For each register, one more than the most trailing zeros among its hashes; 0 if it has seen none.
     registers: Vec<u8>,
     /// A sketch that was dense once is never encoded as sparse again.
     is_dense: bool,
@@ -56,6 +58,7 @@ impl Sketch {
         }
     }
 
+    /// Merges the registers of a sparse sketch. Returns `None` unless its runs cover exactly all registers.
     fn merge_runs(&mut self, mut runs: &[u8]) -> Option<()> {
         let mut rest = &mut self.registers[..];
         while let Some(&code) = runs.split_off_first() {
@@ -79,6 +82,7 @@ impl Sketch {
         rank > std::mem::replace(register, rank.max(*register))
     }
 
+    /// The estimated number of distinct elements.
     pub(crate) fn count(&self) -> u64 {
         let mut histogram = [0.0; 64];
         for register in &self.registers {
@@ -110,6 +114,7 @@ impl Sketch {
         dense
     }
 
+    /// Appends the sparse encoding to the header in `out`. Returns `None` if the sketch must be dense.
     fn with_runs(&self, mut out: Vec<u8>) -> Option<Vec<u8>> {
         for run in self.registers.chunk_by(u8::eq) {
             match (run[0], run.len() - 1) {
@@ -129,6 +134,7 @@ impl Sketch {
     }
 }
 
+/// Ertl's series that corrects for registers that are still zero. `x` is their share.
 fn sigma(mut x: f64) -> f64 {
     let (mut weight, mut sum) = (1.0, x);
     while x < 1.0 {
@@ -141,6 +147,7 @@ fn sigma(mut x: f64) -> f64 {
     f64::INFINITY
 }
 
+/// Ertl's series that corrects for saturated registers. `x` is the share of the others.
 fn tau(mut x: f64) -> f64 {
     let (mut weight, mut sum) = (1.0, 1.0 - x);
     while x > 0.0 && x < 1.0 {
