@@ -17,7 +17,7 @@ use crate::flags::values;
 use crate::session::global_args::GlobalArgs;
 use crate::session::{Session, namesakes};
 
-/// Makes the command read paths, times and sizes as all others do.
+/// Gives the flags of `torc bench` the parsers for paths, times and sizes that the other commands use.
 pub fn with_usual_values(command: clap::Command) -> clap::Command {
     let seconds = |text: &str| values::duration(text).map(|time| time.as_secs_f64());
     let milliseconds = |text: &str| Unit::Milliseconds.count(text);

@@ -165,13 +165,13 @@ pub fn run(command: &BucketCommand, session: &mut Session) -> Result<(), Failure
         }
         BucketCommand::Create(settings) => put(settings, "if-none-match", session),
         BucketCommand::Set(settings) => {
-            // The node refuses a table, and says what to use.
+            // No question is asked for a DynamoDB table: the node refuses to change one, and says what to use.
             if dynamodb::named_by(&settings.name).is_none() {
                 ask_about_fewer_copies(settings, session)?;
             }
             put(settings, "if-match", session)?;
             let moves_data = settings.n.is_some() || settings.placement.is_some();
-            // The bucket has changed, even if something blocks its moves.
+            // The bucket has changed even if its partitions can't move yet, so a failed plan is only a note.
             if moves_data
                 && !session.json
                 && let Err(why) = cluster::plan(&ChangeBody::default(), session)

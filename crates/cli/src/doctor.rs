@@ -54,7 +54,7 @@ pub fn run(args: &DoctorArgs, global: &GlobalArgs) -> ExitCode {
         Ok(profile) => profile,
         Err(failure) => return failure.report(global.json),
     };
-    // A file that this account may not see is there all the same.
+    // If this account may not look for the file, it counts as present.
     let installed = Some(Path::new(INSTALLED_CONFIG)).filter(|path| path.try_exists().unwrap_or(true));
     let names_cluster = !global.addr.is_empty() || !profile.endpoints.is_empty();
     let mut diagnosis = Diagnosis::default();
@@ -129,7 +129,8 @@ impl Diagnosis {
         let (name, may_ask) = (Some(&*config.name), checked.is_ok());
         match checked {
             Ok(mut found) => {
-                // The service may reach S3 by variables that this shell lacks, and makes its own probe.
+                // The service may reach S3 by environment variables that this shell lacks. It probes the target itself,
+                // so a failure from here is dropped.
                 if config.backup.s3().is_some() && running.as_ref().is_some_and(|node| has_target(node, &config)) {
                     found.retain(|finding| !finding.is(&table::BACKUP_UNUSABLE));
                 }
@@ -269,7 +270,8 @@ fn is_denied(why: &Failure) -> bool {
     why.error["error"] == "forbidden" || why.error["error"] == "unauthenticated"
 }
 
-/// A node's status, and its check of its machine with that of its clock against this machine's.
+/// Asks a node for its status, and for its checkup of its own machine. A finding is added to the checkup if the node's
+/// clock is too far from this machine's.
 fn ask(members: &Members, node: &NodeRow) -> (Result<StatusView, Failure>, Result<CheckupView, Failure>) {
     let now_ms = || {
         SystemTime::UNIX_EPOCH

@@ -86,7 +86,7 @@ impl Failure {
         self.is_temporary() || self.is_lost() || self.error["error"] == "unreachable"
     }
 
-    /// No answer at all.
+    /// The failure for a request that got no answer. A write or change that was sent has the outcome unknown.
     pub fn unanswered(error: CallError, intent: Intent) -> Self {
         match error {
             CallError::NotSent(why) => Self::local(
@@ -149,7 +149,8 @@ impl Failure {
     }
 }
 
-/// Repeats `work` while `goes_on` says so. An unknown outcome stands until a later attempt gets a real answer.
+/// Repeats `work` while `goes_on` says so. Once an attempt's outcome is unknown, that failure is the one returned,
+/// unless a later attempt gets a real answer: the write may have been done.
 pub fn retry<T>(
     mut work: impl FnMut() -> Result<T, Failure>,
     goes_on: impl Fn(&Failure) -> bool,

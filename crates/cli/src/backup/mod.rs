@@ -126,7 +126,8 @@ impl Pace {
         self.rate.map(|rate| rate.0)
     }
 
-    /// Begins a job, and follows it.
+    /// Begins a job (a backup, verification or restore) by a POST to the path `target`. Unless `--no-wait` is given,
+    /// shows its progress until it ends.
     fn run(&self, session: &mut Session, target: &str, request: &impl Serialize) -> Result<(), Failure> {
         let body = Bytes::from(json!(request).to_string());
         let answer = json_in(

@@ -103,8 +103,8 @@ pub fn secured(endpoint: Endpoint, is_tls: bool) -> Endpoint {
     }
 }
 
-/// The node that `torc serve` would run with these variables. Without any, a `torc serve` on this machine, or else a
-/// `torc dev`, or else the installed node's socket.
+/// Finds the node that `torc serve` would run under `TORC_CONFIG`, `TORC_HOST` and `TORC_BASE_PORT`. Without any of
+/// them, finds a `torc serve` on this machine, or else a `torc dev`, or else the installed node's socket.
 fn find(sockets: Sockets, tell: impl Fn(String)) -> Endpoint {
     let texts = std::env::vars_os().filter_map(|(name, text)| name.into_string().ok().zip(text.into_string().ok()));
     let variables = BTreeMap::from_iter(texts.filter(|(_, text)| !text.is_empty()));
@@ -205,6 +205,7 @@ fn runs_without(socket: &Path, address: &str) -> bool {
     !socket.exists() && answers() && !socket.exists()
 }
 
+/// True if this user lacks the permission to connect to the socket.
 fn is_barred(socket: &Path) -> bool {
     UnixStream::connect(socket).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }
@@ -218,7 +219,8 @@ fn wants_key() -> bool {
             .is_ok_and(|answer| answer.status == 401)
 }
 
-/// Only `host` and `base_port` are validated: the rest may be completed by the flags of `torc serve`.
+/// Where the node of these environment variables, and of the file that they name, serves HTTP. Only `host` and
+/// `base_port` are validated: the rest may be completed by the flags of `torc serve`.
 fn configured(variables: &BTreeMap<String, String>) -> Result<Local, String> {
     let (mut layers, mut file) = (Layers::default(), toml::Table::new());
     if let Some(path) = variables.get("TORC_CONFIG") {
@@ -257,7 +259,8 @@ pub fn local_address(config: &Config) -> String {
     join_host(host, config.base_port + HTTP_PORT)
 }
 
-/// The socket of a node that is secured, by its settings or by flags that are unknown here.
+/// The admin socket, if the node is secured: its settings say so, or the socket takes connections. The latter finds a
+/// node that was secured by flags, which are unknown here.
 fn admin_socket(file: &toml::Table, variables: &BTreeMap<String, String>) -> Option<PathBuf> {
     let path = |name: &str| {
         let variable = variables.get(&format!("TORC_{}", name.to_uppercase().replace('.', "_")));

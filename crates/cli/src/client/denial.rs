@@ -78,7 +78,7 @@ fn of_tls(error: &Error, endpoint: &Endpoint, credentials: &Credentials) -> Stri
     }
 }
 
-/// A node's refusal, with the cure in this program's terms if it is about who asks.
+/// Adds advice in the command line's terms to a node's refusal, if that is about a key, a permission or missing TLS.
 pub fn with_advice(refusal: Failure, endpoint: &Endpoint, credentials: &Credentials) -> Failure {
     let has_key = credentials.key().is_some();
     let words = match refusal.error["error"].as_str() {

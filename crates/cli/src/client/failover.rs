@@ -24,6 +24,7 @@ pub struct Nodes {
 /// What all connections of a command share, so that they find a dead node only once.
 struct List {
     addresses: Vec<Endpoint>,
+    /// The index in `addresses` of the node that is asked first.
     current: AtomicUsize,
     /// Prints no notes, because standard error is for JSON alone.
     is_quiet: bool,
@@ -72,7 +73,8 @@ impl Nodes {
         self.has_answered
     }
 
-    /// A command that waits `time` longer does not wait much more than that for a node that hangs.
+    /// Shortens the wait for answers to about `time`, so that a node that hangs does not hold a command far beyond its
+    /// own deadline.
     pub fn give_up_within(&mut self, time: Duration) {
         self.client.give_up_within(time);
     }
@@ -129,7 +131,7 @@ impl Nodes {
         Err(refusal.unwrap_or_else(|| none_answered(&silences, self.endpoint())))
     }
 
-    /// The next line of the events that the last call has begun.
+    /// The next line of the event stream (a watch) that the last call has opened.
     pub fn next_line(&mut self) -> Result<String, Failure> {
         let began = Instant::now();
         self.client.next_line().ok_or_else(|| {

@@ -124,7 +124,8 @@ impl Client {
         })
     }
 
-    /// The next line of the events that the last answer has begun; `None` if they have ended, or the node is silent.
+    /// The next line of the event stream (a watch) that the last answer has opened; `None` if the stream has ended, or
+    /// the node is silent.
     pub fn next_line(&mut self) -> Option<String> {
         let line = self
             .runtime
@@ -132,7 +133,7 @@ impl Client {
         Some(String::from_utf8_lossy(&line).into_owned())
     }
 
-    /// One request without a key, on a connection of its own, inside a running program.
+    /// Sends one request without a key, on a connection of its own, for a caller that has an async runtime already.
     ///
     /// # Errors
     /// [`CallError`].
@@ -184,7 +185,8 @@ async fn check_alive(endpoint: &Endpoint, credentials: &Credentials) -> Result<(
     }
 }
 
-/// Tells a node that hangs from one that works on a long request.
+/// Probes the node during a long request, and returns the reason once a probe fails. So a node that hangs is told from
+/// one that is still working.
 async fn until_silent(endpoint: &Endpoint, credentials: &Credentials) -> String {
     loop {
         sleep(PROBE_TIME_MAX).await;

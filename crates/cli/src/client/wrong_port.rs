@@ -15,7 +15,8 @@ use crate::failure::{CallError, Failure};
 pub const ERROR: &str = "wrong_port";
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
-/// A node that dies hangs up too, so this is only a suspicion.
+/// The words for a port that closes the connection unanswered. A node that dies does that too, so this is only a
+/// suspicion.
 const HANGS_UP: &str = "hangs up without an answer, as a node's peer port does";
 
 /// What a port has answered to a request in plain text.
@@ -67,7 +68,8 @@ pub fn of_refusal(address: &str) -> Option<String> {
     Some(format!("if that is a node's base port, use --addr {http}"))
 }
 
-/// The error for a new connection that brought no answer. It has a better reason than `why` if the port tells one.
+/// The error for a new connection that brought no answer. The port is probed, and if it speaks another protocol, the
+/// error says so instead of `why`.
 pub async fn of_loss(endpoint: &Endpoint, why: String) -> CallError {
     let Some(address) = endpoint.address() else {
         return CallError::Lost(why);
@@ -95,7 +97,7 @@ pub fn of_answer(endpoint: &Endpoint, target: &str, answer: &Answer) -> Option<C
         .then(|| not_http(address, "a DynamoDB port", DYNAMODB_PORT))
 }
 
-/// True if the failure names another port, for sure or not.
+/// True if the failure says, or suspects, that the address is not a node's HTTP port.
 pub fn is_suspected(failure: &Failure) -> bool {
     failure.error["error"] == ERROR || failure.message().contains(HANGS_UP)
 }
@@ -126,7 +128,8 @@ pub fn unless_redis(flag: &str, address: &str, is_tls: bool) -> Result<(), Failu
     Err(Failure::local(ERROR, why))
 }
 
-/// The address `wanted` above a node's base port, if `address` lies `offset` above it.
+/// The address of another port of the same node. `offset` is the distance of `address` from the node's base port, and
+/// `wanted` is that of the result.
 pub fn other_port(address: &str, offset: u16, wanted: u16) -> Option<String> {
     let (host, port) = address.rsplit_once(':')?;
     let base = port.parse::<u16>().ok()?.checked_sub(offset)?;

@@ -74,7 +74,7 @@ impl Going {
     }
 }
 
-/// The names, and after them those of the other nodes of these machines.
+/// Returns `names`, followed by the names of all other nodes on `machines`.
 fn with_nodes_of(machines: &[String], names: &[String], session: &mut Session) -> Result<Vec<String>, Failure> {
     let mut names = names.to_vec();
     for machine in machines {
@@ -87,7 +87,7 @@ fn with_nodes_of(machines: &[String], names: &[String], session: &mut Session) -
     Ok(names)
 }
 
-/// Shows what a change request would move, with all that is left to move anyway.
+/// Shows which partitions a change request would move, including moves that are pending without it.
 pub fn plan(change_request: &ChangeBody, session: &mut Session) -> Result<PlanView, Failure> {
     let answer = session.send(
         Intent::Read,
@@ -179,7 +179,7 @@ pub(super) fn set_database(number: u8, bucket: &str, session: &mut Session) -> R
     Ok(())
 }
 
-/// A warning if a database shares its bucket with others.
+/// A warning if the Redis database `number` shares its bucket with other databases.
 pub fn shared_buckets(cluster: &ClusterView, number: u8) -> Option<String> {
     let bucket = cluster.databases.get(&number)?;
     let others = cluster
@@ -220,7 +220,8 @@ pub(super) fn rescue(consent: &Consent, session: &mut Session) -> Result<(), Fai
             .into(),
     );
     session.tell(&answer, &lines.join("\n"));
-    // A bucket that was left out may have found a leader by itself.
+    // A bucket that the rescue left out may have found a leader by itself, so it is a failure only if it is still
+    // stopped.
     for bucket in agreed.buckets.iter().filter(|bucket| !done.buckets.contains(bucket)) {
         if session
             .groups_of(bucket)?

@@ -81,7 +81,7 @@ impl<'a> Reports<'a> {
                 "SLOW {slow}: syncs take long there, and so do moves; look at the disk"
             ));
         }
-        // A cluster of one may be so by mistake.
+        // A node may be alone by mistake, so its warning about the setting `join` is shown.
         if let [only] = &self.all[..] {
             let warnings = only.status.iter().flat_map(|status| status.warnings.iter().cloned());
             lines.extend(warnings.filter(|warning| warning.contains("`join`")));

@@ -86,6 +86,8 @@ pub(super) fn lines(cluster: &ClusterView, session: &mut Session) -> Vec<String>
     nodes_by_fact.into_iter().map(line).collect()
 }
 
+/// Lists the fingerprints of a node's tokens. Of several, the first is marked: the node's certificate is issued from
+/// it.
 fn tokens(fingerprints: &[String]) -> String {
     match fingerprints {
         [first, others @ ..] if !others.is_empty() => format!("{first} (issues), {}", others.join(", ")),

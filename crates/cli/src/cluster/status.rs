@@ -114,7 +114,8 @@ fn summary(alike: &[&BucketGroupView], total: usize) -> Option<String> {
     })
 }
 
-/// The sizes of a split bucket's groups, by their slots. Only their leaders know them.
+/// The sizes in bytes of a bucket's Raft groups, by the hash slots that each serves. Only a group's leader knows its
+/// size, so all live members are asked.
 pub fn group_sizes(bucket: &str, session: &mut Session) -> Result<BTreeMap<String, u64>, Failure> {
     let cluster = session.cluster()?;
     let members = Members::of(session);
@@ -125,7 +126,8 @@ pub fn group_sizes(bucket: &str, session: &mut Session) -> Result<BTreeMap<Strin
     Ok(groups.filter_map(|group| group.slots.zip(group.bytes)).collect())
 }
 
-/// Asks voters for the cluster group's leader, since only they know it.
+/// Asks a voter of the cluster group (the Raft group that decides on members and buckets) for its leader, since only
+/// voters know that.
 fn leader_by_voter(cluster: &ClusterView, members: &Members) -> Option<String> {
     let voter = alive(cluster).find(|node| node.voter)?;
     members.read::<ClusterView>(voter, "/v1/cluster").ok()?.leader

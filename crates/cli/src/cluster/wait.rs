@@ -164,9 +164,10 @@ pub(super) fn until_left(names: &[String], mut watch: Watch, session: &mut Sessi
     Ok(())
 }
 
-/// True if the data directories on this machine say that these nodes have left. It is for a command that came by the
-/// admin socket: that goes with its node, and no other member would let the caller in. The directory of a machine's
-/// further node is the first one's plus the suffix of its name, as `torc setup` makes them.
+/// True if the data directories on this machine say that these nodes have left. A command that uses the admin socket (a
+/// node's local Unix socket) has no other way to know: the socket closes with its node, and no other member would let
+/// the caller in. The directory of a machine's further node is the first one's plus the suffix of its name, as
+/// `torc setup` makes them.
 fn have_left_here(names: &[String], session: &Session) -> bool {
     let (Endpoint::Unix(socket), Some(first)) = (session.nodes.endpoint(), names.iter().min()) else {
         return false;
@@ -258,7 +259,8 @@ fn ask_to_stop(node: &NodeRow, path: &str, session: &Session) -> Result<Value, F
     }
 }
 
-/// What is still missing, or can't be known.
+/// What keeps the cluster from being settled: `count` is the number of undelivered hints, and `words` has a phrase for
+/// each obstacle, including members that gave no status.
 #[derive(Debug, Default)]
 struct Left {
     count: u64,
@@ -309,7 +311,8 @@ fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> L
         if !args.hints && status.group.ring_epoch != cluster.ring_epoch {
             left.words.push(format!("{name} acts on another ring"));
         }
-        // `may-stop` goes by what a node has heard of the others, which lags.
+        // `may-stop` goes by what a node has heard of the others, which lags. So the wait also lasts until each node
+        // has heard that all its peers are ready.
         if let Some(peer) = status.queues.peers.iter().find(|peer| !peer.says_ready) {
             unheard.get_or_insert(format!("{name} has yet to hear that {} is ready", peer.node));
         }

@@ -14,8 +14,8 @@ pub fn holder(dir: &Path) -> Option<Pid> {
     let path = dir.join("lock");
     let text = std::fs::read_to_string(&path).ok()?;
     let pid = Pid::from_raw(text.trim().strip_prefix("process ")?.parse().ok()?)?;
-    // The file outlives its process. Where that is gone the lock is left alone: a node that starts may want it right
-    // now.
+    // The lock file outlives its process. If that process is gone, the lock is not even tested: a node that starts may
+    // want to take it at this moment.
     test_kill_process(pid).ok()?;
     // Another process may have the pid by now, but not the lock.
     match File::open(&path).ok()?.try_lock_shared() {

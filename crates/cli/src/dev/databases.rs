@@ -22,7 +22,7 @@ pub fn parse(text: &str) -> Result<Database, &'static str> {
     database.ok_or("write a number, `=` and a bucket, as in 2=default")
 }
 
-/// Asks a node to set them. It answers when all nodes know.
+/// Asks a node to map these databases to their buckets. The node answers when all nodes know the mapping.
 pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
     let body = json!(Databases::from_iter(databases.to_vec())).to_string();
     match Client::send(&node.endpoint(), Method::POST, "/v1/cluster/databases", body.into()).await {

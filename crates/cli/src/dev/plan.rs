@@ -20,7 +20,7 @@ pub(super) const EVERYWHERE: &str = "0.0.0.0";
 const NODES_DEFAULT: u16 = 3;
 /// Ports from one node's base port to the next.
 const PORTS_APART: u16 = 10;
-/// Held by the running `torc dev`, and names its base port.
+/// The file that a running `torc dev` keeps locked. It holds the cluster's base port.
 const LOCK: &str = "dev.lock";
 const MIB: u64 = 1 << 20;
 
@@ -35,7 +35,8 @@ pub struct NodePlan {
     /// Its data directory, with `torc.toml` and `log`.
     pub dir: PathBuf,
     is_secured: bool,
-    /// Flags of `torc serve` for this run alone: a directory must not remember that it was open to others.
+    /// Flags of `torc serve` that open the node to other machines. They are not written to `torc.toml`, so that a later
+    /// run is not open unasked.
     pub flags: Vec<&'static str>,
 }
 
@@ -253,7 +254,7 @@ impl ClusterPlan {
         self.redis = founded;
     }
 
-    /// The files that the nodes have already.
+    /// The parsed `torc.toml` of each node that has one from an earlier run.
     fn held_configs(&self) -> impl Iterator<Item = Table> {
         self.nodes
             .iter()
@@ -289,8 +290,9 @@ impl ClusterPlan {
         Ok(())
     }
 
-    /// The secret that a file of the cluster has, or a new one. A cluster of Torc 0.1.0 gets none: it would refuse the
-    /// contexts that its clients hold.
+    /// The setting `secret`, with which nodes sign the contexts (version vectors) that they give to clients: that of an
+    /// existing `torc.toml`, or a new one. A cluster of Torc 0.1.0 gets none: it would refuse the contexts that its
+    /// clients hold.
     fn secret(&self) -> anyhow::Result<Option<Value>> {
         if let Some(held) = self.held_configs().find_map(|mut table| table.remove("secret")) {
             return Ok(Some(held));

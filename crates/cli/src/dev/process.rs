@@ -19,15 +19,15 @@ pub struct Process {
     pub plan: NodePlan,
     /// `None` once it is dead.
     pub child: Option<Child>,
-    /// Somebody else started the node after its child had died.
+    /// The node's pid, if somebody started it by hand after the supervisor's child had died.
     pub by_hand: Option<Pid>,
     /// Held open: the node stops when it closes.
     _stdin: Option<ChildStdin>,
     /// The last pid it ran under.
     pub pid: u32,
-    /// When it is started again.
+    /// When the supervisor is to restart the dead node (`--restart`).
     pub restart_at: Option<Instant>,
-    /// The lab has sent it SIGSTOP.
+    /// The node was paused with SIGSTOP, from the console of `torc dev --lab`.
     pub is_paused: bool,
 }
 
@@ -103,7 +103,7 @@ fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
         "LOG",
         "ADMIN_SOCKET",
     ] {
-        // What belongs to one node must not reach all of them.
+        // These variables describe a single node. Inherited, they would override the file of every node.
         command.env_remove(format!("TORC_{variable}"));
     }
     let child = command

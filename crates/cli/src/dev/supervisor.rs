@@ -1,5 +1,6 @@
-//! The supervisor: starts the nodes, says when all of them serve, adds more, reports those that die, drops those that
-//! have left, and stops everything at the end.
+//! The supervisor of `torc dev`: starts the nodes, says when all of them serve, adds more, reports those that die,
+//! drops those that have left, and stops everything at the end. It also carries out the *orders* of the *lab*, the web
+//! console of `--lab` in which a user kills, pauses and wipes nodes.
 
 use std::process::{ExitCode, ExitStatus};
 use std::sync::Arc;
@@ -259,7 +260,8 @@ impl Supervisor {
         self.write_cluster_file()
     }
 
-    /// A dead node can't say that it was removed, so a living one is asked.
+    /// Drops the dead nodes that the cluster has removed. A dead node can't say that it was removed, so a living one is
+    /// asked.
     async fn drop_removed(&mut self) -> anyhow::Result<()> {
         let is_dead = |process: &Process| !process.is_running() && process.restart_at.is_none();
         if self.processes.iter().any(is_dead)

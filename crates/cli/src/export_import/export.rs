@@ -81,7 +81,7 @@ struct Part {
     is_consistent: bool,
 }
 
-/// Lines that still lack their proof, each with its digest.
+/// JSON lines that still lack their link of the hash chain, each with the hash of its record and names.
 type Lines = Vec<(Vec<u8>, u64)>;
 
 /// The threads that format lines. They fail only on a signal.

@@ -85,7 +85,7 @@ struct Target {
 #[derive(Default)]
 pub struct Merged {
     pub records: u64,
-    /// Records that a consistent bucket or a table did not use.
+    /// Records that a consistent bucket or a table has skipped, because their keys exist or they have expired.
     pub skipped: u64,
 }
 
@@ -106,6 +106,7 @@ struct Item<'a> {
 #[derive(Deserialize)]
 struct Answered {
     skipped: u64,
+    /// The indexes of the request's items that were not merged.
     failed: BTreeSet<usize>,
 }
 
@@ -113,6 +114,7 @@ struct Answered {
 struct Import {
     pool: WorkerPool<(Target, Vec<Entry>), Merged>,
     progress: ProgressMeter,
+    /// Warnings about incomplete or unverifiable exports, yet to be printed.
     doubts: Doubts,
     /// The lines that are gathered for the next request. `batch_bytes` is their size.
     batch: Vec<Entry>,
@@ -185,11 +187,12 @@ pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
 impl Import {
     fn send(&mut self, source: &Source, target: &Target, session: &mut Session) -> Result<(), Failure> {
         let mut reader = source.reader(&self.doubts);
-        // If the bucket can't be read, the first line says what is wrong.
+        // A failure to read the bucket's settings is ignored here: sending the first line will report what is wrong.
         let view = buckets::read(&source.bucket, session).ok();
         let is_available = view.as_ref().is_some_and(|view| view.mode == BucketMode::Available);
         let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
-        // A large key that existed at its first piece gets no others.
+        // `existing` is a large key whose first piece the node has skipped, as it does if the key exists. Its further
+        // pieces are not sent.
         let (mut pieces, mut existing) = (Pieces::default(), None);
         while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
             pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
@@ -256,7 +259,8 @@ impl Import {
         Ok(())
     }
 
-    /// A flaw in piped input is found only after earlier lines have been merged.
+    /// Waits for the batches in flight, and adds to a flaw's message how many records were merged. A flaw in piped
+    /// input is found only after earlier lines have been sent.
     fn broken_off(&mut self, flaw: Failure) -> Failure {
         if let Err(failure) = self.wait() {
             return failure;

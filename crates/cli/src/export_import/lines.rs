@@ -20,7 +20,7 @@ use super::proof::{self, Verifier};
 use crate::failure::Failure;
 use crate::input::text::Text;
 
-/// The largest record in base64, and its values once more.
+/// The longest line: room for the largest record in base64, and for its values once more.
 const LINE_BYTES_MAX: usize = 3 * IMPORT_BYTES_MAX;
 
 /// One line. Key and sort key are percent-encoded; the record's stored form and the values are in base64.
@@ -98,7 +98,8 @@ impl<'a> Line<'a> {
     /// The first field that disagrees with the record. Omitted fields are ignored.
     fn edited_field(&self, stored: &[u8], content: &Content) -> Option<&'static str> {
         let told = Line::new("", "", "", content);
-        // A library's name comes from its source text.
+        // A library of Redis functions takes its name from its source text, so a key that is not in that text was
+        // edited.
         let is_renamed_library = told.kind.as_deref() == Some("library")
             && self
                 .key
@@ -139,7 +140,7 @@ pub struct Reader<R> {
     /// `--partial`: an incomplete export is noted in `gap`, and is no error.
     allows_part: bool,
     number: u64,
-    /// The proof so far.
+    /// Checks the hash chain of the lines read so far.
     pub verifier: Verifier,
     /// The first sign that the export is incomplete, if a partial one is allowed.
     pub gap: Option<String>,
@@ -158,7 +159,8 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// The next record; `None` at the end of the input. An end that is not the export's own counts as a gap.
+    /// The next record; `None` at the end of the input. If the input ends before the export's last line, that is a
+    /// *gap*, a sign of an incomplete export: an error unless `allows_part` is set.
     pub fn next(&mut self) -> Result<Option<Entry>, Failure> {
         let mut bytes = Vec::new();
         loop {

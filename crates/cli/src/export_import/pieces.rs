@@ -12,7 +12,8 @@ impl Pieces {
     /// Takes note of the next piece.
     pub fn note(&mut self, key: &str, is_last: bool) {
         let before = std::mem::replace(&mut self.open, (!is_last).then(|| key.to_owned()));
-        // A key that has changed its type begins again, and may still be completed.
+        // The open key is unfinished only if another key follows. A key whose type changed during the export begins
+        // again at its first piece, and may still be completed.
         self.unfinished.extend(before.filter(|before| before != key));
     }
 

@@ -9,10 +9,10 @@ use std::io::Write;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
-/// The whole export of an empty bucket, where nothing else can tell it from an export that was lost.
+/// The only line in the export of an empty bucket. An empty file could not be told from an export that was lost.
 pub const NO_RECORDS: &str = "{\"line\":0,\"end\":true}\n";
 
-/// What a file holds, for the list of a directory's files.
+/// The count of a file's records and the end of their hash chain. A manifest keeps one for each file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Written", into = "Written")]
 pub struct Sum {
@@ -21,7 +21,8 @@ pub struct Sum {
     check: u64,
 }
 
-/// Programs that read JSON numbers as doubles would round the check.
+/// The JSON form of `Sum`. The check is a hex string, because programs that read JSON numbers as doubles would round
+/// it.
 #[derive(Serialize, Deserialize)]
 struct Written {
     records: u64,
@@ -64,7 +65,7 @@ pub struct Prover {
 }
 
 impl Prover {
-    /// Takes a JSON object, and gives the line before it to `out`.
+    /// Adds the proof to a JSON object and holds that line back. The line held before is appended to `out`.
     pub fn push(&mut self, object: &[u8], digest: u64, out: &mut Vec<u8>) {
         if !self.held.is_empty() {
             out.append(&mut self.held);
@@ -88,7 +89,7 @@ impl Prover {
 /// Follows the proof through a file, which may hold several exports one after another.
 #[derive(Default)]
 pub struct Verifier {
-    /// The lines of an export whose end has yet to come.
+    /// The count and check of the current export's lines; `None` before an export's first line and after its last.
     open: Option<Sum>,
     /// The count and check of all lines so far.
     pub sum: Sum,

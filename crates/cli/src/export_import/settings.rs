@@ -30,12 +30,13 @@ const BYTES_MAX: u64 = 16 << 20;
 pub struct Settings {
     /// As `/v1/buckets` shows them. They are kept whole, because any release may have written them.
     buckets: Vec<Value>,
-    /// Names of buckets, by number; empty if the key lacks `monitor`.
+    /// The bucket of each Redis database, by its number; empty if the exporting user lacks the grant `monitor`.
     databases: Databases,
     /// The names of DynamoDB's tables, by the stems of their files.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tables: BTreeMap<String, String>,
-    /// The cluster may have tables that the key can see. Only the leader of their bucket knows for sure.
+    /// The cluster may have DynamoDB tables that the user may see. Only the leader of the bucket that holds all tables
+    /// knows for sure.
     #[serde(skip)]
     pub may_have_tables: bool,
     /// What the export has written, by bucket. Releases before 0.3.0 wrote no such list.
@@ -133,7 +134,7 @@ impl Settings {
 
     /// The Redis databases that have another bucket here than in `other`, each with the bucket that it has here.
     pub fn databases_unlike(&self, other: &Self) -> impl Iterator<Item = (&u8, &String)> {
-        // An operator will paste the name into a shell.
+        // Invalid names are left out, because an operator will paste the name into a shell.
         let all = self.databases.iter().filter(|(_, bucket)| Bucket::is_name(bucket));
         all.filter(|(number, bucket)| other.has_databases() && other.databases.get(number) != Some(bucket))
     }

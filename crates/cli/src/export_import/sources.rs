@@ -37,9 +37,10 @@ pub struct Source {
     pub records: Option<u64>,
     bucket_kind: String,
     file: File,
-    /// What the settings of its directory say that it holds.
+    /// The count and hash that the manifest of its directory lists for the file.
     listed: Option<Sum>,
-    /// Settings beside it show that its bucket was empty, or that the release which wrote it had no proofs.
+    /// An empty file is no sign of a lost export here: its directory has no list of files, as with releases that wrote
+    /// no proofs.
     may_be_empty: bool,
 }
 
@@ -132,7 +133,7 @@ impl Source {
         }
     }
 
-    /// Reads a file once, if it can be read again. Returns whether it has a proof.
+    /// Checks a whole regular file, and rewinds it; a pipe is left unread. Returns whether a proof was found.
     fn check(&mut self, doubts: &mut Doubts) -> Result<bool, Failure> {
         if !self.file.metadata().is_ok_and(|about| about.is_file()) {
             return Ok(false);

@@ -57,7 +57,7 @@ pub fn placement(text: &str) -> Result<PlacementView, String> {
     if text == "spread" {
         return Ok(PlacementView::Named(text.into()));
     }
-    // The node refuses far less than 255, and names the limit.
+    // A count above 255 is sent as 255: the node's limit is far lower, and its refusal names that limit.
     let copies = |text| pair(text).map(|(dc, n)| (dc, u8::try_from(n).unwrap_or(u8::MAX)));
     text.split(',')
         .map(copies)

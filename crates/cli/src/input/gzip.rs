@@ -24,7 +24,7 @@ pub fn unpacked<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
     }
 }
 
-/// The path, or the one that `gzip` has renamed it to.
+/// Returns `path`, or `path` with `.gz` appended if only that file exists.
 pub fn found(path: PathBuf) -> PathBuf {
     let packed = path.with_added_extension("gz");
     if !path.exists() && packed.exists() {

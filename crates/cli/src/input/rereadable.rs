@@ -16,8 +16,9 @@ pub struct Rereadable {
     pub name: String,
     /// The input itself, or the copy of as much as has come through the pipe.
     file: File,
+    /// The offset in `file` at which the input begins.
     start: u64,
-    /// Present until the pipe has ended. A terminal would go on after that.
+    /// The pipe, until its end is read. It is dropped then, because a terminal would wait for more input.
     pipe: Cell<Option<File>>,
     /// Why the copy lacks bytes that the pipe has given.
     unwritable: OnceCell<String>,

@@ -35,7 +35,7 @@ impl<T> SlotOrder<T> {
         }
     }
 
-    /// Takes a record of this size. The caller then takes all of [`Self::overflow`].
+    /// Adds a record of this size. The caller then calls [`Self::overflow`] until that returns `None`.
     pub fn push(&mut self, slot: u16, bytes: usize, record: T) {
         self.window.insert((slot, self.arrivals), (record, bytes));
         self.arrivals += 1;

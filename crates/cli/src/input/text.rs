@@ -8,7 +8,7 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 /// Bytes that are decoded at a time.
 const CHUNK_BYTES: u64 = 64 << 10;
 
-/// So many bytes tell all forms apart: the header of a tar archive.
+/// How many bytes of a file's start `other_form` needs: the length of a tar header.
 pub const MAGIC_BYTES: u64 = 512;
 
 /// The magic bytes of files that are not text, or not in a form that can be read here.

@@ -15,7 +15,7 @@ use crate::flags::values;
 use crate::session::Session;
 use crate::terminal::print_line;
 
-/// The node has a lower limit of its own, and names it.
+/// The longest lease that `--ttl` parses. The node has a lower limit of its own, and names it when it refuses.
 const LEASE_MS_MAX: u128 = u32::MAX as u128 * 1_000;
 
 /// `torc lock`.

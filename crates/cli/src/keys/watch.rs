@@ -17,7 +17,7 @@ use crate::failure::{Failure, Intent, TRY_AGAIN_AFTER};
 use crate::session::Session;
 use crate::terminal::{note, print_bytes, print_line};
 
-/// It gives up when no node has served it for so long.
+/// The watch gives up when no node has served it for this long.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
 /// `torc watch`.

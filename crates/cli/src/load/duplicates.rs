@@ -15,7 +15,7 @@ use super::rows::Row;
 
 /// Keys that are compared in one pass: about 50 MiB.
 const KEYS_MAX: u64 = 800_000;
-/// Small files need no temporary directory.
+/// Up to this size the rows' hashes stay in memory, so small files need no temporary directory.
 const SPOOL_BYTES: usize = 8 << 20;
 
 /// Which of the rows of one key is loaded.
@@ -27,7 +27,7 @@ pub enum Choice {
     Last,
 }
 
-/// The rows so far.
+/// The hashes of the rows so far: for each, 16 bytes of its key and 8 of its value and time to live.
 pub struct Duplicates {
     entries: BufWriter<SpooledTempFile>,
     rows: u64,
@@ -36,7 +36,7 @@ pub struct Duplicates {
 /// What was found. Rows count from 0.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// A bit for each row.
+    /// A bit for each row, set if the row is left out.
     left_out: Vec<u64>,
     /// How many rows are left out.
     pub count: u64,

@@ -30,7 +30,7 @@ type Connection = BufReader<Box<dyn Stream>>;
 
 /// Writes the rows, and leaves in `rows` those that are not known to be written.
 pub fn write(rows: &mut Vec<Row>, bucket: &Bucket, session: &mut Session) -> Result<(), Failure> {
-    // This finds a node that is there.
+    // This request fails over to a node that answers, whose Redis port is then used.
     session.call(Intent::Read, Method::GET, "/healthz", &[], Bytes::new(), &[200])?;
     let address = redis_port(session).ok_or_else(|| {
         let text = "--hash needs the node's Redis port, which the admin socket does not lead to; use --profile";
@@ -159,7 +159,8 @@ fn first_error(connection: &mut impl BufRead, replies: usize) -> io::Result<Opti
     Ok(error)
 }
 
-/// The error that HTTP has for the same cause. The row's DEL may be done, whatever became of its HSET.
+/// Turns a Redis error into the failure that the HTTP API has for the same cause. The outcome is unknown, since the
+/// row's DEL may be done whatever became of its HSET.
 fn failure(reply: &str) -> Failure {
     let error = match reply.split(' ').next() {
         Some("BUSY") => "busy",

@@ -189,7 +189,8 @@ struct Input<'a> {
     is_rdb: bool,
 }
 
-/// Finds out what is to be loaded. A file may stand alone if it is one of Redis.
+/// Runs `torc load` for rows, an RDB file or a running Redis, as the arguments say. Of files, only an RDB file needs no
+/// bucket.
 pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
     let (bucket, path) = args.bucket_and_path();
     bucket.as_deref().map_or(Ok(()), namesakes::refuse_table)?;
@@ -415,7 +416,8 @@ impl<'a> Input<'a> {
         let mut pool = WorkerPool::start(session, move |session, mut rows: Vec<Row>| {
             let count = rows.len() as u64;
             session.with_retries(|session| match write(&mut rows, &bucket, session) {
-                // A node that is only frozen writes these rows when it wakes, perhaps over newer ones.
+                // No retry if the node still takes connections: it may be only frozen, and write these rows when it
+                // wakes, perhaps over newer ones.
                 Err(lost)
                     if lost.is_lost()
                         && lost.code == UNKNOWN

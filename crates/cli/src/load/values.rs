@@ -103,7 +103,8 @@ fn begin_operation(body: &mut String, operation: &str, row: &Row, bucket: &Bucke
     body.push('"');
 }
 
-/// Returns an outcome for each row, and what makes a failure of one. Errors are read only if there are any.
+/// Sends a batch. Returns an outcome for each row, and a function that makes the failure for the row at an index. The
+/// answer's errors are parsed only if that is called.
 fn send<'a>(
     intent: Intent,
     mut body: String,

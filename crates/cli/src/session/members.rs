@@ -30,7 +30,8 @@ impl Members {
     /// A member's answer to a GET of a path.
     pub fn ask(&self, node: &NodeRow, path: &str) -> Result<Value, Failure> {
         let answer = self.relayed(node, path).or_else(|why| {
-            // The admin socket's rights end at its node.
+            // There is no direct request if the relay is an admin socket: its keyless access holds only at its own
+            // node.
             let direct = self.relay.at(http_address(node)).ok_or(CallError::NotSent(why))?;
             Client::probe(&direct, &self.credentials, path)
         });
@@ -68,7 +69,8 @@ impl Members {
             answer.map_err(|error| error.to_string())
         };
         let answer = get(path)?;
-        // The relay fails with the statuses with which a member refuses, but no member refuses /healthz.
+        // A failure of the relay has the same statuses as a member's refusal. No member refuses /healthz, so that
+        // request tells the two apart.
         if matches!(answer.status, 200 | 401 | 403) || get("/healthz")?.status == 200 {
             Ok(answer)
         } else {

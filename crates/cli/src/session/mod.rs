@@ -108,7 +108,7 @@ impl Session {
         self.read("/v1/cluster")
     }
 
-    /// The cluster, for commands that can do without it: `None` if the key lacks `monitor`.
+    /// The cluster, for commands that can do without it: `None` if the user lacks the grant `monitor`.
     pub fn cluster_if_granted(&mut self) -> Result<Option<ClusterView>, Failure> {
         match self.cluster() {
             Err(why) if why.error["error"] == "forbidden" => Ok(None),
@@ -116,7 +116,8 @@ impl Session {
         }
     }
 
-    /// The groups of a bucket as the node sees them; none unless the bucket is consistent and the key has `monitor`.
+    /// The Raft groups of a bucket as the node sees them; none unless the bucket is consistent and the user has the
+    /// grant `monitor`.
     pub fn groups_of(&mut self, bucket: &str) -> Result<Vec<BucketGroupView>, Failure> {
         let groups = self
             .cluster_if_granted()?
@@ -125,7 +126,8 @@ impl Session {
         Ok(groups.filter(|group| group.bucket == bucket).collect())
     }
 
-    /// A GET of one of the API's documents. Unknown fields are dropped, so `--json` prints what `json_of` returns.
+    /// A GET of one of the API's documents. Unknown fields are dropped, so output for `--json` should come from
+    /// `json_of` instead.
     pub fn read<T: DeserializeOwned>(&mut self, target: &str) -> Result<T, Failure> {
         typed(&self.json_of(target)?)
     }
@@ -176,7 +178,7 @@ pub fn json_in(answer: &Answer, target: &str) -> Result<Value, Failure> {
 
 /// An answer as one of the API's documents.
 pub fn typed<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
-    // The error would quote a value, which may be a key.
+    // The parser's error is not shown: it would quote a value, which may be a secret key.
     let unreadable = |_| {
         Failure::local(
             "bad_answer",

@@ -5,7 +5,7 @@ use torc_core::access::TABLE_PREFIX;
 use super::{Session, buckets, dynamodb};
 use crate::failure::Failure;
 
-/// If the failure is that nothing has this name, says what has its other form.
+/// Rewords a `no_such_bucket` failure if the name does exist with, or without, the prefix `ddb.` of DynamoDB tables.
 pub fn explain(failure: Failure, name: Option<&str>, session: &mut Session) -> Failure {
     if failure.error["error"] != "no_such_bucket" {
         return failure;

@@ -15,7 +15,7 @@ pub struct WorkerPool<J, R> {
     results: Receiver<Result<R, Failure>>,
     sender: SyncSender<Result<R, Failure>>,
     under_way: usize,
-    /// Jobs under way at a time: each has its result or will have it.
+    /// The most jobs under way at a time. The channel of results has room for as many.
     jobs_max: usize,
 }
 
@@ -93,7 +93,8 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
         Ok(())
     }
 
-    /// Throws away all that is under way. Fails if a signal has come, even while nothing was.
+    /// Waits for the jobs under way, and drops their results. Fails if one has failed, or if a signal has come (see
+    /// `fail_on_signals`), even while no job was under way.
     pub fn discard(&mut self) -> Result<(), Failure> {
         self.take_all(|_| Ok(()))?;
         self.results.try_recv().map_or(Ok(()), |result| result.map(drop))

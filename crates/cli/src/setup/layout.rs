@@ -52,7 +52,7 @@ impl Layout {
         self.number == 1
     }
 
-    /// What follows a name of the first node in that of this one.
+    /// The suffix of this node's name and paths: empty for the first node, `-2` for the second, and so on.
     pub fn suffix(&self) -> String {
         if self.is_first() {
             String::new()
@@ -79,7 +79,7 @@ impl Layout {
         self.is_of_this_machine() && Path::new("/run/systemd/system").is_dir()
     }
 
-    /// Where an absolute path lies.
+    /// Maps an absolute path below the directory of `--root`, if that is given.
     pub fn path(&self, path: impl AsRef<Path>) -> PathBuf {
         let path = path.as_ref();
         match &self.root {

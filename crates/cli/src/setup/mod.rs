@@ -1,5 +1,6 @@
 //! `torc setup`: makes this machine a node under systemd, or several, and starts them. All is checked before anything
-//! is changed, and only the flags of backups and further nodes change a file that is there, so it may be repeated.
+//! is changed. Only the `--backup-` flags and a larger `--nodes` change an existing file, so the command may be
+//! repeated.
 
 mod account;
 mod backups;

@@ -13,7 +13,7 @@ use super::backups;
 use super::layout::Layout;
 use super::settings::{ConfigFile, HEADING, Settings, text};
 
-/// At two or three cores a node, more than the largest machines have use for.
+/// The most nodes on one machine. At two or three cores a node, that is more than the largest machines have use for.
 pub const NODES_MAX: u16 = 128;
 /// A node uses the five ports above its base port.
 const PORTS_APART: u16 = 10;

@@ -30,7 +30,8 @@ pub struct SecretFiles {
 }
 
 impl SecretFiles {
-    /// Files that an existing configuration keeps elsewhere are the operator's own.
+    /// Finds or obtains the token and the passwords, and writes nothing. Files that an existing configuration names
+    /// elsewhere than at the usual paths are the operator's own, and are left alone.
     ///
     /// # Errors
     /// A secret is missing or unsound, or differs from the one that is there.

@@ -1,5 +1,5 @@
-//! The node's configuration: a new one from the flags, or the one that is there, if the flags agree with it.
-//! Only the flags of backups and further nodes (`nodes.rs`) change one that is there.
+//! The node's configuration for `torc setup`: a new one from the flags, or the existing one, if the flags agree with
+//! it. Only the `--backup-` flags and a larger `--nodes` (`nodes.rs`) change an existing one.
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
@@ -95,7 +95,7 @@ impl Settings {
         })
     }
 
-    /// The settings of a further node, which shares the first one's secrets and files of backups.
+    /// The settings of a machine's second or later node, which shares the first one's secrets and files of backups.
     ///
     /// # Errors
     /// As [`Self::plan`].
@@ -153,7 +153,7 @@ fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option
     source.map(Some).with_context(|| format!("--{flag}"))
 }
 
-/// The configuration that is there, unless a flag asks for another.
+/// Parses the configuration text `held`, and fails if one of `flags` asks for another value than it has.
 fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
     let (mut layers, shown) = (Layers::default(), path.display().to_string());
     layers.file(&shown, held);
@@ -188,7 +188,7 @@ fn complete(settings: &mut Table, nodes: u16, layout: &Layout) -> anyhow::Result
     }
     let state = layout.path(STATE);
     if *settings.entry("dir").or_insert(text(&state)) != text(&state) && is_secured {
-        // Where the command line looks for it.
+        // The admin socket stays in /var/lib/torc, where the command line looks for it.
         settings.insert("admin_socket".into(), text(&state.join(ADMIN_SOCKET)));
     }
     settings.entry("redis").or_insert("consistent".into());

@@ -1,5 +1,6 @@
-//! The systemd unit. One that is installed stays; else the embedded one is written, with a program that it can run.
-//! The template of a machine's further nodes is the same text, with their number in its names.
+//! The systemd unit that `torc setup` installs. An installed unit stays; else the embedded one is written, with the
+//! path of a `torc` binary that the unit can run. A machine's second and later nodes use a template unit: the same
+//! text, with the node's number in its names.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -12,7 +12,8 @@ use super::{ByteSize, Config, Storage};
 
 /// The id of the first entry, if it names none.
 const FIRST_ID: u32 = 16;
-/// Later buckets are numbered on from the highest id, so founding with a higher one would leave too few.
+/// The highest id of a bucket that a cluster is founded with. Later buckets are numbered on from the highest id, so a
+/// higher one would leave too few.
 const FOUNDING_ID_MAX: u32 = 1 << 30;
 
 /// One entry; `listed_fields.rs` says what each field is for.
@@ -37,7 +38,7 @@ pub struct BucketConfig {
 }
 
 impl BucketConfig {
-    /// The bucket with this entry's settings applied. The layers have let only valid values through.
+    /// The bucket with this entry's settings applied. `layers.rs` has already refused invalid values.
     fn lay_over(&self, mut bucket: Bucket) -> Bucket {
         match self.mode.as_deref() {
             Some("consistent") => bucket.mode = Mode::Consistent,

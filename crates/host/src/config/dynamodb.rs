@@ -32,7 +32,7 @@ impl Default for DynamoDbConfig {
 
 impl Config {
     /// By default the port stays closed at a node that serves unauthenticated clients. Only a firewall protects such a
-    /// node, and after an upgrade the firewall knows nothing of this port.
+    /// node, and rules that were written for an older release do not cover this port.
     pub(super) fn resolve_dynamodb(&mut self, origins: &BTreeMap<String, Origin>) {
         if !origins.contains_key("dynamodb.enabled") {
             self.dynamodb.enabled = !self.insecure && !self.allows(Allow::Anonymous);

@@ -145,7 +145,8 @@ impl Layers {
         self.table.insert(list.to_owned(), Value::Array(kept));
     }
 
-    /// The value if the field exists and may hold it; else a problem.
+    /// Returns the value if the field `path` exists and may hold it; else records a problem, in which `told` names the
+    /// field and where it was given.
     fn legal(&mut self, fields: &[Field], path: &str, told: &str, value: Value) -> Option<Value> {
         let Some(field) = fields.iter().find(|field| field.name == path) else {
             let remedy = match nearest(path, fields.iter().map(|field| field.name)) {

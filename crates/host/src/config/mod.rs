@@ -154,7 +154,7 @@ pub struct ClockConfig {
     pub offset_ms: i64,
 }
 
-/// `[limits]`: the bounds of the shell.
+/// `[limits]`: the bounds on client connections, requests and queues to peers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 #[allow(missing_docs)]
@@ -237,8 +237,8 @@ impl Default for Config {
     }
 }
 
-/// Half of the processors are left to the store's threads and the kernel. More than eight shards would wait for the
-/// first one, which runs the core.
+/// The default number of shards, the threads that serve clients. Half of the processors are left to the store's threads
+/// and the kernel. More than eight shards would wait for the first one, which runs the node's state machine.
 pub fn shards_for(processors: usize) -> u16 {
     (processors / 2).clamp(1, 8) as u16
 }

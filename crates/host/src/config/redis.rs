@@ -29,7 +29,8 @@ impl RedisMode {
         }
     }
 
-    /// What becomes of one of the buckets that every new cluster has.
+    /// Applies the mode to one of the buckets that every new cluster has: `Consistent` makes those of databases 0 and 1
+    /// consistent, with the largest limit on values.
     pub(super) fn applied_to(self, bucket: Bucket) -> Bucket {
         match (self, &*bucket.name) {
             // These two buckets are Redis's databases 0 and 1.
@@ -48,7 +49,8 @@ impl Config {
         let mut names = self.sentinel_names.clone();
         if names.is_empty() {
             names.push(USUAL_SENTINEL_NAME.to_owned());
-            // The fields of `+switch-master` are separated by spaces.
+            // The cluster's name is used only if it is a plain word, since spaces separate the fields of Sentinel's
+            // message `+switch-master`.
             names.extend(is_plain_name(&self.cluster).then(|| self.cluster.clone()));
         }
         names.dedup();

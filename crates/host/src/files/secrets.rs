@@ -32,7 +32,7 @@ pub fn hex(bytes: &[u8]) -> String {
     digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
 }
 
-/// What a node keeps of a key.
+/// The SHA-256 hash of a user's key, by which a node recognises the key.
 pub fn hash(key: &[u8]) -> KeyHash {
     let mut hash = [0; 32];
     hash.copy_from_slice(digest(&SHA256, key).as_ref());

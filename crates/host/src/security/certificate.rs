@@ -62,8 +62,8 @@ impl ClientCertificate {
         })
     }
 
-    /// What clients will find wrong with it at this time, in seconds since 1970, as findings: problems for the
-    /// operator, each with its remedy. `names` are the node's.
+    /// What clients will find wrong with the certificate at `now`, in seconds since 1970, as findings: problems for the
+    /// operator, each with its remedy. `names` are the node's host names and addresses.
     pub fn findings(&self, names: &[String], now: u64) -> Vec<Finding> {
         let subjects = match self.is_own() {
             true => [
@@ -104,7 +104,8 @@ impl ClientCertificate {
     }
 }
 
-/// The finding about a certificate that `side` refuses now, or will within a week.
+/// The finding about a certificate that is invalid at `now`, or expires within a week. In its text, `subject` names the
+/// certificate, and `side` those who verify it: "clients" or "peers".
 pub fn check_validity(certificate: &CertificateDer<'_>, subject: &str, side: &str, now: u64) -> Option<Finding> {
     let day = |seconds: u64| rfc3339(Wall(seconds * 1_000));
     let invalid = |why: &str| table::CERTIFICATE_INVALID.found(format!("{subject} {why}, and {side} refuse it"));

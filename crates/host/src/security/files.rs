@@ -61,7 +61,7 @@ impl PeerTrust {
         certificate::check_validity(own, "the certificate in `tls.peer_cert_file`", "peers", now)
     }
 
-    /// True if this is one of the tokens. Whoever has that as a key could join the cluster.
+    /// True if a user's key or password is one of the tokens. A client that has it could join the cluster.
     pub fn has_token(&self, key: &Secret) -> bool {
         Token::parse(key.expose()).is_ok_and(|token| self.fingerprints.contains(&token.fingerprint()))
     }

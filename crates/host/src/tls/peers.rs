@@ -32,7 +32,8 @@ pub struct Realm {
 }
 
 impl Realm {
-    /// The realm of these tokens. If the first one is the same as before, this node keeps its certificate.
+    /// The realm of these tokens. `kept` is this node's present certificate, passed if the first token is unchanged.
+    /// Without it, a new one is issued from the first token.
     ///
     /// # Errors
     /// The system has no randomness.
@@ -118,8 +119,8 @@ impl Realm {
     }
 }
 
-/// rustls's verifier of callers does not look at their names. Without that, all that an authority has signed could
-/// join.
+/// A verifier of client certificates that also demands the realm's name. rustls's own does not look at names, so the
+/// holder of any certificate that the authority has signed could join.
 #[derive(Debug)]
 struct NamedCaller {
     chains: Arc<dyn ClientCertVerifier>,

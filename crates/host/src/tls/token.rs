@@ -51,7 +51,8 @@ impl Token {
         Ok(Self(Secret::new(text.to_ascii_lowercase())))
     }
 
-    /// The tokens of a file. The first one issues, and all are trusted.
+    /// The tokens of a file. The node's own certificate is issued from the first, and certificates from any of them are
+    /// trusted.
     ///
     /// # Errors
     /// It can't be read, or a line is no token. The caller names the file.

@@ -55,7 +55,7 @@ async fn client(machines: Arc<Machines>, mut random: Random) {
             0 => (Method::PUT, "x".repeat(VALUE_BYTES)),
             _ => (Method::GET, String::new()),
         };
-        // The nodes count what fails.
+        // The answer is ignored, since the nodes count failed requests themselves.
         machines
             .ask(nodes.get(at..=at).unwrap_or_default(), method, &target, body)
             .await;

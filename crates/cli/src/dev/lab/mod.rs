@@ -31,7 +31,7 @@ pub use orders::{Act, Order};
 const LAB_PORT: u16 = 9;
 const ORDERS_WAITING_MAX: usize = 16;
 
-/// The supervisor's end: each order, and where to say how it went.
+/// The supervisor's end of the lab's channel: each order comes with a sender for its result.
 pub type Orders = mpsc::Receiver<(Order, oneshot::Sender<anyhow::Result<()>>)>;
 
 pub struct Lab {
@@ -90,7 +90,7 @@ impl Machines {
         usable.map(|node| node.entry.endpoint()).collect()
     }
 
-    /// A node that is sure to answer.
+    /// The node of this name, or an error if it is unknown, stopped or paused.
     fn answering(&self, name: &str) -> Result<Node, Problem> {
         match self.nodes().iter().find(|node| node.entry.name == name) {
             Some(node) if node.answers() => Ok(node.clone()),

@@ -20,7 +20,7 @@ use crate::session::Session;
 use crate::session::dynamodb::{call, list, refuse_index, text};
 use crate::terminal::note;
 
-/// With all that is added to it, a file's name stays within 255 bytes.
+/// The most bytes of a table's name in a file's name. With prefix, hash and ending, that stays within 255 bytes.
 const FILE_NAME_BYTES_MAX: usize = 200;
 /// Separates a table's name from its hash in a file's name. No table's name contains it.
 pub const HASH_MARK: char = '~';
@@ -58,7 +58,8 @@ fn by_stem(names: Vec<String>) -> BTreeMap<String, String> {
     names.into_iter().map(with_stem).collect()
 }
 
-/// `after_page` is told how many items a page had.
+/// Exports the table `name`: its items to `output`, and its schema to `schema_path`. Returns the count and hash of the
+/// items. `after_page` is told how many items each page of the scan had.
 pub fn write(
     name: &str,
     mut output: Output,

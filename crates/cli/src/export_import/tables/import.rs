@@ -43,7 +43,7 @@ pub fn create(source: &Source, session: &mut Session) -> Result<(), Failure> {
         failure.reworded(|why| format!("no record was imported, because table '{name}' can't be made as it was: {why}"))
     };
     match call(session, Intent::Change, "CreateTable", schema.creation(name)) {
-        // The answer to an earlier attempt was lost.
+        // The table exists: an earlier attempt created it, and the answer was lost.
         Err(failure) if exception(&failure.error) == "ResourceInUseException" => {}
         answer => drop(answer.map_err(failed)?),
     }
@@ -155,7 +155,8 @@ fn merge(
                 .next()
                 .is_none_or(|reason| reason["Code"] != "ConditionalCheckFailed")
         });
-        // A key is repeated, an item is refused, or the index entries are too much for one transaction.
+        // No condition failed, so a key is repeated, an item is refused, or the index entries are too much for one
+        // transaction. The items are then put one by one.
         if items.len() == before {
             for item in items.drain(..) {
                 records += u64::from(add(&target, &item, session).map_err(|failure| failed(&item, failure))?);

@@ -16,7 +16,7 @@ use crate::input::{gzip, unreadable};
 
 /// More than the longest item has: 400 KiB of numbers like 1E125, which are printed with all their zeros.
 const LINE_BYTES_MAX: usize = 32 << 20;
-/// An item with more is sent with exponents instead of those zeros, or it might not fit a request.
+/// In an item whose JSON is longer, numbers are sent with exponents instead of zeros, or it might not fit a request.
 const PLAIN_BYTES_MAX: usize = 4 << 20;
 /// The largest schema file or manifest that is read.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
@@ -45,7 +45,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// `content` is unpacked.
+    /// `content` must be decompressed already. `origin` names the file in errors.
     pub fn new(content: Box<dyn Read + 'a>, origin: &'a str) -> Self {
         Self {
             text: Text::new(content, None),
@@ -105,7 +105,7 @@ pub fn at_line(line: u64, origin: &str, why: &str) -> String {
     format!("line {line} of {origin}: {why}")
 }
 
-/// A schema file or a manifest, however it was saved.
+/// Reads the text of a schema file or a manifest, plain or in gzip, in UTF-8 or UTF-16.
 pub fn whole_text(path: &Path) -> Result<String, Failure> {
     let read = || -> io::Result<String> {
         let mut text = String::new();

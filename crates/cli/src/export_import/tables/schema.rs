@@ -17,7 +17,7 @@ const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
 pub const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
 pub const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
 
-/// Its member `Table` is an object.
+/// The JSON of a schema file. Its member `Table`, the description of the table, is always an object.
 pub struct Schema(Value);
 
 /// The schema file of a file of items: `orders.table.json` for `orders.jsonl` and `orders.jsonl.gz`.
@@ -80,7 +80,7 @@ impl Schema {
         format!("{:#}\n", self.0)
     }
 
-    /// What the export wrote, if this is the schema file of one.
+    /// The count and hash of the exported items; `None` unless `torc export` wrote this file.
     pub fn sum(&self) -> Option<Sum> {
         Sum::deserialize(&self.0["Export"]).ok()
     }
@@ -226,7 +226,8 @@ impl Schema {
             && self.member("ProvisionedThroughput")["ReadCapacityUnits"].as_u64() > Some(0)
     }
 
-    /// A description also has values that a request may not: dates, -1 for no maximum, a warm throughput that lags.
+    /// Copies the throughput settings of a described table or index into its request. A description also has values
+    /// that a request may not, and those are left out: dates, -1 for no maximum, a warm throughput that lags.
     fn copy_throughputs(&self, described: &Value, request: &mut Value) {
         for (side, mut floor) in ["Read", "Write"].into_iter().zip(WARM_ON_DEMAND) {
             let mut copy = |group: &str, member: String, above: u64| {

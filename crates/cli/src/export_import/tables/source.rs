@@ -38,7 +38,7 @@ pub(super) struct Part {
     pub origin: String,
     content: Content,
     expected: Expected,
-    /// What the check has found in it.
+    /// The count and hash of its items at the check before the import.
     pub checked: Sum,
 }
 
@@ -148,7 +148,7 @@ impl Source {
         let part = Part::of_input(path, sum.map_or(Expected::Anything, Expected::Sum))?;
         let (schema, origin) = (schema.or(own), &part.origin);
         if schema.is_none() {
-            // A file that holds no items at all lacks more than a schema.
+            // The first line is read first: if this is no file of items at all, that is the better error.
             part.reader()?.next().map_err(|failure| part.explain(failure))?;
             let usual = path.map(|path| format!(" ({})", beside(path).display()));
             doubts.found_gap(format!(

@@ -48,7 +48,8 @@ impl<'a> Trial<'a> {
     fn put_as(&mut self, item: &str, is_restored: bool) -> Result<(), String> {
         let members = format!(r#""TableName":"{TABLE}","torc:restore":{is_restored},"Item":{item}"#);
         if !self.has_local_indexes {
-            // A false condition saves the write. All but the size of local indexes' entries is checked before it.
+            // A condition that is always false avoids the write. Everything but the size of local indexes' entries is
+            // validated before the condition.
             return self.request(
                 "PutItem",
                 &format!(r#"{{{members},"ConditionExpression":"attribute_exists(a)"}}"#),

@@ -27,7 +27,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 const SAY_EVERY: Duration = Duration::from_secs(5);
 /// The server counts as quiet after so long without a write. Deletions don't count: it sends one for each expiry.
 const QUIET_AFTER: Duration = Duration::from_secs(2);
-/// A marker that a killed load leaves behind lasts so long.
+/// The time to live of the marker key, so that a load that is killed does not leave it for ever.
 const MARKER_SECONDS: &str = "3600";
 
 struct Following<'a> {
@@ -213,7 +213,8 @@ impl Following<'_> {
         self.apply(batch)
     }
 
-    /// What the bucket refuses is left out. If it refuses the whole for its size, the halves are applied.
+    /// Runs a batch as one transaction. Commands that the bucket refuses are reported and left out. If the transaction
+    /// is refused as a whole, as for its size, its halves are applied in turn.
     fn apply(&mut self, mut batch: Vec<Command>) -> Result<(), Failure> {
         while !batch.is_empty() {
             self.batches += 1;
@@ -279,7 +280,8 @@ impl Following<'_> {
     }
 }
 
-/// Runs a batch unless it has run. Returns what its commands were answered when they were queued, and EXEC's reply.
+/// Runs a batch, unless the key `marker` holds its `number`, which means that it has run. Returns the replies to
+/// queuing its commands, and EXEC's reply.
 fn run_once(
     connection: &mut Connection,
     batch: &[Command],

@@ -11,7 +11,7 @@ use crate::terminal::{note, print_line};
 
 /// How many of the omitted keys are named for each reason.
 const NAMED_MAX: usize = 20;
-/// Errors repeat sizes and names, so there may be any number of texts.
+/// The most reasons that are counted apart. Errors quote sizes and names, so there may be any number of texts.
 const REASONS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 128;
 
@@ -24,6 +24,7 @@ pub struct Report {
     pub kept: u64,
     /// Writes that followed the snapshot.
     pub commands: u64,
+    /// For each reason, how many keys, libraries or writes were left out, and the names of the first ones.
     left_out: BTreeMap<String, (u64, Vec<String>)>,
     is_json: bool,
 }

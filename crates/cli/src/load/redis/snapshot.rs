@@ -168,7 +168,7 @@ impl Loading<'_> {
             is_last,
         }: Encoded,
     ) -> Result<(), Failure> {
-        // A server that is followed may yet extend the ttl.
+        // Expired keys are skipped, except with `--follow`: the server may yet extend their time to live.
         if !self.target.follows && expires_ms > 0 && expires_ms <= now_ms() {
             self.report.expired += u64::from(is_last);
             self.progress.add(0, is_last.into());
@@ -176,7 +176,8 @@ impl Loading<'_> {
         }
         self.bytes += key.len() + piece.len();
         self.batch.push((vec!["TORC.IMPORT".into(), key, piece], is_last));
-        // A piece can be repeated only until the next one of its key has come.
+        // Resending a piece is safe only until the next piece of its key has arrived, so a pipeline ends after any
+        // piece that is not its key's last.
         if !is_last || self.batch.len() >= BATCH_PIECES || self.bytes >= BATCH_BYTES {
             self.flush()?;
         }
@@ -187,7 +188,8 @@ impl Loading<'_> {
         if self.batch.is_empty() {
             return Ok(());
         }
-        // A split bucket takes a commit wherever a pipeline changes its group.
+        // A bucket of several Raft groups needs a commit each time a pipeline moves to another group, so the commands
+        // are sorted by hash slot.
         self.batch.sort_by_cached_key(|(command, _)| slot_of(&command[1]));
         let (batch, are_last): (Vec<_>, Vec<_>) = self.batch.drain(..).unzip();
         let mut attempts = 0;

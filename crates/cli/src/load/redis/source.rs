@@ -1,4 +1,5 @@
-//! The server that is copied. This program is a replica to it: it gets a snapshot, and then every write.
+//! The Redis server that `torc load --from` copies. This program acts as its replica: it gets a snapshot, and then
+//! every write.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, ErrorKind, Read};
@@ -18,7 +19,7 @@ use crate::client::wrong_port;
 use crate::failure::Failure;
 
 const DEFAULT_PORT: u16 = 6379;
-/// A server drops a replica that does not say how far it is.
+/// How often the applied offset is reported (`REPLCONF ACK`). A server drops a replica that reports none.
 const ACKNOWLEDGE_EVERY: Duration = Duration::from_secs(1);
 /// A snapshot whose length is not known begins with `$EOF:` and a random mark of this length, and ends with that mark.
 const MARK_BYTES: usize = 40;
@@ -27,7 +28,7 @@ pub struct Source {
     /// The server's name for messages, without the password.
     pub name: String,
     address: Address,
-    /// For questions beside the replication.
+    /// The connection for INFO. Replication has one of its own.
     connection: Connection,
 }
 
@@ -43,6 +44,7 @@ pub struct Replica {
     pub stream: spool::Reader,
     /// The server's offset up to which all is applied.
     pub applied: Arc<AtomicU64>,
+    /// The snapshot is followed by an end mark of `MARK_BYTES`.
     has_mark: bool,
 }
 

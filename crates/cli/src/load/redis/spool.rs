@@ -1,5 +1,5 @@
-//! What a server has sent and the load has not taken yet. A server drops a replica that reads too slowly, so all is
-//! read at once, and what exceeds some memory waits in temporary files.
+//! A buffer for what a Redis server has sent and `torc load` has not consumed yet. A server drops a replica that reads
+//! too slowly, so all is read at once, and what exceeds `MEMORY_BYTES_MAX` waits in temporary files.
 
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 const MEMORY_BYTES_MAX: usize = 32 << 20;
-/// A file is freed when all of it is taken.
+/// A new temporary file is begun at this size, because a file is freed only when all of it has been read.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 enum Chunk {

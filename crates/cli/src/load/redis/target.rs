@@ -1,4 +1,5 @@
-//! The cluster that takes the data: which bucket each database goes into, and a connection that outlives a node.
+//! The Torc cluster into which `torc load` copies data from Redis: which bucket each Redis database goes into, and a
+//! connection that fails over to the next node.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -31,19 +32,22 @@ pub struct Target {
     pub follows: bool,
     endpoints: Vec<Endpoint>,
     credentials: Credentials,
-    /// The bucket that takes the one database.
+    /// The bucket that the user named, which takes a single database. With `None`, each database goes into Torc's
+    /// database of the same number.
     bucket: Option<String>,
     /// `--database`: the one database that is loaded.
     only: Option<u64>,
     /// The connection, and the database that it has selected.
     connection: Option<(Connection, Option<u64>)>,
-    /// The databases that have got anything.
+    /// The databases whose buckets `begin` has prepared for writing.
     used: BTreeSet<u64>,
     /// The commands about function libraries. A library belongs to a whole Redis server, but here to a bucket, so each
     /// bucket that is used gets them all.
     libraries: Vec<Command>,
+    /// When the hold on expiry was last renewed.
     held_at: Instant,
-    /// A key in each bucket that names the last batch of writes. Exports leave such names out.
+    /// The name of the key in which `--follow` stores the number of the last batch that a bucket has applied, so that a
+    /// resent batch runs once. Exports leave such keys out.
     pub marker: Bytes,
 }
 
@@ -154,12 +158,13 @@ impl Target {
         )
     }
 
-    /// Keeps a command about libraries for the databases that have got nothing yet.
+    /// Keeps a command about function libraries, to be run in each bucket that is first used later.
     pub fn keep_for_libraries(&mut self, command: Command) {
         self.libraries.push(command);
     }
 
-    /// Libraries without any key go to the first database.
+    /// If there are function libraries but no bucket is used yet, loads them into that of `--database`, or else of
+    /// database 0.
     pub fn settle_libraries(&mut self, report: &mut Report) -> Result<(), Failure> {
         if self.used.is_empty() && !self.libraries.is_empty() {
             self.begin(self.only.unwrap_or(0), report)?;
@@ -221,7 +226,7 @@ impl Target {
             .try_for_each(|database| self.hold(database, HOLD))
     }
 
-    /// Keys expire again, and the markers go.
+    /// Ends `--follow` in each bucket: lifts the hold on expiry, and deletes the key `marker`.
     pub fn release(&mut self) -> Result<(), Failure> {
         for database in self.used().into_iter().filter(|_| self.follows).collect::<Vec<_>>() {
             self.hold(database, Duration::ZERO)?;

@@ -3,9 +3,10 @@
 use super::spaces::Unspaced;
 use super::{Flaw, Layout, Shape, is_named, line_breaks, list, no_column, quoted};
 
-/// Those that spreadsheets and databases write.
+/// The delimiters that are tried: those that spreadsheets and databases write.
 const DELIMITERS: [u8; 4] = *b",;\t|";
-/// A title is short. A line further down that looks like the header is a row of a table that has none.
+/// How many lines are searched for the header. A title above it is short, and a line further down that looks like the
+/// header is a row of a table that has none.
 const TITLE_LINES_MAX: usize = 50;
 
 /// Where a table begins.
@@ -21,7 +22,7 @@ pub struct Header {
     pub title: Option<String>,
 }
 
-/// Looks at the beginning of a file.
+/// Finds the header and the delimiter in `sample`, the beginning of a file.
 pub fn find(sample: &[u8], layout: &Layout) -> Result<Header, Flaw> {
     let (start, declared) = declared_delimiter(sample).map_or((0, None), |(length, byte)| (length, Some(byte)));
     let delimiters = layout

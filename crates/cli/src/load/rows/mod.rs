@@ -136,11 +136,11 @@ pub struct Notes {
 struct Cell<'a> {
     name: &'a str,
     text: &'a str,
-    /// How a member is written, with the quotes of a string.
+    /// For a member of a JSON object, its value as written, with the quotes of a string. `None` in a table.
     json: Option<&'a str>,
 }
 
-/// Which cells of a row are what.
+/// The indexes of the cells that hold a row's key, value and time to live.
 struct ColumnIndexes {
     key: usize,
     value: Option<usize>,
@@ -186,7 +186,7 @@ impl<R: Read> Rows<R> {
 }
 
 impl ColumnIndexes {
-    /// An exact name beats one in another case.
+    /// Finds the layout's columns among `names`. An exact match beats one that differs in case.
     fn find(names: &[&str], layout: &Layout, needs_ttl: bool) -> Result<Self, String> {
         let place = |wanted: &str| {
             let places =

@@ -11,7 +11,7 @@ use super::header::Header;
 use super::spaces::Unspaced;
 use super::{Cell, ColumnIndexes, Flaw, Layout, ROW_BYTES_MAX, Row, bare, is_named, line_breaks, quoted, repeated};
 
-/// What the reader may have taken beyond a record.
+/// The size of the CSV reader's buffer, and so the most that it reads ahead of a record.
 const BUFFER_BYTES: usize = 8 << 10;
 /// More than any spreadsheet has.
 const COLUMNS_MAX: usize = 1 << 15;
@@ -48,7 +48,7 @@ struct Recorder<R> {
     done: usize,
 }
 
-/// How tables are read.
+/// A CSV reader that treats the header as a record, and allows records of any length.
 pub fn reader<R: Read>(text: R, delimiter: u8, layout: &Layout) -> Reader<R> {
     let mut builder = ReaderBuilder::new();
     builder.has_headers(false).flexible(true).buffer_capacity(BUFFER_BYTES);

@@ -1,4 +1,5 @@
-//! `torc user list`: the users, and the clients that still depend on an exception in `allow`.
+//! `torc user list`: the users, and the clients that still connect without a key or without TLS, which only an
+//! exception in a node's setting `allow` permits.
 
 use std::time::Duration;
 

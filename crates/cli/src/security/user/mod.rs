@@ -107,7 +107,7 @@ pub fn run(command: &UserCommand, session: &mut Session) -> Result<(), Failure> 
         }
         UserCommand::Drop { name } => delete(&path(name, ""), &format!("User '{name}' is dropped."), session),
         UserCommand::Key(KeyCommand::Revoke { name, id }) => {
-            // A key that was given by mistake must reach no log.
+            // The id is checked here and not repeated, so that a secret key given in its place reaches no log.
             let id = KeyId::parse(id).ok_or_else(|| {
                 Failure::local(
                     "bad_request",

@@ -1,5 +1,5 @@
-//! A user's new key: where it comes from, and where it goes. A profile is on disk before the cluster hears of its key,
-//! so no key that works is ever lost.
+//! A user's new key: where it comes from, and where it goes. A profile (a file with the key, the nodes' addresses and
+//! their CA) is on disk before the cluster hears of its key, so no key that works is ever lost.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

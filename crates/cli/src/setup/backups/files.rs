@@ -49,7 +49,8 @@ impl Files {
             let configured = held.get(setting).and_then(Value::as_str).map(Path::new);
             let is_ours = |path: &Path| path.parent() == Some(&layout.path(FOLDER));
             let Some(source) = source else {
-                // It may have been made by root for root alone.
+                // A configured file in /etc/torc may be readable for root alone, so it is listed, and `write` lets the
+                // node's account read it.
                 let kept = configured.filter(|path| is_ours(path) && path.exists());
                 plan.files.extend(kept.map(|path| (path.to_owned(), None)));
                 continue;

@@ -68,7 +68,7 @@ pub struct Backups {
 }
 
 impl Backups {
-    /// Lays the flags over the text of a configuration; `None` without any. It changes no file.
+    /// Applies the `--backup-` flags to the text of a configuration; `None` if none is given. It changes no file.
     ///
     /// # Errors
     /// A flag or a file that it names can't be used.
