@@ -19,7 +19,7 @@ const SAMPLE_BYTES: u64 = 64 << 20;
 /// The largest record that can be restored: it is sent to its replicas in one frame, together with its name.
 const RECORD_BYTES_MAX: usize = FRAME_BYTES_MAX - (64 << 10);
 
-/// Says whether a name and its value (`None` for a deletion) are valid in a file of this bucket.
+/// Says whether a name (a storage key) and its value (`None` for a deletion) are valid in a file of this bucket.
 type Check = fn(&Bucket, &[u8], Option<&Bytes>) -> bool;
 
 /// Verifies a backup. With `only_own`, the files of the earlier backups that it builds on are only sampled.

@@ -1,4 +1,4 @@
-//! The command line of `torc bench`, and what is wrong with it.
+//! The arguments of `torc bench`, and their validation.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
@@ -196,7 +196,7 @@ impl BenchArgs {
         problems
     }
 
-    /// The addresses of the nodes, by name where they were given so.
+    /// Resolves each node's `HOST:PORT` to one address.
     pub(crate) fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
         let mut addresses = Vec::new();
         for target in self.resp.iter().chain(&self.http) {

@@ -1,5 +1,5 @@
-//! One client connection: connects without blocking, writes a batch at once, judges replies where they lie, and comes
-//! back after a loss with growing pauses.
+//! One non-blocking client connection: writes a batch of requests at once, parses replies in its read buffer, and
+//! reconnects with exponential backoff. Its *greeting* is the setup commands, such as `AUTH` and `SELECT`.
 //!
 //! ```text
 //! Down ──retry──▶ Connecting ──writable──▶ Greeting ──replies──▶ Ready
@@ -18,14 +18,14 @@ use super::socket::{Socket, Tls};
 use super::source::Source;
 use super::value::Values;
 
-/// The pause before the first and the longest pause before a later attempt to connect again.
+/// The first and the longest pause before reconnecting. The pause doubles with each failure.
 const BACKOFF_FIRST_NS: u64 = 10_000_000;
 const BACKOFF_LAST_NS: u64 = 1_000_000_000;
 
 /// The read buffer's first size; it grows to the largest reply.
 const READ_BYTES: usize = 16 << 10;
 
-/// How far a connection is.
+/// The state of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Link {
     /// Not connected; to be tried again at this time.
@@ -35,13 +35,13 @@ pub(crate) enum Link {
         /// When the handshake began.
         since_ns: u64,
     },
-    /// The greeting's replies are awaited.
+    /// The greeting was sent, and `missing` of its replies are still awaited.
     Greeting { missing: usize },
     /// Operations may be sent.
     Ready,
 }
 
-/// An operation that was sent.
+/// An operation that was sent and awaits its reply.
 #[derive(Debug, Clone, Copy)]
 struct Flight {
     kind: Kind,
@@ -63,9 +63,9 @@ struct WriteBack {
 pub(crate) struct Workbench<'a, P> {
     pub protocol: &'a P,
     pub tls: Option<&'a Tls>,
-    /// Operations.
+    /// Supplies the operations to send.
     pub source: Source<'a>,
-    /// Measurements.
+    /// Records latencies and errors.
     pub recorder: Recorder,
     pub values: &'a Values,
     /// A reused buffer for the name of an HTTP or RESP error.
@@ -90,9 +90,9 @@ pub(crate) struct Connection {
     waiting_since_ns: u64,
     backoff_ns: u64,
     connected_before: bool,
-    /// Open loop: operations that came due for this connection, and those of them that were sent.
+    /// In an open loop (a run at a fixed rate): how many operations have come due for this connection.
     pub arrived: u64,
-    /// See `arrived`.
+    /// How many of the `arrived` operations have been sent.
     pub taken: u64,
 }
 
@@ -123,7 +123,7 @@ impl Connection {
         self.flight.len()
     }
 
-    /// Nothing is awaited and nothing must follow.
+    /// True if no reply is awaited, and no read-modify-write has yet to send its write.
     pub(crate) fn is_idle(&self) -> bool {
         self.flight.is_empty() && self.write_backs.is_empty()
     }
@@ -138,7 +138,8 @@ impl Connection {
         !self.out.is_empty()
     }
 
-    /// Starts connecting; the caller registers the stream. A refusal that is known at once counts and is retried later.
+    /// Starts connecting; the caller registers the stream. An immediate failure is recorded as an error, and retried
+    /// later.
     pub(crate) fn connect<P>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) -> Option<&TcpStream> {
         match start_connecting(self.nodes[0]).and_then(|stream| Socket::new(stream, self.nodes[0], bench.tls)) {
             Ok(stream) => {
@@ -155,7 +156,7 @@ impl Connection {
         }
     }
 
-    /// The socket became writable: the connection stands, or what is left can go out.
+    /// Handles a writable socket: completes the connecting and sends the greeting, or writes pending output.
     pub(crate) fn on_writable<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
         let Some(stream) = &self.stream else { return };
         match self.link {
@@ -178,8 +179,9 @@ impl Connection {
         }
     }
 
-    /// Reads what is there and judges every whole reply. `clock` gives the time after the bytes came; `hung_up` says
-    /// that the server closed its side, which raises no second event: then everything is read up to the end.
+    /// Reads the available bytes, and records the outcome of each complete reply. `clock` gives the time after the
+    /// bytes came; `hung_up` says that the server closed its side, which raises no second event: then everything is
+    /// read up to the end.
     pub(crate) fn on_readable<P: Protocol>(
         &mut self,
         hung_up: bool,
@@ -218,7 +220,7 @@ impl Connection {
     }
 
     fn judge<P: Protocol>(&mut self, now_ns: u64, bench: &mut Workbench<'_, P>) {
-        // Taken out so that replies may borrow it while the rest changes.
+        // The buffer is moved out of `self`, so that replies can borrow it while other fields change.
         let input = std::mem::take(&mut self.input);
         while self.input_start < self.input_end {
             match bench.protocol.parse(&input[self.input_start..self.input_end]) {
@@ -409,7 +411,8 @@ impl Connection {
         false
     }
 
-    /// Fails what is in flight, closes, and pauses before it tries the next node.
+    /// Gives the connection up: records its operations in flight as failed, closes it, and schedules an attempt at the
+    /// next node.
     pub(crate) fn lose<P>(&mut self, error: &str, text: &str, now_ns: u64, bench: &mut Workbench<'_, P>) {
         if self.is_idle() {
             bench.recorder.count_error(error, text.as_bytes(), now_ns);

@@ -9,13 +9,14 @@ use super::keys::append_digits;
 use super::protocol::{Malformed, Protocol, Refusal, Reply, Verdict};
 use super::resp::append_number;
 
-/// A head larger than this is not a reply of a sane server.
+/// A reply whose headers have not ended after this many bytes counts as malformed.
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
-/// The largest body that is believed.
+/// A reply that announces a larger body counts as malformed.
 const BODY_BYTES_MAX: usize = 1 << 30;
 
-/// HTTP with everything constant encoded beforehand.
+/// The load generator's HTTP client. The constant parts of requests, before and after the key's number, are encoded
+/// once.
 #[derive(Clone)]
 pub(crate) struct Http {
     get_prefix: Vec<u8>,
@@ -25,7 +26,8 @@ pub(crate) struct Http {
 }
 
 impl Http {
-    /// Speaks to one bucket; `query` is appended to every target (as `w=1&strict=true`), `host` is the Host header.
+    /// A client for one bucket. `get_query` and `set_query` are the query strings of reads and writes (such as
+    /// `w=1&strict=true`), and `host` is the Host header.
     pub(crate) fn new(key_prefix: &[u8], bucket: &str, get_query: &str, set_query: &str, host: &str) -> Http {
         let target = format!(
             "/v1/kv/{}/{}",
@@ -110,7 +112,7 @@ impl Protocol for Http {
             (body, length)
         };
         let verdict = match status {
-            // Several siblings are an answer, not an error.
+            // Status 300 returns several concurrent values (siblings) of the key, which is a successful read.
             200..=300 => Verdict::Done,
             _ => {
                 let code = error_code(body);

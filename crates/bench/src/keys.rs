@@ -10,7 +10,7 @@ use super::random::Random;
 use super::scatter::Scatter;
 use super::zipf::Zipf;
 
-/// YCSB's skew.
+/// The exponent of the Zipf distribution, the same as in the YCSB benchmark.
 pub(crate) const ZIPF_EXPONENT: f64 = 0.99;
 
 /// How many digits a key's number has.
@@ -36,7 +36,7 @@ pub enum Distribution {
 pub(crate) enum KeyChooser {
     /// Any of the first `n` keys.
     Uniform(u64),
-    /// A scattered zipf rank.
+    /// A Zipf rank, permuted so that the popular keys are spread over the key space.
     Zipf(Zipf, Scatter),
     /// A zipf distance from the newest key.
     Latest(Zipf),
@@ -52,7 +52,7 @@ impl KeyChooser {
         }
     }
 
-    /// The next key; `newest_count` keys exist by now (only `latest` looks at it).
+    /// The next key; `newest_count` keys exist by now (only `Latest` uses that).
     pub(crate) fn draw(&mut self, random: &mut Random, newest_count: u64) -> u64 {
         match self {
             KeyChooser::Uniform(count) => random.below(*count),

@@ -1,8 +1,8 @@
-//! `torc bench`: load over RESP or HTTP, and what came of it.
+//! `torc bench`: generates load over RESP or HTTP, and reports throughput, latencies and errors.
 //!
-//! Light on purpose, since it shares the machine with the server it measures: one epoll loop a thread, one write a
-//! batch, replies judged in place, no allocation per operation. A failed operation is counted by kind and never ends
-//! the run.
+//! The generator must be cheap, since it shares the machine with the server it measures: one epoll loop per thread, one
+//! write per batch, replies parsed in place, no allocation per operation. A failed operation is counted by kind and
+//! never ends the run.
 
 #![warn(unreachable_pub)]
 // The workers' event loop uses epoll.
@@ -61,7 +61,7 @@ const FIRST_CONNECT: Duration = Duration::from_secs(3);
 const FAILED: u8 = 1;
 const BAD_USAGE: u8 = 2;
 
-/// What a secured node asks for.
+/// The TLS settings and the credentials for connecting to a secured node.
 #[derive(Default)]
 pub struct Login<'a> {
     /// How nodes are verified; `None` for plain text.
@@ -202,7 +202,8 @@ fn run_protocol<P: Protocol>(
     };
     if args.load || args.load_only {
         let fill = phase("load", Work::Fill, 0, End::Operations(args.keys));
-        // Closed loop and in batches, whatever the measurement is: the fill should be over soon.
+        // The fill (writing every key once) should end soon, so it is pipelined and has no rate limit, whatever the
+        // settings for the measurement are.
         let fill = Phase {
             pipeline: args.pipeline.max(16),
             rate: None,

@@ -27,7 +27,7 @@ impl Kind {
     /// All kinds, in the order of their histograms.
     pub(crate) const ALL: [Kind; 4] = [Kind::Get, Kind::Set, Kind::Insert, Kind::Rmw];
 
-    /// The name in the picture.
+    /// The kind's name in the legend of the SVG plot.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Get => "get",

@@ -1,4 +1,5 @@
-//! One phase of a run, the fill or the measurement: starts the workers, watches the clock and the processes, sums up.
+//! One phase of a benchmark: the *fill*, which writes every key once, or the measurement. It starts the worker threads,
+//! shows progress, reads CPU times, and merges the workers' results.
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -18,7 +19,7 @@ use super::worker::{Gauge, Pace, work};
 /// Connections are made in this time before the first operation is due.
 const LEAD: Duration = Duration::from_millis(50);
 
-/// How often progress is shown and the clock looked at.
+/// How often the main thread updates the progress, and checks whether the workers have finished.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// What a phase needs to know.
@@ -32,23 +33,24 @@ pub(crate) struct Phase<'a, P> {
     pub tls: Option<&'a Tls>,
     /// What every worker does.
     pub work: Work,
-    /// Keys that exist at its start.
+    /// The number of keys that exist when the phase starts.
     pub keys: u64,
-    /// The values.
+    /// The values to write.
     pub values: &'a Values,
-    /// Connections in all.
+    /// The number of connections of all workers together.
     pub connections: usize,
-    /// Threads.
+    /// The number of worker threads.
     pub threads: usize,
     /// Operations in a batch.
     pub pipeline: usize,
-    /// The open loop's rate.
+    /// Operations per second, sent whether or not the server keeps up (an open loop). With `None`, each connection
+    /// sends its next batch once the last is answered.
     pub rate: Option<f64>,
-    /// Load before the measurement.
+    /// How long the load runs before measuring begins.
     pub warm_up: Duration,
-    /// What ends it.
+    /// When the phase ends.
     pub end: End,
-    /// See `--timeout-ms`.
+    /// After this long without an answer, a connection's operations fail and it reconnects.
     pub timeout: Duration,
     /// The seed of all random choices.
     pub seed: u64,

@@ -126,7 +126,7 @@ fn frame(svg: &mut String, panel: Panel, x_label: &str, y_label: &str) {
     text(svg, 22.0, middle, "middle", y_label, &rotation);
 }
 
-/// How far right a percentile lies: one step for each nine.
+/// A quantile's position on the x axis, as its number of nines: 1 for 0.9, 2 for 0.99, and so on.
 fn nines(quantile: f64) -> f64 {
     -(1.0 - quantile).log10()
 }

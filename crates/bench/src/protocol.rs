@@ -1,11 +1,11 @@
 //! What the generator needs of a protocol: encode a read or a write, and find the next whole reply in a buffer.
 //!
-//! Replies are judged where they lie: nothing is copied and nothing allocated.
+//! Replies are parsed in the read buffer: nothing is copied and nothing allocated.
 
 /// What a reply says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict<'a> {
-    /// Done, or the value is here.
+    /// The write has succeeded, or the read has found a value.
     Done,
     /// There is no such key.
     Missing,
@@ -43,13 +43,13 @@ pub(crate) struct Malformed;
 
 /// A protocol that the generator speaks.
 pub(crate) trait Protocol: Send + Sync {
-    /// Appends what a new connection says first; returns how many replies that brings.
+    /// Appends the commands that set up a new connection, such as `AUTH`. Returns how many replies they will get.
     fn append_greeting(&self, out: &mut Vec<u8>) -> usize;
 
     /// Appends a read of a key.
     fn append_get(&self, out: &mut Vec<u8>, key: u64);
 
-    /// Appends a write of a key; `context` is empty or what a read of it answered.
+    /// Appends a write of a key; `context` is the causal context from a read of that key, or empty.
     fn append_set(&self, out: &mut Vec<u8>, key: u64, value: &[u8], context: &[u8]);
 
     /// The reply at the start of `bytes`; `None` if it is not all there yet.

@@ -1,7 +1,7 @@
 //! The generator's random numbers: xoshiro256++ seeded through splitmix64.
 //!
-//! Its own few lines rather than a crate: one draw costs about a nanosecond, a seed repeats a run exactly, and nothing
-//! here needs to be hard to predict.
+//! It is written here rather than taken from a crate: one draw costs about a nanosecond, a seed repeats a run exactly,
+//! and nothing here needs to be hard to predict.
 
 /// A seeded stream of random numbers.
 #[derive(Debug, Clone)]
@@ -43,8 +43,8 @@ impl Random {
         result
     }
 
-    /// A number below `bound`, which must not be zero (Lemire's multiplication; the bias is below 2^-40 for any key
-    /// count here).
+    /// A number below `bound`, which must not be zero (Lemire's multiplication; the relative bias is at most `bound` /
+    /// 2^64).
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }

@@ -1,7 +1,8 @@
 //! What one worker measured: a latency histogram per kind of operation, completions over time, and errors by kind.
 //!
 //! A latency counts if its operation was due inside the measured window, a completion if it happened inside it: so an
-//! operation that was due before a stall and answered after the window still shows.
+//! operation that a stall delays beyond the window still shows in the latencies. An operation is *due* when it should
+//! be sent (`intended_ns`).
 
 use std::collections::BTreeMap;
 
@@ -56,8 +57,8 @@ pub(crate) struct Recorder {
     pub failed: u64,
     /// Reads that found no key.
     pub missing: u64,
-    /// Operations that were due inside the window but not even sent at its end; their latency counts as what it was by
-    /// then.
+    /// Operations that were due inside the window but not even sent at its end; the time that they had waited by then
+    /// counts as their latency.
     pub backlog: u64,
     /// Connections made again after the first time.
     pub reconnects: u64,
@@ -65,9 +66,9 @@ pub(crate) struct Recorder {
     pub errors: BTreeMap<String, ErrorCount>,
     /// Completions and failures over time.
     pub bins: Vec<Bin>,
-    /// Everything completed and failed, warm-up included, for progress.
+    /// All completed operations, warm-up included, for the progress display.
     pub completed_ever: u64,
-    /// Everything failed, warm-up included.
+    /// All failed operations, warm-up included.
     pub failed_ever: u64,
 }
 
@@ -112,7 +113,8 @@ impl Recorder {
         }
     }
 
-    /// A read found no key; it also completes.
+    /// Counts a read that found no key. Such a read is no failure, so the caller still calls `complete` for its
+    /// operation.
     pub(crate) fn miss(&mut self, now_ns: u64) {
         if now_ns >= self.window.start_ns && now_ns < self.window.end_ns {
             self.missing += 1;
@@ -135,7 +137,7 @@ impl Recorder {
         self.count_error(error, text, now_ns);
     }
 
-    /// Something went wrong that was no operation, as a refused connection.
+    /// Counts an error by its kind. It need not belong to an operation: a refused connection counts too.
     pub(crate) fn count_error(&mut self, error: &str, text: &[u8], now_ns: u64) {
         if now_ns < self.window.start_ns {
             return;
@@ -148,7 +150,8 @@ impl Recorder {
         self.errors.insert(error.to_owned(), ErrorCount { count: 1, sample });
     }
 
-    /// An operation that was due inside the window was never sent: its latency is at least what it is at the end.
+    /// Records an operation that was due inside the window but never sent. Its wait until `now_ns` counts as its
+    /// latency, which is a lower bound.
     pub(crate) fn leave_behind(&mut self, kind: Kind, intended_ns: u64, now_ns: u64) {
         let Window { start_ns, end_ns, .. } = self.window;
         if intended_ns >= start_ns && intended_ns < end_ns {

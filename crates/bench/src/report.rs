@@ -114,7 +114,7 @@ pub(crate) struct ServerReport {
     pub processes: Vec<ServerProcess>,
 }
 
-/// How the run was asked for.
+/// The settings of the run, from the command line.
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
 pub(crate) struct Setup {
@@ -196,7 +196,7 @@ impl Setup {
     }
 }
 
-/// The measured part, or the fill.
+/// The results of one phase: the measurement, or the fill that writes every key once before it.
 #[derive(Debug, Clone, Serialize)]
 #[allow(missing_docs)]
 pub(crate) struct Measured {
@@ -206,7 +206,8 @@ pub(crate) struct Measured {
     pub failed: u64,
     /// Reads that found no key; they are operations, too.
     pub missing: u64,
-    /// Open loop: operations that were due but not sent by the end; their latency counts as their age then.
+    /// With `--rate`: operations that were due but not sent by the end. The time that they had waited counts as their
+    /// latency.
     pub backlog: u64,
     pub reconnects: u64,
     pub latency: Latencies,

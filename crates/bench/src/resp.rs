@@ -1,5 +1,5 @@
-//! The Redis protocol, as much of it as a load generator meets: GET, SET, a greeting, and every kind of reply that
-//! those bring in RESP2 or RESP3.
+//! The Redis protocol, as much of it as a load generator meets: GET, SET, a greeting (the commands that set up a
+//! connection), and every kind of reply that those bring in RESP2 or RESP3.
 //!
 //! Nested replies are skipped by counting what is still missing, never by recursion.
 
@@ -11,7 +11,7 @@ use super::protocol::{Malformed, Protocol, Refusal, Reply, Verdict};
 /// The largest length a header may announce: a sane server never sends more.
 const LENGTH_MAX: i64 = 1 << 30;
 
-/// RESP with everything constant encoded beforehand.
+/// The load generator's RESP client. The greeting and the constant parts of commands are encoded once.
 #[derive(Clone)]
 pub(crate) struct Resp {
     get_prefix: Vec<u8>,
@@ -30,8 +30,8 @@ fn append_command(out: &mut Vec<u8>, words: &[&[u8]]) {
 }
 
 impl Resp {
-    /// Speaks to the bucket (`TORC.USE`) or database (`SELECT`) named, or to what a connection starts with;
-    /// `quorums` are r and w (`TORC.QUORUM`).
+    /// A client for the named bucket (`TORC.USE`) or database (`SELECT`), or else for the connection's default.
+    /// `quorums` are the read and the write quorum (`TORC.QUORUM`).
     pub(crate) fn new(
         key_prefix: &[u8],
         bucket: Option<&str>,
@@ -152,7 +152,7 @@ impl Protocol for Resp {
                     Some(length) => missing += length,
                 },
                 b'%' => missing += 2 * length(line)?.ok_or(Malformed)?,
-                // Attributes and pushes among them: nothing was sent that would bring one.
+                // This includes RESP3's attributes and pushes, which none of the commands that are sent can cause.
                 _ => return Err(Malformed),
             }
             verdict.get_or_insert(found);

@@ -1,8 +1,8 @@
 //! A fixed permutation of 0..n, so that the hot ranks of a distribution are spread over the whole key space.
 //!
 //! YCSB hashes the rank modulo n, which leaves a third of the keys undrawn and doubles others; a permutation keeps the
-//! distribution exact. Mixing steps that are reversible on b bits (xor-shift, odd multiplication), walked until below
-//! n.
+//! distribution exact. The permutation applies steps that are reversible on `bits` bits (xor-shift, odd
+//! multiplication), and repeats them until the result is below n (cycle walking).
 
 /// A permutation of the numbers below a count.
 #[derive(Debug, Clone, Copy)]

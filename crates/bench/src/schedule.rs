@@ -1,4 +1,5 @@
-//! The open loop's timetable: operation k is due at start + k / rate, whatever the server does.
+//! The timetable of an open loop, a benchmark at a fixed rate: operation k is due at start + k / rate, whatever the
+//! server does.
 //!
 //! Operations go round-robin to the worker's connections and wait there if the connection is busy or down; their
 //! latency runs from when they were due. That is the correction for coordinated omission: a stall delays what is due
@@ -30,7 +31,8 @@ impl Schedule {
         self.due_ns(self.arrived)
     }
 
-    /// The connection whose operation is due now or earlier, if there is one; called until it gives none.
+    /// Takes the next operation if it is due by `now_ns`, and returns the index of its connection. Call it until it
+    /// returns `None`.
     pub(crate) fn arrive(&mut self, now_ns: u64) -> Option<usize> {
         if self.next_due_ns() > now_ns {
             return None;

@@ -1,4 +1,5 @@
-//! A connection's bytes, in plain text or by TLS. Nothing blocks: the handshake goes on as the socket's events come.
+//! The load generator's non-blocking socket, in plain text or with TLS. The TLS handshake advances within reads and
+//! flushes.
 
 use std::collections::HashMap;
 use std::io::{self, ErrorKind, Read, Write};
@@ -17,7 +18,7 @@ pub(crate) struct Tls {
 }
 
 impl Tls {
-    /// For these nodes, each `HOST:PORT`.
+    /// Resolves `nodes`, each `HOST:PORT`, and notes the host as the certificate name for each of its addresses.
     pub(crate) fn new<'a>(config: Arc<ClientConfig>, nodes: impl Iterator<Item = &'a String>) -> anyhow::Result<Tls> {
         let mut names = HashMap::new();
         for node in nodes {

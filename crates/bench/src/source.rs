@@ -1,5 +1,5 @@
-//! Where a worker's operations come from: the fill of all keys, or the mix, until a budget shared by all workers is
-//! used up.
+//! Where a worker's operations come from: the *fill*, which inserts every key once, or a random mix of reads and
+//! writes. They end when the *budget*, a number of operations that all workers share, is used up.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -16,7 +16,8 @@ pub(crate) struct Shared {
     claimed: AtomicU64,
     budget: u64,
     next_insert: AtomicU64,
-    /// Keys below this exist, but for inserts still in flight when a later one was acknowledged.
+    /// One more than the highest key known to exist. Lower keys exist too, unless their inserts were overtaken by a
+    /// later one.
     acknowledged: AtomicU64,
 }
 
@@ -48,7 +49,9 @@ pub(crate) struct Source<'a> {
     work: Work,
     /// For keys, kinds and values.
     pub random: Random,
+    /// The part of the budget that this worker has claimed and not used yet.
     claim: std::ops::Range<u64>,
+    /// The keys of a fill whose inserts got no answer, to be sent again.
     retries: Vec<u64>,
 }
 
@@ -86,7 +89,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// An insert was acknowledged: the latest distribution may read the key.
+    /// Notes that an insert was acknowledged, so that `Distribution::Latest` may draw its key.
     pub(crate) fn acknowledge(&self, key: u64) {
         self.shared.acknowledged.fetch_max(key + 1, Ordering::Relaxed);
     }

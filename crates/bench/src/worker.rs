@@ -1,8 +1,8 @@
 //! One thread of load: an edge-triggered epoll loop over its share of the connections.
 //!
-//! Closed loop: an idle connection sends the next batch at once. Open loop: operations come due by the [`Schedule`] and
-//! leave as soon as their connection has room. A timerfd wakes the loop to the nanosecond, which epoll's own timeout
-//! can only from Linux 5.11 on. Nothing spins.
+//! Closed loop (no fixed rate): an idle connection sends the next batch at once. Open loop (a fixed rate): operations
+//! come due by the [`Schedule`] and leave as soon as their connection has room. A timerfd wakes the loop to the
+//! nanosecond, which epoll's own timeout can only from Linux 5.11 on. Nothing spins.
 
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
@@ -28,7 +28,8 @@ const TICK_NS: u64 = 20_000_000;
 /// The timer's token in epoll events. All other tokens are indices of connections.
 const TIMER: u64 = u64::MAX;
 
-/// A run that a number of operations should end is given up when nothing was answered for this many timeouts.
+/// A run that ends after a number of operations, not at a time, is given up once none has succeeded for this many
+/// timeouts.
 const SILENT_TIMEOUTS_MAX: u64 = 3;
 
 /// What is done so far, for the progress bar: one cache line per worker.
@@ -108,7 +109,7 @@ struct Worker<'a, P> {
     bench: Workbench<'a, P>,
     pace: &'a Pace,
     gauge: &'a Gauge,
-    /// The budget is used up: nothing more is sent.
+    /// The run's number of operations (its budget) is used up, so nothing more is sent.
     exhausted: bool,
     completed_seen: u64,
     failed_seen: u64,
@@ -151,7 +152,8 @@ impl<P: Protocol> Worker<'_, P> {
         Ok(self.bench.recorder)
     }
 
-    /// Setting the timer also clears it. Once it has fired, it stays ready until then.
+    /// Sets the timer to `deadline_ns`. A timer that has fired stays readable until it is set again, so it is never
+    /// read.
     fn wake_at(&mut self, deadline_ns: u64, now_ns: u64) -> std::io::Result<()> {
         if self.timer_ns.replace(deadline_ns) == Some(deadline_ns) {
             return Ok(());
@@ -271,13 +273,15 @@ impl<P: Protocol> Worker<'_, P> {
                     epoll::add(&self.epoll, stream, epoll::EventData::new_u64(index as u64), flags)?;
                 }
             } else {
-                // Starts the closed loop once its time has come, and goes on after a budget got operations back.
+                // Starts the closed loop once its time has come, and resends the inserts that a lost connection has
+                // handed back.
                 self.send(index, Some(now_ns));
             }
         }
         Ok(())
     }
 
+    /// Adds this worker's new completions and failures to its gauge.
     fn publish(&mut self, now_ns: u64) {
         let recorder = &self.bench.recorder;
         let completed = recorder.completed_ever - self.completed_seen;
@@ -290,7 +294,7 @@ impl<P: Protocol> Worker<'_, P> {
         if failed > 0 {
             self.failed_seen = recorder.failed_ever;
             self.gauge.failed.fetch_add(failed, Ordering::Relaxed);
-            // A fill gets lost keys back.
+            // While all keys are being loaded, unanswered inserts are retried, so there may be more to send.
             self.exhausted = self.exhausted && self.bench.source.is_exhausted();
         }
     }
@@ -310,7 +314,7 @@ impl<P: Protocol> Worker<'_, P> {
         self.is_done_sending(now_ns) && self.connections.iter().all(Connection::is_idle)
     }
 
-    /// Open loop: what was due and never sent counts with the age it has now.
+    /// Open loop: records each operation that was due but never sent, with its wait so far as its latency.
     fn finish(&mut self, now_ns: u64) {
         let Some(schedule) = &self.schedule else { return };
         if self.exhausted {

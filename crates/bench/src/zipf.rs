@@ -10,7 +10,8 @@ use super::random::Random;
 pub(crate) struct Zipf {
     exponent: f64,
     population: u64,
-    /// The integral of the hat at 3/2 minus the mass of rank 1, and at population + 1/2: the range that is inverted.
+    /// The range from which `draw` picks an area: from the integral at 3/2 minus the mass of rank 1, to the integral
+    /// half a rank beyond the population. The integral is that of the *hat*, the continuous curve 1/x^exponent.
     integral_first: f64,
     integral_last: f64,
     /// Ranks this close above the inverted point are accepted without evaluating the hat.

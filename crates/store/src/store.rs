@@ -61,12 +61,12 @@ pub struct Opened {
 /// An open store. Used by one thread.
 pub struct Store {
     shared: Arc<Shared>,
-    /// The state of the current scrub pass. Only the scrub's thread locks it.
+    /// The state of the current pass of the scrub, the background search for damage. Only the scrub's thread locks it.
     scrubber: Arc<Mutex<Scrubber>>,
     raft_logs: RaftLogs,
     cache: RecordCache,
     loads: Loads,
-    /// Keeps the record that `at_hand` has lent out: the cache may drop it.
+    /// Owns the record to which `at_hand` last returned a reference, since the cache may drop or refuse that record.
     lent: Option<Arc<Record>>,
     inline: InlineLoads,
     memory: MemoryRecords,
@@ -175,12 +175,13 @@ impl Store {
         reply
     }
 
-    /// Writes the commits that have gathered, with one sync.
+    /// Wakes the writer thread, which writes all queued commits with one sync.
     pub fn write_out(&self) {
         self.shared.queue.write_out();
     }
 
-    /// As [`Self::submit`], but a commit may wait for [`Self::write_out`].
+    /// As [`Self::submit`], but a commit is only queued, and may wait for [`Self::write_out`]. So several commits can
+    /// share one sync.
     pub fn gather(&mut self, token: Token, op: StoreOp) -> Option<StoreReply> {
         let is_in_memory = match &op {
             StoreOp::Get { class, .. } | StoreOp::Scan { class, .. } => *class == StorageClass::Memory,

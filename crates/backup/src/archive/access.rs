@@ -19,6 +19,7 @@ use crate::targets::settings::Target;
 #[derive(Clone)]
 pub struct Archive {
     pub(crate) client: TargetClient,
+    /// The target's name in error messages.
     pub(crate) name: Arc<str>,
     pub(crate) keys: Arc<Keys>,
     pub(crate) timeout: Duration,

@@ -100,7 +100,8 @@ impl Archive {
         Ok(unfinished)
     }
 
-    /// Whether the files of a backup whose manifest is not listed may be of use all the same.
+    /// Whether the files of a backup whose manifest is not listed must be kept: its manifest may exist after all, or a
+    /// later backup may use them.
     async fn is_needed(&self, listing: &Listing, folder: &str, id: &str) -> Result<bool> {
         // Ask for the manifest itself, since a listing may lag behind, as on NFS.
         let own = format!("{folder}/{id}.manifest");
@@ -153,6 +154,7 @@ impl Archive {
         Ok(())
     }
 
+    /// Logs a failed deletion, and writes it into the cluster's note at the target.
     async fn note(&self, cluster: &str, error: &Error) {
         tracing::warn!(%error, "old backups could not be deleted");
         if let Err(error) = self.put(&note_of(cluster), format!("{error}\n").into()).await {

@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::format::names::PROBE_PREFIX;
 use crate::format::sealing::{hex, random};
 
-/// The file of a probe that is this old was left by a process that has ended.
+/// A probe's file that is this old is stale: a process that has ended left it behind, so later probes delete it.
 const STALE_MS: u64 = 86_400_000;
 /// The most stale files that one probe deletes.
 const STALE_DELETED_MAX: usize = 8;

@@ -11,8 +11,8 @@ use crate::format::names::number_in;
 const FULLS_KEPT: usize = 2;
 
 /// The files to delete. A folder of this cluster expires when all its files are older than `keep_ms`, both by this
-/// node's clock and by the target's, which is read from the cluster's newest file. Manifests come first in the result,
-/// so that none ever names a missing file.
+/// node's clock and by the target's, which is read from the cluster's newest file. Manifests (the lists of a backup's
+/// files) come first in the result, so that none ever names a missing file.
 pub(crate) fn expired<'a>(listing: &'a Listing, cluster: &str, keep_ms: u64, now_ms: u64) -> Vec<&'a str> {
     let mut folders = BTreeMap::<&str, Vec<(&str, u64)>>::new();
     for (path, file) in &listing.files {

@@ -63,9 +63,10 @@ pub enum Content {
     Consistent(SavedGroup),
 }
 
-/// One range of an available bucket. Each list of files is in the order of the records' names.
+/// One hash range of an available bucket. Each list of files is in the order of the records' storage keys.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SavedRange {
+    /// The records as of the full backup.
     pub(crate) records: Vec<SavedFile>,
     /// A hash of each record in `records`, by which later backups find what has changed.
     pub(crate) hashes: Vec<SavedFile>,
@@ -89,7 +90,7 @@ pub struct SavedGroup {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SavedMark {
     pub revision: u64,
-    /// The Raft group's own clock, which never steps, but stands still while the group is down.
+    /// The Raft group's own clock, which never jumps, but stands still while the group is down.
     pub time_ms: u64,
     /// The date by the leader's wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
@@ -264,7 +265,7 @@ impl Content {
 }
 
 impl SavedMark {
-    /// The most trustworthy date of the mark.
+    /// The mark's date: by the saving node's clock if the leader's was far ahead, and otherwise by the leader's.
     pub(crate) fn date_ms(&self) -> u64 {
         self.clock_ms.unwrap_or(self.wall_ms)
     }

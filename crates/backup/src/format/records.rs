@@ -8,7 +8,8 @@ use torc_core::model::causality::{Record, codec};
 use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
-/// Decodes a saved name and record into a key of `bucket` and its record. `None` if the bucket would refuse it.
+/// Decodes a saved name and record into a key of `bucket` and its record. `None` if either is malformed, the key's
+/// length is out of bounds, or the record is of the wrong kind (last-writer-wins or siblings) for the bucket.
 pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
     let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
     let target = Target {

@@ -18,8 +18,8 @@ use crate::task::record_files::RecordReader;
 use crate::task::worker::{Worker, options};
 
 /// Records are read in rounds of this size. Each round is sorted into the order of the keys' hashes, which differs from
-/// the backup's if the bucket gets a new name. A round is large enough for several records of a partition to share a
-/// write.
+/// the backup's if the bucket gets a new name. A round is large enough that several records of one partition come
+/// together, and can share a write.
 const ROUND_RECORDS: usize = 32_768;
 const ROUND_BYTES: usize = 4 << 20;
 /// The most records in one import command, and roughly its most bytes. A batch is small because a client's request may

@@ -23,7 +23,7 @@ const PAGES_AT_ONCE: usize = 32;
 /// The writes of one call that loads records.
 pub(super) struct Batch {
     /// The number that [`Loader`] has given the batch. The bucket ignores a batch once it has applied one of a later
-    /// stage.
+    /// stage, so a late duplicate can't overwrite newer records.
     pub stage: u64,
     pub writes: Bytes,
 }
@@ -100,6 +100,7 @@ impl<'a> Batches<'a> {
         Ok(self.take(records).await)
     }
 
+    /// Queues records of the feed for the next batches, with their dates corrected if there is a cut.
     fn date(&mut self, mut records: Vec<Record>) {
         if let Some(cut) = &mut self.cut {
             cut.date(&mut records);
@@ -107,6 +108,7 @@ impl<'a> Batches<'a> {
         self.waiting = records.into();
     }
 
+    /// Takes the loader's batch, and charges its `records` to the rate limit.
     async fn take(&mut self, records: usize) -> Option<Batch> {
         let (stage, writes) = self.loader.take()?;
         self.worker.count(records, writes.len()).await;

@@ -21,9 +21,10 @@ const LATEST: &str = "latest";
 const OTHERS_MAX: usize = 8;
 /// A cluster counts as new for this long after its first backup, unless it has restored something.
 const NEW_FOR_MS: u64 = 7 * 86_400_000;
-/// A new cluster's backup counts as nearly empty if its predecessor's has more than this many times as many records.
+/// A new cluster's backup counts as nearly empty if that of its predecessor (an earlier cluster, which it may replace)
+/// has more than this many times as many records.
 const FEW: u64 = 10;
-/// The length of the time with which an ID begins.
+/// The length of the timestamp with which a backup's ID begins.
 const STAMP_CHARS: usize = "20261224T093000".len();
 
 /// The backups at the target, as one cluster sees them at one time.
@@ -234,7 +235,7 @@ impl<'a> Backups<'a> {
         request: &Request,
         others: &[Other<'_>],
     ) -> Option<&'static str> {
-        // With `--until`, the live feed may supply what the backup lacks.
+        // With `--until`, the running bucket's feed may supply the writes that the backup lacks.
         let has_no_feed = request.until_ms.is_none();
         if records(own, None) == 0 && (others.iter()).any(|other| has_no_feed || self.is_predecessor(other.found)) {
             return Some("is empty");

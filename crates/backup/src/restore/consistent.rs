@@ -31,8 +31,8 @@ pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Buck
             let asked = worker.call_feed(old, Call::Mark { kept_ms: 0 }.job());
             let replies = tokio::time::timeout(OLD_ANSWER_TIME_MAX, asked).await;
             let mark = replies.ok().and_then(|replies| Mark::of(&replies.ok()?).ok());
-            // If the old bucket does not answer, skip as many revisions as a rescue does, which founds a group anew
-            // after it has lost its majority.
+            // If the old bucket does not answer, its last revision is unknown. Skip as many revisions as a rescue does
+            // (the refounding of a Raft group that has lost its majority).
             let beyond = (batches.loader.mark().revision).saturating_add(descriptor.revision_min_after_rescue());
             mark.map_or(beyond, |mark| mark.revision)
         }

@@ -104,8 +104,8 @@ fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) 
     Ok(planned)
 }
 
-/// Chooses the backup from which a bucket is read: the next one, if that continues its feed. Refuses a moment of
-/// `--until` that is known to lie outside the feed.
+/// Chooses the backup from which a bucket is read: `chosen.later` if that continues the bucket's feed, and otherwise
+/// `chosen.manifest`. Refuses a moment of `--until` that is known to lie outside the feed.
 fn source<'a>(
     saved: &'a SavedBucket,
     chosen: &'a Chosen,
@@ -115,7 +115,8 @@ fn source<'a>(
 ) -> Result<(Source, &'a Content)> {
     let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
-    // Compare only these fields: a node of release 0.3.0 that writes the next manifest drops the mark's others.
+    // Compare only these fields of the mark: a node of release 0.3.0 that writes the next manifest drops the newer
+    // ones.
     let first = |content: &Content| {
         let mark = &content.group()?.first;
         Some((mark.revision, mark.time_ms, mark.root.clone()))
@@ -196,7 +197,8 @@ impl PlannedRestore {
                 let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
                 return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
             }
-            // A new random `restore` number, never 0, makes the bucket refuse the contexts of the original one.
+            // A new random `restore` number, never 0, makes the bucket refuse the causal contexts that clients got from
+            // the original one.
             (bucket.name, bucket.restore) = (name.as_str().into(), u64::from_le_bytes(random()) | 1);
             settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
             let settings = Binary(bucket.to_saved(&wanted));

@@ -13,9 +13,11 @@ pub struct Request {
     pub backup: String,
     /// What to restore: a bucket, `ddb.NAME` for one table, or `ddb.` for all tables; `None` for everything.
     pub bucket: Option<String>,
+    /// `--as`: the name that the restored bucket or table gets.
     pub new_name: Option<String>,
     /// `--replace`: existing buckets and tables of the same names are dropped.
     pub replaces: bool,
+    /// `--users`: the backup's users that the cluster lacks are added.
     pub adds_users: bool,
     /// `--unencrypted`: an unencrypted backup is accepted although the nodes have a key.
     pub takes_plain: bool,

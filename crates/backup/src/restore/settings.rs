@@ -13,7 +13,7 @@ use crate::format::manifest::Manifest;
 use crate::restore::plan::RestorePlan;
 use crate::restore::request::Request;
 
-/// The Redis databases that use another bucket than they did in the backup.
+/// The numbered Redis databases that are mapped to another bucket than they were in the backup.
 pub(super) struct ChangedDatabases {
     /// Their former bucket exists or is being restored, so they can be set back.
     pub restorable: Databases,
@@ -21,8 +21,8 @@ pub(super) struct ChangedDatabases {
     pub lost: Databases,
 }
 
-/// Replaces an r or w that exceeds the bucket's new number of copies by `quorum` or `all`. If the bucket gets its
-/// former copies back, the named quorum asks for at least as many answers as the number did.
+/// Replaces a read or write quorum (r or w) that exceeds the bucket's new number of copies by `quorum` or `all`. If the
+/// bucket gets its former copies back, the named quorum asks for at least as many answers as the number did.
 pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<String>) {
     for (setting, size) in [("r", &mut bucket.r), ("w", &mut bucket.w)] {
         if let QuorumSize::Count(count) = *size

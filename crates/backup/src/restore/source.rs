@@ -12,6 +12,7 @@ use crate::format::manifest::{Manifest, SavedGroup};
 pub(super) struct Source {
     /// The path of the manifest to read. With `--until` it may be that of a later backup, which has more of the feed.
     pub manifest: String,
+    /// The bucket's id in the cluster that was backed up.
     pub id: u32,
     /// The cluster still has the bucket, so its feed continues beyond the backup.
     pub is_live: bool,

@@ -12,7 +12,7 @@ use crate::restore::{available, consistent, tables};
 use crate::task::worker::Worker;
 
 impl RestorePlan {
-    /// Runs a loading step of the job with this number: any step but `Hide` and `Publish`.
+    /// Runs a loading step of the restore with this job number: any step but `Hide` and `Publish`.
     ///
     /// # Errors
     /// Why the restore has failed.

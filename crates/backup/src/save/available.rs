@@ -24,10 +24,12 @@ use crate::task::worker::{Worker, options};
 const RANGE_SHIFT: u32 = u64::BITS - RANGES.ilog2();
 const PAGE_RECORDS: u32 = 1_000;
 
+/// Reads the records of one hash range, page by page.
 struct Walk<'a> {
     worker: &'a Worker,
     bucket: &'a Bucket,
     range: u64,
+    /// The storage key at which the next page begins; `None` at the end of the range.
     next: Option<Bytes>,
     /// The name of the last record that was returned.
     last: Vec<u8>,

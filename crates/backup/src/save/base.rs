@@ -1,6 +1,6 @@
 //! Chooses the *base*, the backup that a new one builds on, so that it saves only changes: the last good one according
-//! to the cluster's own state. If that state was rolled back, it names an earlier backup, which is the one that the
-//! buckets' *feeds* (their logs of writes) continue.
+//! to the cluster's own state. The newest backup at the target would not do: if the cluster was rolled back, its state
+//! names an earlier backup, and the buckets' *feeds* (their logs of writes) continue from that one.
 
 use std::cmp::Reverse;
 

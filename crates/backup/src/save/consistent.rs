@@ -26,6 +26,7 @@ pub(super) async fn save(to: &Destination<'_>, bucket: BucketId, feed_ms: u64) -
     copy(to, bucket, feed_ms, None).await
 }
 
+/// Saves the feed since `base`; without a base, saves all records first.
 async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option<&SavedGroup>) -> Result<SavedGroup> {
     let mut copier = base.map_or(Copier::whole(feed_ms), |base| {
         Copier::after(base.last.revision, feed_ms)

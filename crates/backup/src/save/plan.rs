@@ -11,6 +11,7 @@ use crate::format::manifest::RANGES;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct BackupPlan {
     pub cluster_name: String,
+    /// A full backup was asked for, so this one builds on no earlier backup.
     pub is_full: bool,
     /// The id of the key that encrypts all files of the backup.
     pub key: Option<String>,

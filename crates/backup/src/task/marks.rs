@@ -14,9 +14,9 @@ use crate::task::worker::{Worker, refused};
 /// waited for a leader.
 const CALL_MS_MAX: u64 = 1_000;
 
-/// Sends `job`, a request for a mark, to the bucket's leader. In a bucket that may be split into several Raft groups,
-/// dates never go back, so they stay in the future after a clock was ahead. In that case this node's date is saved with
-/// the mark too.
+/// Sends `job`, a request for a mark, to the bucket's leader. If the mark's date is far ahead of this node's clock,
+/// this node's date is saved with it. That happens in a bucket that may be split into several Raft groups: its dates
+/// never go back, so they stay in the future after a clock was ahead.
 pub(crate) async fn take(worker: &Worker, bucket: BucketId, job: Job) -> Result<(SavedMark, Replies)> {
     let asked_ms = worker.clock.now_ms();
     let replies = worker.call_feed(bucket, job).await?;

@@ -1,5 +1,6 @@
-//! Files of records: names, each with a value or a deletion, encoded by `torc_txn::feed::put_write`. Files are packed
-//! and uploaded, or downloaded and unpacked, in the background while the task continues.
+//! The data files of a backup: *names* (storage keys), each with a value or a deletion, encoded by
+//! `torc_txn::feed::put_write`. Files are packed and uploaded, or downloaded and unpacked, in the background while the
+//! task continues.
 
 use std::collections::VecDeque;
 

@@ -38,7 +38,7 @@ pub struct Worker {
     progress: Arc<Mutex<TaskProgress>>,
     /// The channel is unbounded because each task limits its own commands in flight.
     node: mpsc::UnboundedSender<Ask>,
-    /// 0 for no limit.
+    /// The rate limit; 0 for no limit.
     bytes_per_second: u64,
     /// The instant until which the work done so far has used up the rate limit.
     paid_until: Mutex<Instant>,

@@ -15,7 +15,7 @@ pub enum OpenError {
          (docs/operations/upgrades.md)"
     )]
     Unmigrated(PathBuf),
-    /// A build between two releases has written the directory.
+    /// The directory has a format that only an unreleased development build writes.
     #[error(
         "{0} has format {1}, which was never released: export its buckets with the build that wrote it, and import \
          them; a node whose cluster runs this version already fetches them from the others after `torc serve --rebuild`"

@@ -25,8 +25,8 @@ pub struct StoreStats {
     pub log_bytes: u64,
     /// Free space of the file system, in bytes.
     pub free_bytes: u64,
-    /// With less free space than this, clients' values are refused. It is `free_space_min` plus what flushes and merges
-    /// may need.
+    /// With less free space than this, clients' writes of values are refused. It is the setting `free_space_min` plus
+    /// what flushes and merges may need.
     pub free_bytes_min: u64,
     /// Weight of the record cache, in bytes.
     pub cache_bytes: u64,
@@ -44,7 +44,7 @@ pub struct StoreStats {
     pub commits: u64,
     /// Records written.
     pub records_written: u64,
-    /// Batches that carried the commits.
+    /// Batches written. A batch is one write to the log, for all commits that were waiting (group commit).
     pub batches: u64,
     /// Syncs of the write-ahead log, whether a commit asked for them or the sync interval had passed.
     pub syncs: u64,
@@ -62,7 +62,7 @@ pub struct StoreStats {
     pub damaged_records: u64,
     /// Reads of files that have failed with an I/O error.
     pub read_errors: u64,
-    /// Files whose I/O errors have not passed, and that are not replaced yet.
+    /// Files that have had I/O errors, and have been neither read to their end nor replaced since.
     pub unreadable_files: u64,
     /// Segments of the log that were found damaged.
     pub damaged_segments: u64,

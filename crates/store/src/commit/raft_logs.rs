@@ -25,7 +25,7 @@ use crate::wal::segment::{SEGMENT_BYTES, Segment};
 use crate::wal::unflushed::WalValue;
 
 /// How many bytes are rewritten at a time, or one item if that is longer. It is small because the node's thread reads
-/// them. Clients may write fifty times as much meanwhile.
+/// them. A rewrite advances by one such commit at a time, during which clients may write fifty times as much.
 const REWRITE_BYTES: usize = 1 << 20;
 /// The token of the commits that rewrite items. The core uses neither this token nor [`FLUSHED`].
 const REWRITTEN: Token = Token(0);
@@ -38,7 +38,8 @@ struct Commit {
     token: Token,
     /// The items that it stores or removes; never empty.
     written: Vec<(Name, Extent)>,
-    /// The commit is written to this segment or a later one. Holding it keeps them all until the answer is seen.
+    /// The commit is written to this segment or a later one. Holding it keeps it and all later segments from being
+    /// deleted until the answer is seen.
     _held: Arc<Segment>,
 }
 

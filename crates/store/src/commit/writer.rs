@@ -54,7 +54,7 @@ pub(crate) struct Writer {
     durable: Position,
     /// When the first commit that is not synced yet was written.
     unsynced_since: Option<Instant>,
-    /// When the last commit was written, if no later batch says that it is durable.
+    /// When the last commit was written; `None` once an empty batch (see `MARK_AFTER`) has recorded it as durable.
     unmarked_since: Option<Instant>,
     /// The batch headers that [`FsyncFault::Lie`] has kept out of the file, each with its position.
     held_back: Vec<(Position, [u8; BATCH_HEAD_BYTES])>,

@@ -10,7 +10,8 @@ use crate::disk::read_errors::PROBE_PERIOD;
 use crate::shared::state::Shared;
 use crate::tables::verify::corrupt;
 
-/// A damaged file that was reported, but has not been discarded, is reported again this often.
+/// A damaged file that was reported, but has not been discarded (dropped, so that other replicas refill its range), is
+/// reported again this often.
 const REPORT_PERIOD: Duration = Duration::from_secs(60);
 
 /// Probes until the store is closed.
@@ -24,7 +25,8 @@ pub(crate) fn probe(shared: &Shared) {
         }
         let damaged = tables.probe();
         for healed in reported.iter().filter(|path| !damaged.contains(path)) {
-            // The file is readable again or gone. Withdraw its report, which a paused scrub may not have taken yet.
+            // The file is readable again or gone. Withdraw its report, which the scrub (the background check that
+            // passes reports to the node) may not have taken yet if it is paused.
             let name = healed.display().to_string();
             lock(&tables.corrupt).retain(|corrupt| corrupt.file != name);
         }

@@ -1,5 +1,5 @@
-//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub that read cached pages would not check the
-//! disk at all.
+//! Direct IO: reads a file from the disk, bypassing the page cache. A scrub (the background search for damaged files)
+//! that read cached pages would not check the disk at all.
 
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};

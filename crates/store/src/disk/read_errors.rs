@@ -21,7 +21,7 @@ use crate::disk::errors::{damaged, is_media_error};
 /// An I/O error counts as damage once it has persisted for this long, which is longer than the reset of a controller or
 /// a link takes. Meanwhile the other replicas answer.
 pub(crate) const PERSISTENT_AFTER: Duration = Duration::from_secs(20);
-/// This many probes in a row must fail, however long they take.
+/// For a file to count as damaged, this many probes (rereads of it) in a row must also fail, however long they take.
 const FAILURES_MIN: u32 = 3;
 /// The pause between two rounds of probes.
 pub(crate) const PROBE_PERIOD: Duration = Duration::from_secs(1);
@@ -68,7 +68,7 @@ impl ReadErrors {
         }
     }
 
-    /// Has the file probed, until it has been read to its end.
+    /// Marks the file as suspect, so that `probe` rereads it until one read reaches its end.
     pub(crate) fn suspect(&self, path: &Path) {
         lock(&self.suspects).entry(path.to_owned()).or_default();
     }

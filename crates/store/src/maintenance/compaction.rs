@@ -73,8 +73,8 @@ fn merge_due(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Frees disk space by forcing a flush and a merge. A store that refuses writes fills no segment and makes no merge
-/// due, so it can't wait for either.
+/// Frees disk space by forcing a flush and a merge. Neither would happen by itself: a store that refuses writes fills
+/// no WAL segment, and so no merge becomes due.
 fn reclaim(shared: &Shared) -> io::Result<()> {
     shared.log.remove_spare();
     let space = space_for_merges(shared);
@@ -89,8 +89,8 @@ fn reclaim(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Looks for the damaged file that stops merges, so that the next scrub reports it. True if it finds one. Files with
-/// I/O errors are left to the thread in `damage::prober`.
+/// Looks for the damaged file that stops merges, so that the scrub (the background check for damage) reports it to the
+/// node. True if it finds one. Files with I/O errors are left to the thread in `damage::prober`.
 fn find_damage(shared: &Shared) -> bool {
     let must_stop = || {
         std::thread::sleep(SEARCH_PAUSE);

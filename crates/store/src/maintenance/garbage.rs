@@ -52,10 +52,10 @@ struct WalGarbage {
 /// Decides when garbage is compacted away. The merger's thread drives it.
 pub(crate) struct GarbageCollector {
     check_at: Instant,
-    /// When garbage was last not worth a merge.
+    /// When garbage was last not worth a merge, or the last pause ends. `UNSETTLED_MAX` is measured from here.
     calm_at: Instant,
     in_log: WalGarbage,
-    /// The garbage at the last check.
+    /// The estimated bytes of garbage at the last check.
     bytes: u64,
     /// The last call of `advance` has merged a range, and the next one continues with another.
     is_merging_ranges: bool,
@@ -183,6 +183,7 @@ fn garbage(shared: &Shared, kind: TreeKind, in_log: WalGarbage) -> Garbage {
     garbage
 }
 
+/// Forces a flush of the WAL, so that its deletes reach the tables, and waits for it up to `FLUSH_WAIT_MAX`.
 fn flush_log(shared: &Shared) {
     let number = shared.log.newest().number;
     let until = Instant::now() + FLUSH_WAIT_MAX;

@@ -13,7 +13,7 @@ use crate::shared::state::Shared;
 
 /// How often the store's health is checked.
 const PERIOD: Duration = Duration::from_millis(100);
-/// A batch that takes longer makes the store slow.
+/// If a batch takes longer, the store reports itself as slow.
 const BATCH_LIMIT: Duration = Duration::from_millis(500);
 /// For this long after a slow batch the store stays slow, so that it does not flap.
 const SLOW_FOR: Duration = Duration::from_secs(2);

@@ -16,7 +16,7 @@ use crate::memory::record_cache::{copy_record, weight_of};
 /// The records of all `memory` buckets, in key order.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryRecords {
-    /// Keyed by plain bytes, so that a scan may begin at bytes that are no valid name.
+    /// Keyed by plain bytes, so that a scan may begin at bytes that are no valid `RecordKey`.
     records: BTreeMap<Bytes, Arc<Record>>,
     /// The memory that the records take.
     pub bytes: u64,

@@ -18,7 +18,8 @@ use crate::base::allocation::allocated_bytes;
 const ENTRY_BYTES: u64 = 120;
 /// The memory that a record takes beyond `Record::weight`.
 const RECORD_BYTES: usize = 104;
-/// The expected size of an entry. It only determines the size of the cache's ghost list.
+/// The expected size of an entry. It only determines the size of the cache's ghost list, in which it remembers recently
+/// evicted keys.
 const ENTRY_BYTES_EXPECTED: u64 = 512;
 /// About what the shortest entries cost. Capacity for that many is reserved up front: a hash table that grows is copied
 /// whole, and with a million entries that stalls the node for a tenth of a second. Unused capacity takes no memory.
@@ -85,7 +86,7 @@ pub(crate) struct RecordCache {
     hasher: NameHasher,
     /// The budget for entries and empty slots together.
     bytes_max: u64,
-    /// The most entries that the cache has ever had.
+    /// The most entries that the cache has ever had, and so the number of hash table slots that take memory.
     slots: usize,
     /// Fingerprints of the keys that [`Self::admits`] has refused, about as many as there can be entries.
     refused: Vec<u16>,

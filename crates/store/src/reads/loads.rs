@@ -141,9 +141,10 @@ pub(crate) struct InlineLoads {
     missed_lately: u32,
     /// The share of the last attempts that have failed.
     missed_per_mille: u32,
-    /// The records that were not attempted since the last one that was.
+    /// How many records in a row have gone to the loader threads without an inline attempt.
     skipped: u32,
-    /// This many of the next records were read ahead, so they are attempted in any case.
+    /// This many of the next records were read ahead, so they are attempted inline even while other attempts are
+    /// skipped.
     ahead: Cell<usize>,
 }
 

@@ -152,14 +152,14 @@ impl Scan {
         Ok(page)
     }
 
-    /// Reads a page for background work, and keeps its hashes.
+    /// Reads a page for background work, and returns a hash of each record, by which replicas are compared.
     pub(crate) fn hashes(self, ask: &HashRange) -> Result<ScanPage, StoreError> {
         let (mut hasher, uncounted) = (PageHasher::new(ask), AtomicU64::new(0));
         let next = self.visit_page(ask.bytes_max, &uncounted, |name, stored| hasher.add(name, stored))?;
         Ok(hasher.finish(next))
     }
 
-    /// Reads a page, and keeps only its summary.
+    /// Reads a page, and returns only as much of it as `ask` wants, such as its keys or a count.
     pub(crate) fn summary(self, ask: &Summarize, passed: &AtomicU64) -> Result<ScanPage, StoreError> {
         let mut summarizer = Summarizer::new(ask);
         let next = self.visit_page(PAGE_BYTES_MAX, passed, |name, stored| summarizer.add(name, stored))?;

@@ -27,7 +27,8 @@ pub(crate) struct Shared {
     pub reader: Readers,
     /// The thread for background work's long reads. No request waits behind them, and it has a lower priority.
     pub background: Readers,
-    /// The thread for the scrub and for discarding damaged files, which may take minutes. It also has a lower priority.
+    /// The thread for the scrub (the background search for damage) and for discarding damaged files, which may take
+    /// minutes. It also has a lower priority.
     pub scrub_reader: Readers,
     pub read_latency: ReadLatency,
     /// The thread that looks up the keys of pipelines ahead of the node's thread.

@@ -25,8 +25,8 @@ impl BlobLinks {
         }
     }
 
-    /// Makes `lsm-tree` read zeros in place of an unreadable table, which it takes to mean that the table has no links.
-    /// Adds the table's real links to `garbage`.
+    /// Lets an unreadable table be dropped: makes `lsm-tree` read zeros in place of its file, which it takes to mean
+    /// that the table has no links. Adds the table's real links to `garbage`.
     pub(crate) fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
         if let Some(handles) = &tree.tree_config().descriptor_table {
             handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());

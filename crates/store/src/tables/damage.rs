@@ -33,8 +33,8 @@ const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
 const SAVED_BYTES_MAX: usize = 1 << 30;
 
 impl Tables {
-    /// Records damage that a merge or a probe has found. The next scrub reports it, and merges pause until it is
-    /// discarded.
+    /// Records damage that a merge (compaction) or `probe` has found. The scrub, the background check for damage,
+    /// reports it to the node, and merges pause until the damaged file is discarded.
     pub(crate) fn add_corruption(&self, corrupt: Vec<Corruption>) {
         self.is_damaged.fetch_or(!corrupt.is_empty(), Relaxed);
         lock(&self.corrupt).extend(corrupt);
@@ -118,8 +118,8 @@ impl Tables {
         Ok(())
     }
 
-    /// Prepares the unreadable tables of a range for being dropped. Returns the separated values that become garbage
-    /// with them.
+    /// Prepares the unreadable tables of a range for being dropped. Returns the long values, kept in separate value
+    /// files, that become garbage with them.
     fn blank_unreadable(&self, tree: &AnyTree, range: &KeyRange) -> io::Result<FragmentationMap> {
         let mut garbage = FragmentationMap::default();
         for table in tree.current_version().iter_tables() {

@@ -36,7 +36,7 @@ impl Tables {
     pub(crate) fn files(&self) -> BTreeMap<u64, TableFile> {
         let mut files = files_of(&self.records);
         for (number, mut file) in files_of(&self.facts) {
-            // Facts can't be discarded, so their files report no range.
+            // A damaged range of facts can't be dropped and refilled by other replicas, so their files report no range.
             file.names.clear();
             files.insert(FACTS | number, file);
         }

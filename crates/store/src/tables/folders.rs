@@ -5,10 +5,10 @@ use std::path::Path;
 
 use itertools::Itertools;
 
-/// Where a tree keeps its tables, and its separated values.
+/// Where an LSM tree keeps its tables, and the files of long values that are stored outside the tables.
 pub(super) const FOLDERS: [&str; 2] = ["tables", "blobs"];
 
-/// The names of the files in `folder`, as far as they are numbers.
+/// The numbers by which the files in `folder` are named. Files with other names are skipped.
 pub(super) fn numbers_in(folder: &Path) -> io::Result<Vec<u64>> {
     let entries = std::fs::read_dir(folder)?;
     entries

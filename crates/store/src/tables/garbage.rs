@@ -127,6 +127,7 @@ impl Tables {
     }
 }
 
+/// Merges all tables into the last level. False if the result would not fit into `space`, or if nothing was merged.
 fn merge_wholly(tree: &Tree, space: u64) -> io::Result<bool> {
     // Keep only the tree, not the snapshot: the merge waits until the old snapshot has been dropped.
     let index = tree.read().tree.clone();

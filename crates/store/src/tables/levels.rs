@@ -85,6 +85,8 @@ fn ratios(sizes: &[u64], first_bytes: u64) -> Vec<f32> {
     ratios
 }
 
+/// A strategy under which `lsm-tree` merges one range of at most `space` bytes; `None` if the tree is small enough to
+/// be merged as a whole, or if no range fits.
 fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
     let index = tree.read().tree.clone();
     let (version, table_bytes) = (index.current_version(), tree.table_bytes());

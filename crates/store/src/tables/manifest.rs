@@ -1,5 +1,5 @@
-//! A tree's manifest, the list of its files. It is verified here before `lsm-tree` reads it, and edited for changes
-//! that `lsm-tree` does not offer.
+//! An LSM tree's manifest, the list of its files. It is verified here before `lsm-tree` reads it, and edited for
+//! changes that `lsm-tree` does not offer.
 //!
 //! ```text
 //! current:  | number of the manifest u64 LE | its XXH3-128 LE | 0 |

@@ -62,7 +62,8 @@ impl Tables {
                 _ => sum.ok_or_else(|| damaged("none of its blocks is sound")),
             }
         });
-        // If the table can't be rewritten, its whole range is reported as corrupt, so that the next discard drops it.
+        // If the table can't be rewritten, its whole range is reported as corrupt, so that the next `Tables::discard`
+        // drops the table.
         if replaced
             .as_ref()
             .is_err_and(|error| is_lost(error) || is_engine_failure(error))

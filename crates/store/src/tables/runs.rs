@@ -55,7 +55,8 @@ pub(super) struct TreeSnapshot {
     pub pinned_bytes: u64,
     /// The part of `pinned_bytes` that could be left to the block cache.
     pub kept_filter_bytes: u64,
-    /// The files of separated values. They are held like the tables, so that replaced ones can be linked in the trash.
+    /// The files of separated values. Holding them keeps `lsm-tree` from deleting a replaced one before it is
+    /// hard-linked into the trash folder, where it is deleted gradually.
     pub blob_files: Vec<BlobFile>,
     errors: Arc<ReadErrors>,
 }

@@ -1,6 +1,6 @@
-//! The size of merged tables, which grows with the tree.
+//! The size of the tables that merges (compactions) write, which grows with the LSM tree.
 
-/// The size of files with separated values, and the least size of merged tables.
+/// The size of the files that hold long values outside the tables, and the least size of merged tables.
 pub(super) const FILE_BYTES: u64 = 64 << 20;
 /// Merged tables grow to at most this many times their least size.
 const TABLE_FACTOR_MAX: u64 = 16;

@@ -53,7 +53,8 @@ pub(super) struct GarbageEstimate {
     pub values_left: u64,
 }
 
-/// The state of a tree when its space was last reclaimed, by which a repetition without effect is avoided.
+/// The state of a tree at the last merge that was forced to free disk space. While the state stays the same, another
+/// such merge would free nothing, and is skipped.
 #[derive(Clone, Copy)]
 pub(super) struct Reclaimed {
     /// The garbage in value files. One merge finds such garbage, and only the next one removes it.
@@ -78,7 +79,7 @@ pub(super) struct Tree {
     pub scans: Mutex<Arc<()>>,
     /// Some scans may have begun before the tree was reopened, and so may be reading files that it has deleted.
     has_earlier_scans: AtomicBool,
-    /// The last try to empty the trash has failed.
+    /// The last try to empty the trash (the folder in which replaced files wait for gradual deletion) has failed.
     pub is_trash_stuck: AtomicBool,
     /// Held while `current` is replaced.
     publishing: Mutex<()>,
@@ -99,6 +100,7 @@ pub(super) struct Tree {
     /// The tree's state when its space was last reclaimed; `None` after a flush.
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub estimate: Mutex<GarbageEstimate>,
+    /// Which value files each table points to.
     pub links: Mutex<BlobLinks>,
     errors: Arc<ReadErrors>,
 }
@@ -188,7 +190,7 @@ impl Tree {
 
     /// Changes the configuration, which needs a reopening. The reopened tree knows nothing of earlier scans, and would
     /// delete their files, both when it opens and when it merges. So only the merger calls this, and it waits for those
-    /// scans. It must hold no lock, since a scan may wait behind a discard.
+    /// scans. It must hold no lock, since a scan may wait behind the discarding of a damaged table.
     fn reconfigure(&self, change: impl FnOnce()) {
         let begun_scans = || std::mem::take(&mut *lock(&self.scans));
         drop_last(begun_scans());

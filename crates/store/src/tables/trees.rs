@@ -63,7 +63,8 @@ pub(crate) struct Tables {
     index_step_bytes: u64,
     /// Held during a flush. Flushes run one at a time, so that later data get higher sequence numbers.
     pub(super) flushing: Mutex<()>,
-    /// Damage that a merge, a probe or a discard has found. The next part of a scrub reports it.
+    /// Damage found by a merge, by rereading a file after I/O errors, or while discarding another damaged file. The
+    /// scrub (the background check for damage) reports it to the node with its next result.
     pub corrupt: Mutex<Vec<Corruption>>,
     pub read_errors: Arc<ReadErrors>,
 }
@@ -117,7 +118,8 @@ impl Tables {
         self.records.read().pinned_bytes + self.facts.read().pinned_bytes
     }
 
-    /// The most that resident filters take from the record cache, which is twice as large as the block cache.
+    /// The most memory for resident Bloom filters, those that always stay in memory. It comes out of the record cache's
+    /// budget, which is twice the block cache's.
     pub(crate) fn filter_bytes_max(block_cache_bytes: u64) -> u64 {
         block_cache_bytes / 2 * 3
     }

@@ -27,7 +27,7 @@ pub(crate) struct FileVerifier {
 }
 
 impl FileVerifier {
-    /// Verifies files until it finds a damaged one, and returns the ranges that may be lost with it. `must_stop` is
+    /// Verifies files until it finds a damaged one, and returns the key ranges that may be lost with it. `must_stop` is
     /// called before each read.
     pub(crate) fn first_corruption(&mut self, tables: &Tables, must_stop: impl Fn() -> bool) -> Vec<Corruption> {
         for (number, file) in tables.files() {
@@ -71,8 +71,8 @@ impl FileVerifier {
     }
 }
 
-/// The ranges that a damaged file may have held: that of its damaged blocks, or else those of all tables that depend on
-/// it. Empty if a merge has replaced the file meanwhile.
+/// The key ranges that a damaged file may have held: that of its damaged blocks, or else those of all tables that
+/// depend on it. Empty if a merge has replaced the file meanwhile.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if !tables.files().contains_key(&number) {
         return Vec::new();

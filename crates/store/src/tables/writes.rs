@@ -47,9 +47,9 @@ pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::
     }
 }
 
-/// Drops the tombstones of names that no table holds. A name that was written and removed within one segment needs
-/// none, and queues and short expiries remove little else. Bloom filters make the check cheap. If the tables turn out
-/// to hold most names, only a sample is looked up.
+/// Drops the tombstones of names that no table holds. A name that was written and removed within one WAL segment needs
+/// none, and that is true of most names that queues and short expiries remove. Bloom filters make the check cheap. If
+/// the tables turn out to hold most names, only a sample is looked up.
 pub(super) fn without_needless_tombstones(
     tree: &Tree,
     items: impl Iterator<Item = Item>,
@@ -94,7 +94,7 @@ pub(super) fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Resul
     })
 }
 
-/// `lsm-tree` syncs files with separated values, but not their directory.
+/// `lsm-tree` syncs the files that hold long values outside the tables, but not their directory.
 fn sync_blobs(tree: &AnyTree) -> io::Result<()> {
     File::open(tree.tree_config().path.join("blobs"))?.sync_all()
 }

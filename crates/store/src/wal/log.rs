@@ -106,7 +106,8 @@ impl Log {
         let oldest_if_free = || {
             let segments = lock(&self.segments);
             let oldest = segments.front().filter(is_free)?;
-            // Set under the lock, so that the scrub either holds the segment already or never gets it.
+            // Set under the lock, so that the scrub (the background check for damage) either holds the segment already
+            // or never gets it.
             oldest.is_being_released.store(true, Ordering::Relaxed);
             Some(oldest.number)
         };
@@ -159,7 +160,7 @@ impl Log {
             .sum()
     }
 
-    /// What its files take on disk.
+    /// The bytes that the log's files take on disk, including the spare.
     pub(crate) fn disk_bytes(&self) -> u64 {
         let spare = lock(&self.spare).as_ref().and_then(|spare| spare.metadata().ok());
         self.bytes_of(|_| true) + spare.map_or(0, |spare| spare.len())

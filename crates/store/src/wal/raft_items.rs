@@ -1,5 +1,5 @@
-//! How Raft logs lie in the write-ahead log. Each head, snapshot and entry is an *item* under a storage key (its
-//! *name*). This module has those names, and the index of the items that are still needed.
+//! How Raft logs lie in the write-ahead log. Each head (a log's start and hard state), snapshot and entry is an *item*
+//! under a storage key (its *name*). This module has those names, and the index of the items that are still needed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

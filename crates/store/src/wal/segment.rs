@@ -20,9 +20,10 @@ pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
 pub(crate) struct Segment {
     pub number: u32,
     pub file: File,
-    /// Its records and metadata are durable in tables. It is released once nobody holds it or an older segment.
+    /// The segment's records and metadata are durable in tables. It is *released* (its file is deleted or kept for
+    /// reuse) once nobody holds it or an older segment.
     is_flushed: AtomicBool,
-    /// Its release has begun: the file may be gone, or already reused for a later segment.
+    /// The segment's release has begun: the file may be gone, or already reused for a later segment.
     pub(super) is_being_released: AtomicBool,
     /// Up to this offset the file consists of complete, durable batches.
     pub durable_bytes: AtomicU64,

@@ -1,7 +1,7 @@
 //! The *cut* of a point-in-time restore: which records of a consistent bucket's *feed*, the log of its writes, lie
 //! before the moment of `--until`. The loader stops by the records' dates, which wrong clocks may have written, so a
-//! cut corrects them (`mod.rs` says how). A *mark* is a point in the feed: a revision with its times. A bucket is
-//! *whole* if it is one Raft group, and *split* if it is several.
+//! cut corrects them with the Raft group's own clock, which never jumps (`mod.rs` says how). A *mark* is a point in the
+//! feed: a revision with its times. A bucket is *whole* if it is one Raft group, and *split* if it is several.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::{Call, Mark, Record};

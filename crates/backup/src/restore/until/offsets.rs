@@ -1,12 +1,12 @@
 //! Arithmetic on the two times of a logged write, for a restore with `--until`. Its *date* is by the leader's wall
-//! clock, and its *time* by the Raft group's own clock, which never steps. The *offset* is the date minus the time.
+//! clock, and its *time* by the Raft group's own clock, which never jumps. The *offset* is the date minus the time.
 
 /// Offsets that differ by no more than this are taken to come from one clock.
 pub(super) const JITTER_MS: u64 = 1_000;
 /// The date that is given to a record after the wanted moment, so that it is not loaded.
 pub(super) const LATE: u64 = u64::MAX;
 
-/// On which side of the logged writes a moment lies, if they don't cover it.
+/// Whether the wanted moment lies before the first logged write or after the last, if the log does not cover it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outside {
     Before,

@@ -1,11 +1,11 @@
 //! Finds the moment of `--until` in a bucket of several Raft groups. Its *feed* (its log of writes) is not ordered by
 //! time, so each change is judged by its own *date*, the leader's wall clock. An *offset* is a date minus the group's
-//! own clock, which never steps. A *mark* is a point in the feed with both times.
+//! own clock, which never jumps. A *mark* is a point in the feed with both times.
 //!
-//! Here dates never go back: after a clock was ahead they stay in the future, and while one is behind they stand still.
-//! A mark before the moment and one after it bound each group's offset, and a date outside these bounds is replaced.
-//! Replaced dates may be out of order. So a change is also left out if an earlier one in its hash slots is, and the
-//! parts of a transaction stay together.
+//! In such a bucket, dates never go back: after a clock was ahead they stay in the future, and while one is behind they
+//! stand still. A mark before the moment and one after it bound each group's offset, and a date outside these bounds is
+//! replaced. Replaced dates may be out of order. So a change is also left out if an earlier one in its hash slots is,
+//! and the parts of a transaction stay together.
 
 use std::collections::BTreeMap;
 
@@ -23,11 +23,13 @@ pub(in crate::restore) struct SplitCut {
     early_to: u64,
     /// The lowest offset that a change after `early_to` can have.
     floor: Option<i128>,
-    /// A mark after the moment. No change before it has a higher offset than its group had there.
+    /// A mark after the moment. It bounds offsets from above: no earlier change has a higher offset than its group had
+    /// at this mark.
     ceiling: Option<SavedMark>,
-    /// For each slot, whether a change in it was left out.
+    /// For each hash slot, whether a change in it was left out of the restore.
     is_stopped: Vec<bool>,
     is_any_stopped: bool,
+    /// Some date was corrected, so dates may be out of order. Only then does `is_stopped` keep later changes out.
     has_replaced_dates: bool,
 }
 
@@ -81,7 +83,7 @@ impl SplitCut {
         }
     }
 
-    /// Dates the records of one revision: those of one transaction, or of unrelated jobs in several groups.
+    /// Dates the records of one revision: those of one transaction, or of unrelated requests in several groups.
     pub(super) fn date(&mut self, records: &mut [Record]) {
         let mut changes = BTreeMap::<_, Vec<&mut Record>>::new();
         for record in records {

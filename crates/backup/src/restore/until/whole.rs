@@ -1,10 +1,10 @@
 //! Finds the moment of `--until` in a bucket of one Raft group. Its *feed* (its log of writes) is ordered by time, so a
 //! restore stops at one record. A record's *date* is the leader's wall clock, and its *offset* is the date minus the
-//! group's own clock, which never steps. A *mark* is a point in the feed with both times.
+//! group's own clock, which never jumps. A *mark* is a point in the feed with both times.
 //!
-//! The feed is divided into *runs* of equal offset: a new run begins where the group was down, or a clock has stepped.
-//! The moment is looked up in the run whose dates span it. If there is none, the runs of wrong clocks borrow the offset
-//! of a neighbour.
+//! The feed is divided into *runs* of equal offset: a new run begins where the group was down, or a wall clock has
+//! jumped. The moment is looked up in the run whose dates span it. If there is none, the runs of wrong clocks borrow
+//! the offset of a neighbour.
 
 use torc_txn::feed::Record;
 
@@ -24,7 +24,7 @@ pub(super) struct Timeline {
     /// is always loaded.
     first_revision: u64,
     last_wall_ms: u64,
-    /// How far the moment may lie after the last run.
+    /// How far the moment may lie after the last run and still count as within it.
     slack_ms: u64,
 }
 
@@ -38,7 +38,7 @@ pub(in crate::restore) struct WholeCut {
     offset: i128,
 }
 
-/// A record or a mark with a date of its own.
+/// A reading of both clocks, from a mark or from a record whose date differs from the previous one.
 #[derive(Clone, Copy)]
 struct Reading {
     /// The last revision that is no later than this reading.
@@ -93,7 +93,8 @@ impl Timeline {
 
     pub(super) fn on_record(&mut self, record: &Record) {
         let revision = record.position.revision;
-        // A repeated date is no reading: the tables' bucket repeats its last date while the clock is behind that.
+        // A repeated date is no reading: the bucket of DynamoDB's tables repeats its last date while the wall clock is
+        // behind that date.
         if revision > self.first_revision && record.wall_ms != self.last_wall_ms {
             self.last_wall_ms = record.wall_ms;
             self.add(Reading {
@@ -175,11 +176,12 @@ impl Timeline {
         has_begun && (run.late.is_some() || self.until_ms <= date(self.end_ms(at), run.offset()))
     }
 
-    /// A run may have begun right after the last reading of the one before it.
+    /// The earliest group time at which this run may have begun: that of the previous run's last reading.
     fn start_ms(&self, at: usize) -> u64 {
         self.before(at).time_ms
     }
 
+    /// The latest group time at which this run may have ended: that of the next run's first reading, if there is one.
     fn end_ms(&self, at: usize) -> u64 {
         let own_ms = self.runs[at].last.time_ms.saturating_add(self.slack_ms);
         self.runs.get(at + 1).map_or(own_ms, |next| next.first.time_ms)
@@ -203,7 +205,8 @@ impl Timeline {
     /// dates.
     fn right_offsets(&self, now_ms: u64) -> Vec<i128> {
         let (skew, present_ms) = (i128::from(SKEW_MS_MAX), now_ms.saturating_add(SKEW_MS_MAX));
-        // If the moment itself is in the future, the present clock is behind, and proves no other one wrong.
+        // If the moment itself is in the future, this node's clock is behind, so it can't show that a run's clock was
+        // ahead.
         let highest = match self.runs.iter().rfind(|run| run.last.date_ms <= present_ms) {
             Some(latest) if self.until_ms <= present_ms => latest.offset() + skew,
             Some(_) | None => i128::MAX,

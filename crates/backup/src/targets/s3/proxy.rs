@@ -14,15 +14,16 @@ pub(super) struct Proxies {
     /// An invalid variable is reported only when a request needs that proxy.
     for_https: Option<Result<Proxy, String>>,
     for_http: Option<Result<Proxy, String>>,
+    /// The value of `no_proxy`, in lower case.
     exceptions: String,
     endpoint: Option<Uri>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct Proxy {
-    /// Without user and password.
+    /// The proxy's URL, without user and password.
     pub uri: Uri,
-    /// It is marked as sensitive, so `Debug` hides it.
+    /// The value of the `Proxy-Authorization` header. It is marked as sensitive, so `Debug` hides it.
     pub authorization: Option<HeaderValue>,
 }
 

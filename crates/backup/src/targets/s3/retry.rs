@@ -45,8 +45,8 @@ impl Retrying {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         let mut silence = FIRST_SILENCE.min(self.outage_max / 3);
         loop {
-            // Decide this before the attempt: one that began during the outage may hang beyond its end, and is then
-            // repeated.
+            // Decide before the attempt whether it is the last: an attempt that began during an outage may hang until
+            // the outage is over, and must then be repeated.
             let is_last = began.elapsed() >= self.outage_max;
             let attempt = timeout(self.outage_max, self.connector.send(request.clone(), silence)).await;
             let late = |_| Err(Fault::Transient(format!("no answer in {:.0?}", self.outage_max)));
