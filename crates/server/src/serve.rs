@@ -52,7 +52,8 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let mut warnings = Vec::from_iter(owners::create_files_as_owner(&config.dir, Some(&config)));
     let barred = owners::barred_file(&config);
     warnings.extend(barred.as_ref().map(ToString::to_string));
-    // Whatever error such a file causes deep in the store, its owner is what the operator needs to know.
+    // A barred file is one that this account may not use. Whatever error it causes deep in the store, the operator
+    // needs to know who owns it.
     start(config, args, warnings).map_err(|error| match barred {
         Some(barred) if !rustix::process::geteuid().is_root() => anyhow::anyhow!("{error:#}\n{barred}"),
         Some(_) | None => error,

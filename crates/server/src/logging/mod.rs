@@ -30,10 +30,11 @@ const LAST_WORDS_TIME_MAX: Duration = Duration::from_secs(2);
 pub const AUDIT: &str = "audit";
 
 static QUEUE: LazyLock<Queue> = LazyLock::new(Queue::default);
-/// Where the next line goes, if that has changed.
+/// The log file that was just reopened, until the writer thread switches to it.
 static REOPENED: Mutex<Option<File>> = Mutex::new(None);
 
-/// The file that the log goes to, if it does: other programs may move it away, and have it opened anew.
+/// The path of the log file; `None` for stderr. For log rotation, another program may move the file and signal the node
+/// to reopen it.
 pub struct Log(Option<PathBuf>);
 
 impl Log {
@@ -66,7 +67,8 @@ fn open(path: &Path) -> anyhow::Result<File> {
 /// # Errors
 /// The filter can't be read or the file can't be opened.
 pub fn start(target: LogTarget, level: &str, dir: &Path) -> anyhow::Result<Log> {
-    // The store says itself what the errors of `lsm-tree` mean, unless somebody asks.
+    // The store explains the errors of `lsm-tree` itself, so that crate's lines are off unless `level` is a detailed
+    // filter.
     let filter = if level.contains(',') || level.contains('=') {
         level.to_owned()
     } else {

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Most bytes that wait: some thousand lines. As many may be in the writer's hands.
+/// The most bytes that may be queued: some thousand lines. The writer thread may hold as many again.
 const BYTES_MAX: usize = 1 << 20;
 
 /// The queue, shared by all who log and the one who writes.
@@ -23,7 +23,7 @@ struct State {
 }
 
 impl Queue {
-    /// Writes lines as they come, for ever. After a loss `on_dropped` is told of how many.
+    /// Writes lines as they come, for ever. After lines were dropped, calls `on_dropped` with their number.
     pub fn drain(&self, mut write: impl FnMut(&[u8]), on_dropped: impl Fn(u64)) {
         let mut told = 0;
         loop {

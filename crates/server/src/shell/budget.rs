@@ -12,7 +12,8 @@ use torc_host::config::{Config, LimitsConfig};
 const POOL_BYTES_MIN: usize = 96 << 20;
 /// Clients always get this much: enough for the largest value or batch.
 const CLIENTS_BYTES_MIN: usize = 20 << 20;
-/// The memory of a connection whose own allowance and HTTP buffers are full.
+/// The most memory that a connection takes outside the clients' shared budget: its small private allowance, and its
+/// HTTP buffers.
 const CONNECTION_BYTES_MAX: usize = 48 << 10;
 /// What TLS adds to that: one record as it has arrived, and one decrypted.
 const TLS_BYTES_MAX: usize = 36 << 10;
@@ -43,7 +44,7 @@ impl Budget {
         BACKLOG_BYTES_MAX.min(self.pool / 8)
     }
 
-    /// The bounds on hints for unreachable replicas.
+    /// The bounds on hints: writes that this node keeps for unreachable replicas.
     pub fn hints(&self) -> HintLimits {
         HintLimits {
             bytes_max: HINTS_BYTES_MAX.min(self.pool / 6) as u64,

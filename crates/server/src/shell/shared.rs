@@ -69,8 +69,8 @@ pub struct SharedState {
     pub disk_bytes: AtomicU64,
     /// Bytes of messages that shards have published, and the node's thread has yet to take.
     pub published_bytes: AtomicUsize,
-    /// The peers' wall clock at `Time(0)`, if times to live are counted by it because this node's clock is off.
-    /// Otherwise 0.
+    /// 0 while this node's wall clock agrees with its peers'. Otherwise what their clocks showed, in Unix milliseconds,
+    /// when this node's monotonic clock began (`Time(0)`): times to live are then counted by their time.
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
     discovery: watch::Sender<Arc<Discovery>>,
@@ -133,8 +133,8 @@ impl SharedState {
         &self.clients.resp.requests
     }
 
-    /// The moment from which clients' times to live are counted: the node's clock, or its peers' if they are far from
-    /// it.
+    /// The current wall-clock time, from which clients' times to live are counted: by this node's clock, or by its
+    /// peers' if the two are far apart.
     pub fn agreed_wall(&self, now: Now) -> Wall {
         match self.peers_wall_at_start.load(Ordering::Relaxed) {
             0 => now.wall,
@@ -151,7 +151,8 @@ impl SharedState {
         }
     }
 
-    /// The ring that the node acts on. This takes a lock, so clients' commands ask their shard instead.
+    /// The ring that the node acts on. This takes a lock, so clients' commands use the copy that their thread keeps
+    /// (`Shard::ring`).
     pub fn ring(&self) -> Arc<Ring> {
         Arc::clone(&self.ring.borrow())
     }

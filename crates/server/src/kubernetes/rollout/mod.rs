@@ -86,7 +86,7 @@ pub fn run(args: &RolloutArgs) -> anyhow::Result<ExitCode> {
 struct Rollout<'a> {
     api: &'a Api,
     args: &'a RolloutArgs,
-    /// Each pod at the last look, and since when it has been so. The clocks of other machines play no part.
+    /// Each pod as last polled, and since when it has been unchanged, by this process's clock only.
     seen: BTreeMap<String, (Pod, Instant)>,
 }
 
@@ -199,7 +199,8 @@ impl Rollout<'_> {
     }
 }
 
-/// Reads the end of `torc cluster may-stop --json`: why the node stops now, or why it does not.
+/// Interprets the exit of `torc cluster may-stop --json`. `Ok`: stop the node, with a remark for the log. `Err`: why it
+/// must keep running.
 fn judge(exit: &Exit) -> Result<String, String> {
     let Exit::Failure(text) = exit else {
         return Ok("which may stop".into());

@@ -20,7 +20,8 @@ pub struct Pod {
     pub name: String,
     pub uid: String,
     pub state: State,
-    /// When the readiness last changed, by the kubelet's clock. It reveals a change that lay between two looks.
+    /// When the readiness last changed, by the kubelet's clock. It reveals a change that came and went between two
+    /// polls.
     pub transition: String,
     /// The pod is of an earlier revision of the StatefulSet.
     pub is_outdated: bool,
@@ -58,7 +59,7 @@ impl Pod {
         }
     }
 
-    /// Why no ready pod may stop because of this one.
+    /// What about this pod forbids stopping any ready pod; `None` if it is ready and steady.
     fn obstacle(&self) -> Option<String> {
         let what = match self.state {
             State::Missing => "does not exist",
@@ -80,9 +81,10 @@ fn row<'a>(list: &'a Value, field: &str, value: &str) -> &'a Value {
 
 #[derive(PartialEq, Eq, Debug)]
 pub enum Step<'a> {
-    /// Delete this pod without asking it. It makes no quorum as it is, and the new revision may be what mends it.
+    /// Delete this pod without running `torc cluster may-stop`. Being down or unready, it adds to no quorum, and the
+    /// new revision may be what mends it.
     Delete(&'a Pod),
-    /// Evict the first of these pods whose node may stop.
+    /// Evict the first of these pods for which `torc cluster may-stop` says that the quorums can spare its node.
     Ask(Vec<&'a Pod>),
     /// Wait, for this reason.
     Wait(String),
@@ -93,7 +95,8 @@ pub fn next(pods: &[Pod]) -> Step<'_> {
     let outdated = || pods.iter().rev().filter(|pod| pod.is_outdated);
     let down = outdated().find(|pod| pod.state == State::Down);
     let unready = outdated().find(|pod| pod.state == State::Unready && can_spare(pod, pods));
-    // A pod that is down for a moment would recover by itself, but not as a revision that does not run.
+    // Delete nothing while the new revision fails to run and the old one runs: an old pod that is down for a moment
+    // would recover by itself, but its replacement would not.
     let is_revision_broken = pods.iter().any(|pod| !pod.is_outdated && pod.state == State::Down)
         && outdated().any(|pod| matches!(pod.state, State::Ready | State::Unready));
     if let Some(pod) = down.or(unready).filter(|_| !is_revision_broken) {
@@ -110,8 +113,8 @@ pub fn next(pods: &[Pod]) -> Step<'_> {
     }
 }
 
-/// A node that runs may be unready only because the others are away. So such nodes stop one at a time, and the last
-/// one that runs stays.
+/// True if this running but unready pod may be deleted. A node that runs may be unready only because the others are
+/// away. So such nodes stop one at a time, and the last one that runs stays.
 fn can_spare(unready: &Pod, pods: &[Pod]) -> bool {
     let is_calm = pods.iter().all(|pod| pod.is_steady && pod.state != State::Terminating);
     let mut others = pods.iter().filter(|pod| pod.name != unready.name);

@@ -15,7 +15,8 @@ const REPEAT_AFTER: Duration = Duration::from_secs(5 * 60);
 /// The result of one round.
 #[derive(PartialEq, Eq, Debug)]
 pub enum RolloutState {
-    /// The StatefulSet has another checksum than this process was given.
+    /// The StatefulSet's checksum annotation differs from `--checksum`: it is of another Helm revision than this
+    /// process, which leaves it alone.
     Idle,
     /// With the reason.
     Waiting(String),
@@ -46,7 +47,7 @@ impl Reporter {
         }));
     }
 
-    /// Tells what is new, or overdue.
+    /// Logs the state and posts an event, if the state has changed or a wait has lasted `REPEAT_AFTER`.
     pub async fn tell(&mut self, api: &Api, progress: RolloutState) {
         let kind = match &self.told {
             Some((told, at)) if *told == progress => match progress {

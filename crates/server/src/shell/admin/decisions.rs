@@ -1,5 +1,5 @@
-//! Drives the core's orders, which have the cluster group (the Raft group that holds the cluster's state) decide on
-//! members, buckets and users, and words their failures.
+//! Drives the core's *orders*, and turns their failures into HTTP errors. An order is a state machine without IO that
+//! has the cluster group (the Raft group that holds the cluster's state) decide a change of members, buckets or users.
 
 use std::time::Duration;
 
@@ -60,8 +60,8 @@ fn advance<O: Order>(shell: &Shell, order: &mut O) -> Step<O::Event> {
     })
 }
 
-/// Runs a change until it has its answer, or until its command is to be built, which gives `None`. So the first call
-/// only waits until the change may be proposed.
+/// Runs a change until it has its answer. Returns `None` when the caller is to build the change's command and pass it
+/// to `on_built`, so the first call only waits until the change may be proposed.
 pub(super) async fn drive_change(shell: &Shell, order: &mut ChangeOrder) -> Result<Option<Answer>, Problem> {
     match drive(shell, order).await {
         ChangeEvent::Build => Ok(None),

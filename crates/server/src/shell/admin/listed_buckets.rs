@@ -25,6 +25,7 @@ const PROPOSE_EVERY: Duration = Duration::from_millis(250);
 #[derive(Serialize, Deserialize)]
 struct Stored {
     cluster: u64,
+    /// This node has seen the name of every bucket up to this id.
     complete_to: u32,
     names: BTreeSet<String>,
 }

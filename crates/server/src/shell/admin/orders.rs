@@ -80,6 +80,7 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         .await
         .map(done),
         Order::Plan(change_request) => {
+            // Wait while a node that the request removes or replaces is silent, but not yet known to be dead.
             drive(shell, &mut DoubtWait::new(change_request.clone())).await;
             let (_, plan) = compute_off_thread(shell, move |cluster, liveness| {
                 preview(&change_request, cluster, liveness, rate)

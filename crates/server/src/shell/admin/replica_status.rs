@@ -6,8 +6,8 @@ use torc_core::orders::STATUS_POLL_MS;
 
 use crate::shell::state::Shell;
 
-/// Brings this node's view of the Raft groups up to date. A node that is no voter of a group learns its state only by
-/// asking.
+/// Brings this node's view of the Raft groups up to date. Unless the node is a caught-up voter of every group, it must
+/// ask the replicas, and wait a moment for their answers.
 pub async fn refresh_groups(shell: &Shell) {
     let groups = shell.engine.borrow().node().groups();
     if groups.iter().any(|group| group.is_founded && !group.is_healthy_here()) {

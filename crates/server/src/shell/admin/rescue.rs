@@ -1,5 +1,6 @@
 //! Drives a rescue, which founds anew the Raft groups that have lost their majority for good, and words its plan and
-//! its result for the operator.
+//! its result for the operator. It covers the groups of consistent buckets and the *cluster group*, which holds the
+//! cluster's state.
 
 use torc_core::base::id::NodeId;
 use torc_core::consistent::NoRescue;
@@ -12,7 +13,8 @@ use crate::shell::admin::decisions::{drive, problem_of, undecided};
 use crate::shell::engine::notices::name;
 use crate::shell::state::Shell;
 
-/// The members that a rescue of the cluster group removes, if it needs one, and what the operator is shown.
+/// Plans a rescue without changing anything. Returns the lost members to remove (`None` if the cluster group itself is
+/// not to be rescued), and the plan that the operator is shown.
 pub(super) async fn plan(shell: &Shell) -> Result<(Option<Vec<NodeId>>, RescueView), Problem> {
     let RescuePlan { lost, stopped } = drive(shell, &mut RescuePlanning::default()).await;
     let ring = shell.shared.ring();

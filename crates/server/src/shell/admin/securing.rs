@@ -23,7 +23,8 @@ use crate::shell::state::Shell;
 /// cluster state.
 const TRY_EVERY: Duration = Duration::from_millis(20);
 
-/// Whether the link to a member uses TLS, and that member insists on it. For this node itself, its settings answer.
+/// Whether the link to a member uses TLS, and that member insists on it. For this node itself, the values come from its
+/// configuration.
 fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
     let config = &shell.shared.config;
     if node == shell.shared.id {
@@ -74,7 +75,8 @@ pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<Http
     Ok(HttpReply::document(&plan))
 }
 
-/// True for a node that is alone and has got its token or password, until its cluster is secured.
+/// True if this node is to secure its cluster without an operator's order: it is the only member, has a token or
+/// password and takes only TLS, and the cluster is not secured yet.
 pub fn is_due_alone(shell: &Shell) -> bool {
     is_due_to_secure_alone(&shell.shared.ring(), shell.shared.config.is_tls_only())
 }
@@ -84,7 +86,8 @@ pub(super) async fn secure_alone(shell: Rc<Shell>) {
     let mut rings = shell.shared.rings();
     while shell.shared.config.is_tls_only() && !shell.shared.ring().cluster().is_secured() {
         if !is_due_alone(&shell) || shell.shared.is_draining() {
-            // Wait for the next ring: the other members may leave. The sender lives as long as the node.
+            // Wait for the next change of the cluster's state (the ring): the other members may leave. The sender lives
+            // as long as the node.
             drop(rings.changed().await);
         } else if let Err(problem) = secure(&shell, SecureRequest::default()).await {
             tracing::debug!(why = problem.message, "the node is not secured yet");
@@ -106,7 +109,8 @@ pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
         peer_certificate_expires: trust.expiry().map(date),
         client_certificate_expires: certificate.as_ref().and_then(|shown| shown.expires).map(date),
         own_certificate: certificate.as_ref().is_some_and(ClientCertificate::is_own),
-        // This list shows where keys can be overheard, so only a client with a key gets it.
+        // These are the clients that lack a key or TLS. The list shows where keys can be overheard, so only a client
+        // with a key gets it.
         lacking: match rights {
             Rights::Granted(_) => security.insecure_clients.list(),
             Rights::Unauthenticated | Rights::Open | Rights::Anonymous => Vec::new(),

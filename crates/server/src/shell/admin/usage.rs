@@ -20,6 +20,7 @@ struct Reading {
     at: Instant,
     /// How long the node's thread has had work. Unlike CPU time, this counts the wait for a processor too.
     busy: Duration,
+    /// Bytes received of partitions that move to this node.
     copied_bytes: u64,
 }
 

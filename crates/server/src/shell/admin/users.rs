@@ -17,7 +17,8 @@ use crate::shell::admin::securing;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
 
-/// Makes this node's changes of users go one at a time, so that they don't refuse one another.
+/// Makes this node's changes of users go one at a time, since a change is refused if another was decided after it was
+/// built.
 static CHANGER: Semaphore = Semaphore::const_new(1);
 
 pub async fn answer(shell: &Shell, request: SecurityRequest, rights: &Rights) -> Result<HttpReply, Problem> {
@@ -70,7 +71,8 @@ fn access(shell: &Shell) -> Result<Arc<Access>, access::Refusal> {
     access.cloned().ok_or(access::Refusal::NotSecured)
 }
 
-/// Makes a change that adds a key: the given password, or else a random one, which only this reply ever shows.
+/// Makes a change that adds a key, the secret by which a user authenticates: the given password, or else a random one,
+/// which only this reply ever shows.
 async fn with_new_key(
     shell: &Shell,
     name: &str,
@@ -116,7 +118,8 @@ async fn change_user(shell: &Shell, name: &str, change: Change) -> Result<UserCh
     })
 }
 
-/// Has the cluster group make a change, and gives the members that have not confirmed it.
+/// Has the cluster group (the Raft group that holds the cluster's state) decide a change. Returns the names of the
+/// members that are not known to have applied it yet.
 pub async fn make(shell: &Shell, change: Change) -> Result<Vec<String>, Problem> {
     let command = || shell.engine.borrow().node().group().cluster().changing(change.clone());
     access(shell)?;

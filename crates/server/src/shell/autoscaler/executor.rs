@@ -25,7 +25,7 @@ pub const TIME_MAX: Duration = Duration::from_secs(60);
 /// The most of an executor's error output that is reported.
 const COMPLAINT_BYTES_MAX: usize = 2_000;
 
-/// Carries out an order that was given at this epoch of the ring.
+/// Carries out an order. `epoch` is the version of the cluster's state at which it was given.
 ///
 /// # Errors
 /// What went wrong. The order may have been carried out all the same.

@@ -1,6 +1,6 @@
 //! The upkeep of a StatefulSet that the autoscaler owns. Every founding node and member gets a pod, a cluster above
 //! `scaling.max` drains down to it, and the volume of a node that has handed all its data over is deleted. A node that
-//! was removed without that keeps its volume, which may hold the last copy of a record.
+//! was removed without handing over keeps its volume, which may hold the last copy of a record.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,8 @@ use super::kubernetes::StatefulSet;
 use crate::shell::state::Shell;
 
 const CALL_EVERY: Duration = Duration::from_secs(5);
-/// The planner removes a node one second after it has handed over, and that second must not be missed.
+/// How often leaving nodes are checked. A node is removed one second after it has handed over its data. If no check
+/// falls in that second, its volume is not known to be empty, and stays.
 const WATCH_EVERY: Duration = Duration::from_millis(100);
 
 /// The name of the StatefulSet, if Torc is to change it.
@@ -133,7 +134,7 @@ impl Leavers {
     }
 }
 
-/// Since when the leader has seen a quiet cluster with more nodes than `scaling.max`.
+/// Since when the leader has seen more nodes than `scaling.max`, while no node was missing and no change was under way.
 #[derive(Debug, Default)]
 pub(super) struct Excess(Option<Instant>);
 

@@ -62,7 +62,8 @@ pub async fn drive(shell: Rc<Shell>) {
 async fn follow(shell: &Shell, begun: &Job) {
     let settings = requests::fingerprint(shell).await.unwrap_or_else(|problem| {
         tracing::warn!(why = problem.message, "this node takes no part in the job");
-        // Any fingerprint but the job's own keeps this node from claiming its tasks.
+        // A node claims tasks only if the fingerprint (hash) of its target and key equals the job's, so use one that
+        // differs.
         !begun.settings
     });
     let (mut rings, mut seen, mut seen_at) = (shell.shared.rings(), Vec::new(), Instant::now());

@@ -160,8 +160,8 @@ impl Task<'_> {
         created.await.map_err(refused)
     }
 
-    /// Gives the tables' bucket the copies and groups that the plan asks for. It retries, because the cluster group
-    /// refuses to change a bucket's replication while that bucket moves.
+    /// Gives the bucket of DynamoDB's tables the number of replicas and of Raft groups that the plan asks for. It
+    /// retries, because the cluster group refuses to change a bucket's replication while that bucket moves.
     async fn adjust_tables_bucket(&self, plan: &restore::Plan) -> Result<()> {
         let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.time_max());
         let make = move |cluster: &Cluster| plan.to_adjust_pool(cluster);

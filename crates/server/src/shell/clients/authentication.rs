@@ -28,8 +28,8 @@ pub struct Caller {
     pub is_tls: Cell<bool>,
     /// The task that closes the connection unless it shows a key.
     authentication_timer: RefCell<Option<AbortHandle>>,
-    /// The credential with which the connection was last served, and its entry among the insecure clients, if it is
-    /// one.
+    /// The credential with which the connection was last served, and its entry in the list of insecure clients if it
+    /// lacks a key or TLS.
     served: RefCell<Option<(Credential, Option<Connected>)>>,
 }
 
@@ -44,7 +44,7 @@ impl Caller {
     }
 
     /// The connection's identity. A Redis client changes it by `AUTH`. An HTTP client sends its key with each request,
-    /// so this is who it is without one.
+    /// so for HTTP this is the identity of a request that has no key.
     pub fn identity(&self) -> Rc<Identity> {
         Rc::clone(&self.identity.borrow())
     }

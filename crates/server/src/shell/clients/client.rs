@@ -77,7 +77,7 @@ pub struct Client {
     address: SocketAddr,
     outcomes: RefCell<Vec<(Ticket, Outcome)>>,
     waker: RefCell<Option<Waker>>,
-    /// The task has ended its turn and waits, so news must wake it.
+    /// The connection's task is suspended, so an outcome or an order to end must wake it.
     sleeps: Cell<bool>,
     state: Cell<State>,
     /// Timeout rounds since the connection entered its state or last made progress.
@@ -85,7 +85,8 @@ pub struct Client {
     /// Reply bytes read since then.
     read_bytes: Cell<usize>,
     ending: Cell<Ending>,
-    /// The number under which its blocking command waits: in the engine, or in its shard's channel.
+    /// The number by which the connection's blocking command, such as `BLPOP`, can be cancelled. The engine (which runs
+    /// the core) assigns it or, on another thread, the shard's channel to the engine.
     pub blocked: Cell<Option<u32>>,
     /// The response is a watch's stream of events, so the connection is not idle between them.
     pub is_watching: Cell<bool>,
@@ -247,8 +248,8 @@ impl Client {
         self.wake();
     }
 
-    /// As [`Self::end`], but a busy Redis client may send one more command or pipeline. That could be on its way, and
-    /// some libraries resend nothing; they do look for the end of the connection before they send.
+    /// As [`Self::end`], but a busy Redis client may send one more command or pipeline. That command may be on its way
+    /// already, and some libraries never resend one. They do check for a closed connection before they send the next.
     pub fn send_away(&self) {
         // One idle round still counts as busy: it may have ended just after the last reply.
         let is_busy = self.state() == State::Waiting || (self.state() == State::Idle && self.rounds.get() <= 1);

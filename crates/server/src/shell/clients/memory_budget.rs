@@ -29,6 +29,7 @@ pub struct MemoryBudget {
     taken: AtomicUsize,
     /// The part of `taken` that holds bodies whose signature is not verified yet.
     unverified: AtomicUsize,
+    /// How many requests were refused for lack of memory.
     refused: AtomicU64,
 }
 
@@ -122,8 +123,8 @@ impl Drop for Unverified<'_> {
 pub struct MemoryShare {
     pub(super) clients: Arc<Clients>,
     taken: Cell<usize>,
-    /// The value of `taken` when an outcome last arrived, which the connection may keep even if the budget is spent: a
-    /// read reserved memory for that outcome, and may not have released it yet.
+    /// The value of `taken` when a command's result last arrived. The connection may keep this much even if the budget
+    /// is spent, because the read reserved memory for that result, and may not have released the reservation yet.
     granted: Cell<usize>,
 }
 

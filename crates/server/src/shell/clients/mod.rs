@@ -158,7 +158,8 @@ impl Clients {
             .unwrap_or(0)
     }
 
-    /// A publisher waits until the subscribers that are behind have had their turn.
+    /// Makes a publisher wait until the lagging subscribers of all shards have had a turn to write their messages, so
+    /// that it does not outrun them.
     pub async fn let_subscribers_pass(&self) {
         // Yield, so that the subscribers that the publisher has just woken get in line first.
         tokio::task::yield_now().await;

@@ -1,4 +1,6 @@
-//! An HTTP client's socket: wraps hyper's reads and writes to track the connection's state.
+//! An HTTP client's socket: wraps hyper's reads and writes to track the connection's `State`, which decides its
+//! timeout. The states name what the client does: it is `Sending` a request, `Waiting` for the answer, `Reading` it, or
+//! `Listening` to a stream of events.
 
 use std::cell::Cell;
 use std::io::{IoSlice, Result};

@@ -1,8 +1,8 @@
 //! Fair scheduling of pipelines: clients that send many operations at once take turns. Otherwise a client with one
 //! request would wait for all their pipelines.
 //!
-//! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last read. Reads that are
-//! answered at once don't count, and commands that a consistent bucket runs together count as one.
+//! This evens out bulk loads, and bounds no hostile client: a connection is judged by its last socket read. Gets that
+//! are answered at once don't count, and commands that a consistent bucket runs together count as one.
 //!
 //! Subscribers take turns too, because one message wakes all of them at once. Those that are behind have their own
 //! queue, so they delay no others. Their publishers wait in that queue too, or they would outrun them.
@@ -22,8 +22,8 @@ const OPERATIONS_MAX: usize = 128;
 const OPERATION_BYTES: usize = 16 << 10;
 /// Writing this many bytes of messages costs little more than any reply.
 const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
-/// A publisher waits once it has queued this many bytes for subscribers that are behind. In its turn, each of them
-/// takes many times that.
+/// A publisher waits once it has queued this many bytes for subscribers that are behind. Each such subscriber takes
+/// many times this much in one turn, so it can catch up.
 pub const LEAD_BYTES_MAX: usize = 256 << 10;
 
 /// How many operations a subscriber's waiting messages count as. With 0 it needs no turn.

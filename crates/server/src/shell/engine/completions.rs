@@ -1,4 +1,5 @@
-//! The completion queue: carries the store's replies from its threads to the node's thread.
+//! The completion queue: carries the store's replies from its threads to the node's thread, where the engine feeds them
+//! to the core. A `Token` identifies the store operation that a reply answers.
 
 use std::cell::RefCell;
 use std::sync::{Mutex, PoisonError};

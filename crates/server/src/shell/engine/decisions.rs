@@ -17,8 +17,8 @@ use crate::shell::engine::notices::name;
 #[derive(Debug, Default)]
 pub struct Decisions {
     awaited: Vec<(Command, oneshot::Sender<Verdict>)>,
-    /// Buckets created since the last call of `take_created`, which follows each change of the ring. They may have been
-    /// dropped again by then.
+    /// Buckets created since the last call of `take_created`. The task that records bucket names calls that after each
+    /// change of the cluster's state, and by then a bucket may have been dropped again.
     created: Vec<(BucketId, Arc<str>)>,
 }
 
@@ -47,7 +47,8 @@ impl Decisions {
     }
 }
 
-/// Logs a command that the group has accepted. `ring` is the ring before it.
+/// Logs a command that the group has accepted. `entry` is its index in the group's log. `ring` is the cluster's state
+/// before it, which still names what the command removes.
 pub fn log(entry: u64, command: &Command, ring: &Ring) {
     let name = |node: &NodeId| name(ring, *node);
     match command {

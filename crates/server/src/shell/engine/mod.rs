@@ -65,7 +65,7 @@ pub struct Engine {
     pub measures: RequestMeasures,
     /// The keys that clients of this node ask for most.
     pub hot_keys: HotKeys,
-    /// Proposals to the cluster group that requests wait for.
+    /// Proposals that requests wait for, made to the cluster group: the Raft group that decides on the ring.
     pub decisions: Decisions,
     /// Messages for this node's subscribers.
     pub pubsub: Rc<DeliveryQueue>,
@@ -162,7 +162,7 @@ impl Engine {
         self.node.set_memory_spent(bytes <= OWN_BYTES);
     }
 
-    /// What the node holds beside the store and the clients' shared memory.
+    /// The bytes of memory that the node holds outside the store and the clients' shared budget.
     fn held_bytes(&self) -> usize {
         let connections = self.shared.clients.open() * OWN_BYTES;
         let roster = self.shared.clients.channels.roster.bytes();
@@ -263,7 +263,8 @@ impl Engine {
         self.step(Input::Presence(changes));
     }
 
-    /// Makes all nodes send Sentinel and Cluster clients elsewhere, because this node is about to stop.
+    /// Makes all nodes direct Redis Sentinel and Redis Cluster clients to other nodes, because this node is about to
+    /// stop.
     pub fn withdraw(&mut self) {
         self.begin_turn();
         self.step(Input::Withdraw);
@@ -275,7 +276,7 @@ impl Engine {
         self.step(Input::CheckClients);
     }
 
-    /// Handles a peer's message. Its reads wait while earlier replies to it are still queued.
+    /// Handles a peer's message. A read is postponed while the send queue to that peer is long.
     pub fn message(&mut self, from: NodeId, envelope: Box<Envelope>) {
         match self.links.postpone(from, envelope, self.now.time) {
             Postponed::No(envelope) => self.step(Input::Message { from, envelope }),
@@ -349,7 +350,7 @@ impl Engine {
         self.step(Input::Snapshot(snapshot));
     }
 
-    /// Founds the cluster group anew without these members, on an operator's order.
+    /// Founds the cluster group anew without these members, on an operator's order after its majority is lost for good.
     pub fn rescue(&mut self, lost: Vec<NodeId>) {
         self.begin_turn();
         self.step(Input::Rescue(lost));
@@ -563,7 +564,8 @@ impl Engine {
     }
 }
 
-/// Counts the keys that a client names. Watching a key does not make it hot.
+/// Counts the keys that a client names, for the list of hot keys. Inspections don't count, so looking at a key does not
+/// make it hot.
 fn note_keys(command: &Command, hot_keys: &mut HotKeys, now: Time) {
     if matches!(command, Command::Inspect(_)) {
         return;

@@ -9,8 +9,8 @@ use torc_core::protocol::effect::Notice;
 
 use crate::shell::engine::decisions;
 
-/// Logs an event of the core. `before` is the ring that the shell knew until then: it still names what a decision
-/// removes.
+/// Logs an event of the core. `ring` is the cluster's current state. `before` is its state before the event, which
+/// still has the names of the members and buckets that a decision removes.
 pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
     let name_of = |bucket| ring.catalog().bucket(bucket).map(|bucket| &*bucket.name);
     match notice {
@@ -35,7 +35,8 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             "the leader lacks acknowledged writes that this node has, since a disk has gone back in time: they are \
              lost, and this node copies the leader's records"
         ),
-        // Every new node begins with a rebuild, so this is no warning. If data were lost, another line says so.
+        // Every new node begins with a rebuild (it copies its records from the other replicas), so this is no warning.
+        // If data were lost, another line says so.
         Notice::Rebuilding { bucket } => tracing::info!(
             bucket = name_of(*bucket),
             "this node asks the other replicas for their records"

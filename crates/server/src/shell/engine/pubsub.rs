@@ -17,16 +17,17 @@ use tokio::sync::Notify;
 
 use crate::shell::clients::{Clients, LEAD_BYTES_MAX};
 
-/// Steps of matching in one turn.
+/// The most steps (units of work in matching a channel against patterns) in one turn.
 const TURN_STEPS_MAX: usize = 1 << 20;
-/// Steps of matching that a message waits for: about a second.
+/// The most steps of matching, its own and those of earlier messages, that may delay a message: about a second. The
+/// patterns that it has not been matched against by then are skipped.
 const WAITED_STEPS_MAX: usize = 1 << 28;
 /// The steps that a message counts for itself, and for each subscriber who gets it.
 const DELIVERY_STEPS: usize = 64;
 /// The bytes that a queued message counts beyond its own.
 const OVERHEAD: usize = 64;
-/// The most bytes that may wait, which is enough for all that one job may publish. Further messages are dropped, as on
-/// a full link.
+/// The most bytes that may wait, which is enough for all that one script or transaction may publish. Further messages
+/// are dropped, as they are when the send queue to a peer is full.
 const WAITING_BYTES_MAX: usize = 64 << 20;
 
 pub struct DeliveryQueue {

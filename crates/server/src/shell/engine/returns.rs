@@ -15,7 +15,8 @@ use crate::shell::system::queues::{BatchQueue, TurnBatch};
 pub struct SlotOutcome {
     pub slot: u32,
     pub outcome: Outcome,
-    /// A long outcome counts as client memory on its way. Otherwise the core would go on reading for a busy shard.
+    /// Charges a long outcome to the clients' memory budget until the shard takes it. Otherwise the core would go on
+    /// reading values for a busy shard, and they would pile up uncounted.
     pub share: Option<MemoryShare>,
 }
 
@@ -25,7 +26,8 @@ pub struct Returns {
     clients: Arc<Clients>,
     /// The outcomes gathered since the last hand-over.
     turn: TurnBatch<SlotOutcome>,
-    /// The engine's number for each slot whose command blocks.
+    /// For each slot whose command blocks, as `BLPOP` does, the number by which the engine (which runs the core) can
+    /// cancel it.
     blocked: RefCell<BTreeMap<u32, u32>>,
 }
 

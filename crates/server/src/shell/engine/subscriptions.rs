@@ -29,7 +29,7 @@ pub async fn tell_peers(engine: &RefCell<Engine>, shared: &SharedState) {
 /// What the engine remembers of the core's reports about other nodes' clients and about the topology.
 #[derive(Debug, Default)]
 pub struct RemoteClients {
-    /// The last known primary.
+    /// The node that Sentinel clients were last given as the primary. A change is announced against it.
     named: Option<RedisNode>,
     /// Updates that were truncated for lack of memory.
     cut_updates: u64,

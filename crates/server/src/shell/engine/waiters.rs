@@ -65,7 +65,7 @@ impl Waiter {
     }
 }
 
-/// True if a command may wait for other clients.
+/// True if a command may block until another client writes, as `BLPOP` does.
 pub fn may_block(command: &Command) -> bool {
     matches!(command, Command::Call(call) if call.wait_ms > 0)
 }
@@ -94,7 +94,7 @@ pub struct Subject {
     pub client_id: Option<ClientRequestId>,
     /// How many commands the request has.
     pub commands: usize,
-    /// For a call to a consistent bucket, whose commands it carries: Redis's or DynamoDB's.
+    /// For a call to a consistent bucket, the protocol of the commands that it carries: Redis or DynamoDB.
     pub language: Option<LanguageId>,
 }
 

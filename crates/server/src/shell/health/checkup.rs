@@ -1,5 +1,5 @@
-//! `GET /v1/checkup`: the node checks its own machine for `torc doctor`. Only it has the service's account, variables
-//! and sandbox.
+//! `GET /v1/checkup`: the node checks its own machine for `torc doctor`. The command can't do that itself, since only
+//! the node runs with the service's account, environment variables and sandbox.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use super::on_thread;
 use crate::shell::state::Shell;
 use crate::shell::state::health::{CheckupResult, RunningCheckup};
 
-/// How long a request waits for the checks. It is less than a relayed request may take.
+/// How long a request waits for the checks. It is less than the timeout of a request that another node relays here.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// A result that nobody has fetched for this long is stale, and the checks run again.
 const FRESH_FOR: Duration = Duration::from_secs(5);
@@ -97,7 +97,7 @@ fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
     let all = serde_json::to_value(config).unwrap_or_default();
     let value = |name: &str| name.split('.').fold(&all, |table, field| &table[field]).to_string();
     let mut settings = BTreeMap::from_iter(SHARED.map(|name| (name.to_owned(), value(name))));
-    // The cluster's drawn secret salts the fingerprints, so they can't be used to guess a password.
+    // The cluster's random secret salts the fingerprints, so they can't be used to guess a password.
     let ring = shell.shared.ring();
     let salt = ring.cluster().access().and_then(|access| access.secret());
     let fingerprint = |secret: &[u8]| {

@@ -1,5 +1,5 @@
-//! The task that reads the node's counters every second. From how they rise follow some findings (problems shown to
-//! operators): failing requests, shed load, damage, dropped log lines.
+//! The task that reads the node's counters every second. Some findings (problems shown to operators) are derived from
+//! how they rise: failing requests, shed load, damage, dropped log lines.
 
 use std::rc::Rc;
 use std::time::Duration;

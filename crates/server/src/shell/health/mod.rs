@@ -59,7 +59,7 @@ pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }
 
-/// The node's current findings. They name a key only if `rights` may read it.
+/// The node's current findings. They name a record's key only if `rights` allow reading its bucket.
 pub fn report(shell: &Shell, rights: &Rights) -> Report {
     let mut report = Report::default();
     cluster::check(shell, &mut report);

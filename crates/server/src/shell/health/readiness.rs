@@ -25,8 +25,8 @@ pub fn readiness(shell: &Shell) -> Result<(), String> {
         None => why,
     };
     shell.engine.borrow().node().readiness().map_err(with_reason)?;
-    // Refresh the topology now, not at the core's next check: a Sentinel client that has waited for readiness must find
-    // a primary at the Redis port.
+    // Refresh the topology that Redis clients are told now, not at the core's next check: a Sentinel client that has
+    // waited for readiness must find a primary at the Redis port.
     if shell.shared.discovery().waits_for().is_some() {
         shell.engine.borrow_mut().refresh_topology();
     }

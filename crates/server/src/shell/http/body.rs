@@ -25,10 +25,13 @@ pub(super) struct Unread {
     pub is_begun: bool,
 }
 
+/// Why a body was not read to its end.
 pub(super) enum Why {
     TooLarge,
     NoMemory,
+    /// The client took too long to send the body.
     Late,
+    /// Reading failed, with this error.
     Lost(String),
 }
 
@@ -51,7 +54,8 @@ async fn discard(mut body: Incoming) {
     while let Some(Ok(_)) = body.frame().await {}
 }
 
-/// Reads the whole body, unless it is longer than `limit`, takes too long or exceeds the memory budget.
+/// Reads the whole body, unless it is longer than `limit`, takes too long or exceeds the memory budget. `unverified` is
+/// given if the request's signature can only be checked afterwards: such bodies share a smaller budget.
 pub(super) async fn read(
     client: &Client,
     mut body: Incoming,

@@ -60,7 +60,7 @@ pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpRe
 /// Describes a table or a global index. The route has checked that the caller may see it.
 pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> HttpReply {
     let ring = shard.ring();
-    // Send no job unless the tables' bucket exists: the first job would create it.
+    // Don't ask the tables' bucket unless it exists: the first request to it would create it.
     let pool = ring.catalog().iter().find(|bucket| bucket.id == TABLES_BUCKET_ID);
     let pool = pool.map(|pool| BucketView::of(pool, &ring));
     drop(ring);

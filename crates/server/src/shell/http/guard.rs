@@ -12,12 +12,12 @@ use crate::shell::clients::Client;
 use crate::shell::security::audit::Refusal;
 use crate::shell::shared::SharedState;
 
-/// A request that may go on.
+/// A request that has passed the checks.
 pub struct Passed {
     pub who: Identity,
     pub is_audited: bool,
-    /// The request is one of the few that need no key. Its connection is closed after it, before the timer for
-    /// authentication cuts it.
+    /// The request is one of the few that need no key. Its connection is closed after the reply, since an
+    /// unauthenticated connection would soon be cut off by a timer anyway.
     pub is_last: bool,
 }
 

@@ -25,7 +25,9 @@ pub type Events = LocalBoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 
 /// Produces the events of one watch.
 struct WatchStream {
+    /// Makes this watcher's requests to the bucket.
     calls: Calls,
+    /// The watcher's filter, revision and unsent events, which the hub shares.
     member: Rc<Member>,
     /// The watcher's own reader of the feed, while it is behind the hub.
     reader: Option<Watcher>,
@@ -70,7 +72,7 @@ pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Resul
     Ok(until_ended.boxed_local())
 }
 
-/// The revision after which the watcher gets all changes.
+/// Finds the watch's starting point: the watcher is sent every change after the returned revision.
 async fn beginning(calls: &Calls, opening: Opening, start: Start) -> Result<u64, Problem> {
     let last = opening.revision;
     match start {

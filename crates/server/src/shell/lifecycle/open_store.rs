@@ -14,7 +14,8 @@ use crate::shell::engine::completions::Completions;
 use crate::shell::lifecycle::salvage;
 use crate::shell::peers;
 
-/// Closes a secured node's store to other accounts: its log of the cluster group holds the key of the clients' CA.
+/// Closes a secured node's store to other accounts: its Raft log of the cluster's state holds the private key of the
+/// certificate authority for clients.
 pub fn hide_store(config: &Config) {
     let store = config.dir.join("store");
     if config.is_secured()

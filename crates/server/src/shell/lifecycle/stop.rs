@@ -14,16 +14,17 @@ use crate::shell::shared::Stage;
 use crate::shell::state::Shell;
 
 const DRAIN_POLL: Duration = Duration::from_millis(5);
-/// How long commands may still arrive after the peers have acknowledged that this node is stopping: the more urgent
-/// acknowledgement overtakes those sent earlier.
+/// How long commands may still arrive after the peers have acknowledged that this node is stopping: an acknowledgement
+/// has a higher priority on the connection, so it overtakes commands that were sent before it.
 const LEAVE_TIME: Duration = Duration::from_millis(100);
 
 /// How long Sentinel clients get to move to the next primary. Some of them don't resend a command whose connection was
 /// closed.
 const MOVE_TIME: Duration = Duration::from_millis(500);
 
-/// Makes all nodes name another primary to Sentinel and Cluster clients. If such clients follow this node, it keeps
-/// serving until they have moved. It hands over its Raft groups first, so that they move only once, to the next leader.
+/// Makes all nodes name another node as the primary to Redis Sentinel and Redis Cluster clients. If such clients follow
+/// this node, it keeps serving until they have moved. It hands over its Raft groups first, so that they move only once,
+/// to the next leader.
 pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     let shared = &shell.shared;
     let engine = || shell.engine.borrow_mut();
@@ -67,7 +68,7 @@ pub async fn drain(shell: &Rc<Shell>, shards: &Shards, time_max: Duration) {
     .await;
     engine().stop_hearing();
     wait_while(commits_end, || engine().node().holds_up_stop()).await;
-    // What the others wait for is on its way by now.
+    // The replies that other nodes wait for are queued by now, and each connection closes once its queue is written.
     engine().links.finish();
     wait_while(connections_end, || engine().links.is_any_connected()).await;
 }

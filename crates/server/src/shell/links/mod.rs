@@ -60,7 +60,7 @@ pub struct LinkStats {
     pub bytes: u64,
     /// Messages that found no connection.
     pub unsent: u64,
-    /// Connections given up because the peer took too little.
+    /// Connections given up because the peer read too slowly, and the send queue overflowed.
     pub overflows: u64,
     /// Messages that found too long a queue: whoever waits for them is told `busy`.
     pub refused: u64,
@@ -271,8 +271,9 @@ impl Links {
                 link.stats.unsent += 1;
                 continue;
             };
-            // One message alone is always taken, or what is larger than the bound could never be sent. One large job,
-            // entry or reply is not counted at all: the queue of a busy node is never empty.
+            // An empty queue takes any message, or one above the bound could never be sent. But the queue of a busy
+            // node is never empty, so one large message of a consistent bucket (a request, log entry or reply) is not
+            // counted at all.
             let queued = outgoing.len() - outgoing.large_bytes();
             let is_large = matches!(envelope.message, Message::Consistent(_))
                 && self.scratch.len() > LARGE_FRAME_BYTES
@@ -431,7 +432,8 @@ pub enum Resumed {
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
         Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
-        // Nobody waits for a repair: anti-entropy finds what is not repaired now.
+        // A write without an operation id is a repair, for which nobody waits. If it is refused, anti-entropy makes up
+        // for it.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
         Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::Forward(_) => {
             Some(queue_bytes_max / 4 * 3)
@@ -441,7 +443,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),
         // Refusing is safe: a call is sent again, and a published message is promised at most once.
         Message::Consistent(message) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
-        // A peer that misses a change copies the whole subscription registry.
+        // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
         | Message::ForwardReply(_)

@@ -42,7 +42,7 @@ pub struct Outgoing {
     written: Notify,
     end: Cell<End>,
     given_up: Notify,
-    /// Frames that a test delays.
+    /// How many frames an injected delay still holds back.
     delayed: Cell<usize>,
     /// Reads of the peer that are answered once earlier answers have left.
     postponed: RefCell<VecDeque<(Time, Box<Envelope>)>>,
@@ -75,8 +75,8 @@ impl Outgoing {
         }
     }
 
-    /// What is to be written next: the most urgent, and of the others what fits into the same write. Nothing
-    /// overtakes a more urgent frame: the receiver takes a message as proof that it has all earlier heartbeats.
+    /// Takes the bytes of the next write: the most urgent frames, then as many others as fit. No frame may overtake a
+    /// more urgent one, because the receiver takes any message as proof that it has got all heartbeats sent before it.
     fn take(&self) -> Option<BytesMut> {
         let mut next: Option<BytesMut> = None;
         for lane in self.lanes.borrow_mut().iter_mut() {

@@ -1,6 +1,6 @@
 //! The client listeners: the accept loop, and when a node accepts clients. A leaving node closes its client ports just
-//! before it is removed, because it then has no links, and requests in flight would fail or stay in doubt. If the
-//! removal does not come, the ports open again.
+//! before it is removed, because it then has no connections to its peers, and requests in flight would fail or stay in
+//! doubt. If the removal does not come, the ports open again.
 
 mod greeting;
 pub mod shard_threads;
@@ -17,10 +17,11 @@ use crate::shell::shared::Stage;
 use crate::shell::state::Shell;
 use shard_threads::Shards;
 
-/// How often a leaving node checks whether it is about to be removed. The planner gives it a second.
+/// How often a leaving node checks whether it is about to be removed. The removal follows a second after the node has
+/// handed over its data.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// How long the ports stay closed for a removal. If it takes longer, the cluster group can't decide, and operators may
-/// need this node's HTTP port.
+/// How long the ports stay closed for a removal. If it takes longer, the Raft group that decides on members is stuck,
+/// and operators may need this node's HTTP port.
 const CLOSED_TIME_MAX: Duration = Duration::from_secs(20);
 const BIND_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node that has just started reaches no peer yet, and would refuse its first clients. So they wait until it is
@@ -45,7 +46,8 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
         let mut rings = shell.shared.rings();
         let stays = rings.wait_for(|ring| ring.cluster().member(shell.shared.id).is_some_and(Member::may_hold));
         tokio::select! {
-            // Callers at the admin socket are sent away too, and don't wait in silence.
+            // Callers at the admin socket are still accepted and then sent away, so that they don't hang without an
+            // answer.
             () = accept(&shell, &shards, &listeners) => {}
             _ = timeout(CLOSED_TIME_MAX, stays) => {}
         }

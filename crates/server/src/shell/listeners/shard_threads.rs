@@ -142,7 +142,7 @@ impl Shards {
         sent.map_err(|_| anyhow::anyhow!("the shard has ended"))
     }
 
-    /// Commands that other shards have asked and that are not answered yet.
+    /// How many commands the other shards have sent to the first, and still await an answer to.
     pub fn in_flight(&self) -> usize {
         self.others.iter().map(|shard| shard.channel.in_flight()).sum()
     }

@@ -11,7 +11,7 @@ use torc_frontends::dynamodb::{bucket_of, error_name};
 use crate::shell::measures::exposition::Exposition;
 use crate::shell::measures::requests::{Latency, histogram};
 
-/// Bounds the series. Further tables are not counted until others fall idle.
+/// The most tables that have a metric series. Further tables are not counted until others fall idle.
 const TABLES_MAX: usize = 1_000;
 /// A table's series is dropped after this long without a request, since another node may have deleted the table.
 const TABLE_IDLE_MS_MAX: u64 = 3_600_000;
@@ -24,7 +24,7 @@ pub struct DynamoDbMeasures(Mutex<Counts>);
 #[derive(Debug, Default)]
 struct Counts {
     operations: BTreeMap<&'static str, OfOperation>,
-    /// Requests, and when the last one came.
+    /// For each table, its number of requests and the time of the last.
     tables: BTreeMap<String, (u64, Time)>,
 }
 

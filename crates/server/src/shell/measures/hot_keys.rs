@@ -28,6 +28,7 @@ pub struct Hot {
     pub requests: u64,
 }
 
+/// A key in a window's top list, with its estimated count.
 #[derive(Clone, Debug)]
 struct Listed {
     hash: u64,
@@ -36,11 +37,13 @@ struct Listed {
     requests: u32,
 }
 
+/// The sketch and the top list of half a minute.
 #[derive(Clone, Debug)]
 struct Window {
     counters: Box<[[u32; WIDTH]; ROWS]>,
     listed: Vec<Listed>,
-    /// What a key must exceed to be listed. Most requests do not, and never walk over the list.
+    /// The count that a key must exceed to enter the top list. Most requests are for keys that do not, and never walk
+    /// over the list.
     least: u32,
 }
 
@@ -99,6 +102,7 @@ impl Window {
 pub struct HotKeys {
     younger: Window,
     older: Window,
+    /// When the younger window began.
     begun: Time,
 }
 

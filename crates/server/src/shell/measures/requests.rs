@@ -45,7 +45,7 @@ pub struct RequestMeasures {
     /// The time from parsing a request to its answer, indexed by [`Operation`].
     latencies: [Latency; Operation::ALL.len()],
     notices: BTreeMap<&'static str, u64>,
-    /// How many siblings reads found, by bucket: 0, 1, 2, up to 10, more.
+    /// Reads, counted by how many siblings (concurrent values of one key) they found: 0, 1, 2, up to 10, more.
     pub siblings: [u64; 5],
 }
 

@@ -30,9 +30,11 @@ pub struct Reading {
     pub connections_refused: u64,
     pub access_refused: u64,
     pub disk_errors: u64,
+    /// Corrupt records and files found on this node's disk.
     pub damaged: u64,
     /// How often members of a Raft group were found to disagree on what is committed.
     pub diverged: u64,
+    /// Entries dropped from keys' version vectors (contexts) that had grown too long.
     pub context_entries_pruned: u64,
     /// Records of change feeds and streams that were dropped for lack of disk space.
     pub changes_dropped: u64,

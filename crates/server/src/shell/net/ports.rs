@@ -41,7 +41,8 @@ pub enum Protocol {
 const CLIENT_PORTS: [(u16, Protocol); 2] = [(HTTP_PORT, Protocol::Http), (RESP_PORT, Protocol::Resp)];
 
 pub struct Ports {
-    /// `None` at a node that is secured only by a password: that can't protect links, so the node stays alone.
+    /// The peer port. `None` at a node that is secured only by a password, which can't protect connections between
+    /// nodes, so the node stays alone.
     pub peers: Option<TcpListener>,
     pub clients: Listeners,
 }

@@ -98,7 +98,8 @@ impl AsyncRead for Stream {
             Self::Tcp(socket) => Pin::new(socket).poll_read(context, into),
             Self::Unix(socket) => Pin::new(socket).poll_read(context, into),
             Self::Tls(tls) => Poll::Ready(match ready!(Pin::new(tls).poll_read(context, into)) {
-                // Most clients close without TLS's last message. Every protocol here notices a request that is cut.
+                // Most clients close without TLS's `close_notify`. Treating that as a normal end is safe, since every
+                // protocol here detects a truncated request.
                 Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
                 read => read,
             }),

@@ -21,7 +21,7 @@ use crate::shell::node_api;
 use crate::shell::state::Shell;
 
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
-/// The requests of other nodes that are answered at a time. Further ones are refused.
+/// Limits how many requests of other nodes are answered at a time. Further ones are refused.
 static ANSWERING: Semaphore = Semaphore::const_new(64);
 
 /// Asks the member of this name, and returns its answer.

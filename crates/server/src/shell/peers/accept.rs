@@ -48,7 +48,8 @@ async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket:
             anyhow::bail!("node '{}': {rejection}", caller.member.name);
         }
     };
-    // A removed node must still hear of that, even if a new member has its name.
+    // Turn away a second process under a connected member's name. But a removed node must still learn of its removal,
+    // even if a new member has its name.
     if let Some(why) = membership
         .second_process(&caller)
         .filter(|_| !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss))
@@ -57,7 +58,7 @@ async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket:
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
     }
     membership.meet(&caller);
-    // The caller knows a newer state of the cluster, so `dial::seek` is to call it back.
+    // The caller knows a newer state of the cluster, so `dial::seek` is to call it back and fetch that state.
     if verdict == JoinDecision::Ahead {
         let ring = caller.standing.map(|standing| standing.ring);
         membership.ahead.set(ring.zip(peer_address(&caller.member)));
@@ -84,12 +85,14 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
     drop(timeout(DECISION_TIME_MAX, decided).await);
 }
 
-/// The reply for a verdict. A caller that an injected fault cuts off is told no news.
+/// The reply for a verdict. A member that an injected network fault cuts off is sent neither a snapshot of the
+/// cluster's state nor the news of its removal.
 fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello, link: LinkSecurity) -> Reply {
     let engine = membership.shell.engine.borrow();
     let (node, own) = (engine.node(), membership.hello(None));
     let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
-    // Check again: the join gate has judged by the ring, and the snapshot may be of a newer, secured cluster.
+    // Check again that the caller may see the snapshot. The join gate has judged by the state that this node acts on
+    // (the ring). The snapshot may be newer, and of a cluster that has been secured and has secrets.
     let may_tell = (node.group().cluster()).may_be_told(caller.standing.map(|its| its.node), link);
     match verdict {
         JoinDecision::Link(_) => Reply::Linked(own),

@@ -143,8 +143,8 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
     Ok(None)
 }
 
-/// Calls the known addresses in rounds until this node joins or founds a cluster. Returns the start of its log of the
-/// cluster group.
+/// Calls the known addresses in rounds until this node joins or founds a cluster. Returns the first content of the
+/// node's Raft log of the cluster's state.
 async fn find_cluster(
     config: &Config,
     security: &Security,
@@ -156,7 +156,8 @@ async fn find_cluster(
     let (began, mut told, mut told_at) = (Instant::now(), String::new(), Instant::now());
     let mut pause = ROUND_PAUSE_MIN;
     loop {
-        // A member that has called in search of a peer is asked too: this node may be that peer, without its disk.
+        // Also call any member that has dialled this address for one of its peers: this node may be that peer, and have
+        // lost its disk.
         let seeker = bootstrap.borrow().seeker().and_then(peer_address);
         let mut addresses = listed.clone();
         addresses.extend(seeker.filter(|address| !listed.contains(address)));
@@ -247,7 +248,7 @@ async fn ask_all(
 }
 
 /// Tells callers at the peer port that this node has no cluster. Dropping the future also ends the handshakes under
-/// way, so nobody is told so afterwards.
+/// way, so no caller gets that answer once the node has a cluster.
 async fn answer_nodes(
     listener: Option<&TcpListener>,
     bootstrap: &Rc<RefCell<Bootstrap>>,

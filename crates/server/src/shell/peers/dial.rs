@@ -45,7 +45,7 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
         let Some((name, listed)) = listed(&membership, peer) else {
             break;
         };
-        // Either of the two addresses may be the old one.
+        // If the peer has announced another address than the ring lists, try both in turn: either may be the old one.
         let claimed = membership.moved.borrow().get(&peer).cloned();
         let (address, source) = match claimed {
             Some(claimed) if claimed != listed && attempt % 2 == 0 => (claimed, Source::Claimed),
@@ -91,7 +91,7 @@ fn listed(membership: &Membership, peer: NodeId) -> Option<(String, String)> {
 pub async fn seek(membership: Rc<Membership>) {
     let shell = &membership.shell;
     loop {
-        // Give the links a moment to deliver the same snapshot.
+        // Pause before calling back a node with a newer ring: the existing links may deliver that ring meanwhile.
         let ahead = membership.ahead.take();
         sleep(SEEK_EVERY).await;
         let ahead = ahead.filter(|(ring, _)| *ring > shell.shared.ring().cluster().epoch());
@@ -111,7 +111,8 @@ pub async fn seek(membership: Rc<Membership>) {
     }
 }
 
-/// Calls an address and learns from the reply. Gives the connection if it is the link to `to`.
+/// Calls an address, and applies a newer ring or the news of this node's removal if the reply has one. Returns the
+/// connection if it is to become the link to the peer `to`.
 async fn call(
     membership: &Membership,
     address: &str,

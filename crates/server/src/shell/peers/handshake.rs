@@ -38,7 +38,7 @@ const WARN_EVERY: Duration = Duration::from_secs(10);
 /// A connection between nodes during its handshake, or just after it.
 pub struct Call {
     pub stream: Stream,
-    /// `None` without TLS.
+    /// The certificates by which the other node was verified; `None` without TLS.
     pub proof: Option<PeerCertificates>,
     /// What was read beyond the handshake.
     pub buffer: BytesMut,
@@ -47,7 +47,8 @@ pub struct Call {
 /// A caller whose handshake this node has not answered yet.
 pub struct InboundHandshake {
     pub address: SocketAddr,
-    /// Ends when a newer caller takes its place. It is closed once the caller has said hello.
+    /// Completes when this caller is evicted for a newer one. It is closed once the caller has said hello, which
+    /// protects the caller from eviction.
     replaced: oneshot::Receiver<Infallible>,
     _counted: Rc<()>,
 }

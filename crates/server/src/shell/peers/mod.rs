@@ -48,12 +48,13 @@ pub struct Membership {
     /// The keys, derived from the configured `secret`, that sign the contexts and cursors given to clients. The
     /// handshake compares these, since a joining node can't know a secret that the cluster has drawn itself.
     seals: Seals,
-    /// The addresses that members have announced, where the ring has others. The cluster group may need links to them
-    /// in order to record the change.
+    /// The addresses that members have announced, if the ring lists different ones. They are dialled too, since the
+    /// Raft group that decides on the ring may need those members to record the change.
     moved: RefCell<BTreeMap<NodeId, String>>,
     /// What each peer said of itself when its last link was made.
     linked: RefCell<BTreeMap<NodeId, Hello>>,
-    /// The last caller that this node does not know yet: the number of its ring, and its address.
+    /// The last caller that has a newer ring and is not in this node's: the version of its ring, and its address.
+    /// `dial::seek` calls it back to fetch that ring.
     ahead: Cell<Option<(u64, String)>>,
     /// Whether this node had handed over all its data, by the last ring that had it as a member.
     has_handed_over: Cell<bool>,

@@ -55,7 +55,8 @@ impl Startup {
                 }
             };
             spawn_local(async move { client.run_step(answer).await });
-            // In a flood, a client would otherwise be replaced before it is answered.
+            // Pending clients are limited, and a new one evicts an old one. Without this yield, a flood would evict a
+            // client before it is answered.
             yield_now().await;
         }
     }

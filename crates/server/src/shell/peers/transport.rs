@@ -177,9 +177,9 @@ impl Membership {
     }
 }
 
-/// How long it is until the link between the members of these ranks may be renewed. Each link of a node has a slot of
-/// its own, so no node loses two at once and quorums go on, even if all get a new token in the same moment. Clocks that
-/// differ by more than a slot cost at most some requests that fail.
+/// How long it is until the link between two members may reconnect. `ranks` are their positions among all members,
+/// ordered by id. Each link of a node has a slot of its own, so no node loses two at once and quorums go on, even if
+/// all get a new token in the same moment. Clocks that differ by more than a slot cost at most some requests that fail.
 fn until_slot(ranks: [usize; 2], members: usize, now_ms: u64) -> Duration {
     let cycle_ms = members.max(1) as u64 * RENEWAL_SLOT_MS;
     let begins_ms = (ranks[0] + ranks[1]) as u64 * RENEWAL_SLOT_MS % cycle_ms;

@@ -17,6 +17,7 @@ use torc_redis::{RedisReplies, Replies, Reply, wire};
 
 use crate::shell::shards::Shard;
 
+/// The longest reply line that is read from `MIGRATE`'s target.
 const LINE_BYTES_MAX: u64 = 1 << 10;
 /// The upper bound on `MIGRATE`'s timeout, so that its connection can't outlive a client or hold up a stopping node for
 /// long.

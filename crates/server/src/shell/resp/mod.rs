@@ -151,13 +151,15 @@ struct RespSession {
     ahead: ReadAhead,
     /// How many bytes the next read asks for.
     read_bytes: usize,
-    /// How large a buffer has grown, if that is more than a silent connection may keep.
+    /// The largest size that the input or output buffer has reached, if that is more than an idle connection may keep;
+    /// otherwise 0.
     kept_bytes: usize,
-    /// The connection left bytes in `input` because too much of it was in flight.
+    /// The state machine has stopped parsing `input`, because too many of its commands or replies were pending.
     is_stalled: bool,
     /// How often in a row the connection has retried for memory in vain.
     memory_retries: u32,
-    /// The operations that the last read began. The next read may bring as many.
+    /// How many operations the last read of the socket began. The next read may bring as many, so this decides whether
+    /// it must wait in line.
     pipelined: usize,
     /// The connection's wait in the shard's line of pipelines.
     queued: Wait,
@@ -196,7 +198,8 @@ impl RespSession {
         if !self.delivery.is_in_line() {
             self.granted = 0;
         }
-        // A client that has only closed its direction still waits for the reply. One that is gone fails the keepalive.
+        // A walk over all keys (`KEYS`, `DBSIZE`) has no deadline, so end it if the client is gone, which a reset or a
+        // failed keepalive shows. A client that has only closed its sending side still waits for the reply.
         if self.connection.is_walking() && self.stream.is_broken() {
             return Poll::Ready(Err(std::io::ErrorKind::ConnectionReset.into()));
         }
@@ -237,7 +240,7 @@ impl RespSession {
                 break;
             }
             self.take_outcomes();
-            // A client that does not take its output needs no turn: nothing more is copied for it.
+            // A subscriber that does not read its output need not wait in line: no more messages are copied for it.
             let is_stuck = self.write(context)?.is_pending();
             let keeps_up = if is_stuck {
                 self.connection.listen(context.waker())
@@ -459,7 +462,7 @@ impl RespSession {
             ready!(self.delivery.poll(context));
             let bytes = self.connection.message_bytes();
             let operations = operations_of_messages(bytes);
-            // If much more has come during the wait, the turn is too short for it.
+            // Get in line unless the granted turn roughly covers the messages. Many more may have come during the wait.
             if operations > 2 * self.granted {
                 self.granted = operations;
                 let shard = Rc::clone(&self.shard);

@@ -2,7 +2,8 @@
 //! reading until its replies were taken, the two would deadlock. So once a client stops reading, the node reads on, as
 //! far as its memory budget allows.
 //!
-//! It keeps commands or replies, whichever are shorter: commands run while more bytes of them wait than of replies.
+//! To hold the least memory, the node runs the commands that it has read ahead only while they take more bytes than the
+//! unsent replies do.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -15,7 +16,8 @@ use tokio::io::AsyncReadExt;
 use crate::shell::clients::Ending;
 use crate::shell::resp::{READ_BYTES_MAX, RespSession};
 
-/// A client that reads while it sends takes something within this time. Its own pace then bounds what the node holds.
+/// Read-ahead begins once the client has read no reply for this long. A client that reads while it sends never pauses
+/// so long, and its own pace bounds what the node holds.
 const READ_AHEAD_AFTER: Duration = Duration::from_millis(50);
 /// If the budget is exhausted and the client still reads nothing for this long, the rest of its pipeline is refused.
 const REFUSE_AFTER: Duration = Duration::from_secs(1);
@@ -32,6 +34,7 @@ pub struct ReadAhead {
     stuck_since: Option<Instant>,
     /// Since when the budget has been exhausted too.
     full_since: Option<Instant>,
+    /// When the timer that `poll_time` has last set fires.
     wakes_at: Option<Instant>,
 }
 

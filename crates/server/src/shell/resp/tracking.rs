@@ -12,9 +12,11 @@ use crate::shell::clients::Client;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::shards::Shard;
 
+/// The pause before a failed call is repeated.
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// Follows each group while its bucket has tracking clients, for ever.
+/// Starts a task for each group whose bucket gets tracking clients, for ever. The task asks the group for its changed
+/// keys as long as there are such clients.
 pub async fn follow_changes(shard: Rc<Shard>) {
     loop {
         let source = std::future::poll_fn(|context| shard.shared.clients.resp.tracker.poll_begun(context)).await;

@@ -23,7 +23,8 @@ pub(super) struct Handshakes(Handle);
 
 impl Handshakes {
     pub(super) fn start() -> anyhow::Result<Self> {
-        // A socket stays registered with its shard, which wakes the handshake's task. So this runtime needs no driver.
+        // A socket stays registered with the runtime of the thread that serves the client, and that runtime wakes the
+        // handshake's task. So this one needs no IO driver.
         let runtime = Builder::new_current_thread().build()?;
         let handle = runtime.handle().clone();
         let thread = std::thread::Builder::new().name("torc-handshakes".into());

@@ -1,5 +1,5 @@
-//! The list of clients that a secured node serves without a key or without TLS, as the setting `allow` may permit. It
-//! shows an operator which clients must change before that exception can be removed.
+//! The list of clients that a secured node serves without a key (a user's secret) or without TLS, as the setting
+//! `allow` may permit. It shows an operator which clients must change before that exception can be removed.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::shell::security::lock;
 /// The most kinds of clients that are listed. Beyond it, the kind that disconnected longest ago is forgotten.
 const KINDS_MAX: usize = 256;
 
-/// What the connections that are listed together have in common.
+/// A kind of client: connections with the same user, IP address and use of TLS share one row of the list.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Kind {
     /// `None` without a key.
@@ -22,11 +22,13 @@ pub struct Kind {
     pub is_tls: bool,
 }
 
-/// For each kind of client, when one of its connections last ended.
+/// For each kind of client, the time at which one of its connections last ended, called `left` below ("when it left").
+/// Until one has ended, it is the time of the first connection.
 #[derive(Debug, Default)]
 pub struct InsecureClients(Mutex<BTreeMap<Kind, Arc<Mutex<Instant>>>>);
 
-/// Each connection of a kind holds one, so the reference count tells how many there are. Dropping it records the time.
+/// A guard that each open connection holds: a reference to its kind's `left` time. So the reference count, less the
+/// map's own, is the number of open connections. Dropping the guard sets `left` to the current time.
 #[derive(Debug)]
 pub struct Connected(Arc<Mutex<Instant>>);
 
@@ -45,6 +47,8 @@ impl InsecureClients {
         Some(Connected(Arc::clone(left)))
     }
 
+    /// One row for each kind of client. `Lacking` is the HTTP API's name for such a row: clients that lack a key or
+    /// TLS.
     pub fn list(&self) -> Vec<api::Lacking> {
         let row = |(Kind { user, host, is_tls }, left): (&Kind, &Arc<Mutex<Instant>>)| {
             let connections = Arc::strong_count(left) - 1;

@@ -47,6 +47,7 @@ pub struct Security {
 /// What the keyring and the certificate for clients are built from.
 #[derive(Debug, Default)]
 struct Sources {
+    /// The users and certificate authorities in the cluster's state; `None` until the cluster is secured.
     access: Option<Arc<Access>>,
     passwords: Vec<Secret>,
     /// Host names and addresses of this machine.
@@ -138,7 +139,7 @@ impl Security {
         Arc::clone(&self.peers.borrow())
     }
 
-    /// Subscribes to changes of whom this node trusts, and of what it shows.
+    /// Subscribes to changes of which peers this node trusts, and of the certificate that it shows them.
     pub fn peer_trusts(&self) -> watch::Receiver<Arc<PeerTrust>> {
         self.peers.subscribe()
     }
@@ -158,8 +159,8 @@ impl Security {
         lock(&self.sources).certificate.clone()
     }
 
-    /// Applies the cluster's users and certificate authorities. They are in force when this returns, so a node that
-    /// reports a ring accepts that ring's keys.
+    /// Applies the cluster's users and certificate authorities. They are in force when this returns, so once a node
+    /// reports a version of the cluster's state, it accepts the keys in that version.
     pub fn follow(&self, access: Option<&Arc<Access>>) {
         let mut sources = lock(&self.sources);
         if sources.access.as_ref() != access {
@@ -180,6 +181,8 @@ impl Security {
         self.keyring.send_replace(Arc::new(keyring));
     }
 
+    /// Has the cluster's first authority issue the certificate that clients are shown, unless the present one is still
+    /// current.
     fn issue_if_due(&self, sources: &mut Sources) {
         let Some(authority) = sources.access.as_ref().and_then(|access| access.authorities().first()) else {
             return;

@@ -1,5 +1,6 @@
-//! The bound on connections that have not authenticated. One more than the limit replaces the oldest of the address
-//! that has the most, so a flood from one machine displaces only itself.
+//! The bound on connections that have not authenticated. Each holds a *seat*. When all seats are taken, a new
+//! connection evicts the oldest one from the IP address that has the most, so a flood from one machine displaces only
+//! itself.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -18,15 +19,16 @@ struct Seats {
     /// The connections, by address and then by age. Dropping a sender evicts its connection.
     taken: BTreeMap<IpAddr, BTreeMap<u64, oneshot::Sender<Infallible>>>,
     count: usize,
+    /// The number of the next seat. Numbers rise, so the lowest is the oldest.
     next: u64,
 }
 
-/// One connection's place. Dropping it frees the place.
+/// One connection's seat, which is freed when this is dropped.
 pub struct Seat {
     clients: Arc<UnauthenticatedClients>,
     address: IpAddr,
     number: u64,
-    /// Ends when a newer connection needs the place.
+    /// Completes when a newer connection has taken the seat. This connection must then be closed.
     pub replaced: oneshot::Receiver<Infallible>,
 }
 

@@ -24,7 +24,8 @@ use crate::shell::shared::SharedState;
 use crate::shell::state::Shell;
 use crate::shell::system::queues::{BatchQueue, TurnBatch};
 
-/// Most bytes of published messages on their way from all shards to the node's thread. Publishers don't wait for it.
+/// Most bytes of published messages on their way from all shards to the node's thread. Publishers don't wait for that
+/// thread, so further messages are refused.
 const PUBLISHED_BYTES_MAX: usize = 16 << 20;
 
 /// What a shard asks of the node's thread.
@@ -39,7 +40,7 @@ enum ShardRequest {
     },
     /// Nobody waits for the blocking command of this slot any more.
     Abandon(u32),
-    /// A channel and a message for the other nodes.
+    /// A pub/sub channel's name and a message, for subscribers at the other nodes.
     Publish(Bytes, Bytes),
     /// A request about the node or its cluster, such as its status.
     Document(NodeRequest, Method, Rights, oneshot::Sender<HttpReply>),

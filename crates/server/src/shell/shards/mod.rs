@@ -55,7 +55,8 @@ pub struct Shard {
     pub shared: Arc<SharedState>,
     /// The shard's pipelines that wait for their turn.
     pub pipelines: Turns,
-    /// The shard's subscribers that wait for their turn and are not behind.
+    /// The shard's pub/sub subscribers that wait for their turn to write. Lagging ones wait in `Clients::behind`
+    /// instead.
     pub deliveries: Turns,
     /// The readers of change feeds that the shard's watchers share.
     pub hubs: Hubs,
@@ -146,7 +147,7 @@ impl Shard {
         }
     }
 
-    /// The outcome of a read that needs nothing but what is in this thread's reach; `None`: it must be a
+    /// Answers a read at once from memory, which only the node's thread can do. `None`: the read must be a
     /// [`Self::request`].
     pub fn answer_now(&self, command: &Command) -> Option<Outcome> {
         match &self.route {
@@ -155,8 +156,8 @@ impl Shard {
         }
     }
 
-    /// Passes a string that is in this thread's reach to the caller without copying it. False if the read must be a
-    /// [`Self::request`].
+    /// Passes a string value that is in memory to `show` without copying it, which only the node's thread can do. False
+    /// if the read must be a [`Self::request`].
     pub fn show_now(
         &self,
         bucket: BucketId,

@@ -30,7 +30,8 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// error, and can try another node.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// A watcher leaves the hub rather than have more than this waiting behind an earlier page.
+/// If a watcher has unsent text, and new changes would raise that above this size, it leaves the hub and catches up
+/// alone.
 const QUEUED_BYTES_MAX: usize = 256 << 10;
 /// The size of the pieces that a watcher's text is sent in. hyper buffers one piece beyond what the socket has taken.
 const PIECE_BYTES: usize = 64 << 10;
@@ -41,6 +42,7 @@ const READERS_MAX: usize = 4;
 #[derive(Default)]
 pub struct Hubs {
     by_bucket: RefCell<BTreeMap<BucketId, Rc<Hub>>>,
+    /// The number given to the newest `Member`, which identifies it in its hub.
     last_number: Cell<u64>,
     readers: RefCell<BTreeMap<BucketId, Rc<Semaphore>>>,
     pub openings: Openings,
@@ -50,6 +52,7 @@ struct Hub {
     /// The hub's members have been given all changes up to this revision.
     revision: Cell<u64>,
     members: RefCell<Audience<Rc<Member>>>,
+    /// A client without a socket, which receives the answers to the hub's own calls.
     client: Rc<Client>,
 }
 
@@ -280,6 +283,8 @@ impl Calls {
         }
     }
 
+    /// Sends one job (a request that the bucket's leader runs), and parses its replies with `read`. The job may block
+    /// for `wait_ms` until there are changes.
     pub async fn once<T>(
         &self,
         job: Job,

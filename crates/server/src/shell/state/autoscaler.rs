@@ -1,4 +1,5 @@
-//! The autoscaler's last state and its counts of orders, kept for the status and the metrics.
+//! The autoscaler's last state and its counts of orders, kept for the status and the metrics. An *order* asks a
+//! command, a webhook or Kubernetes to run a certain number of nodes.
 
 use torc_core::cluster::scaling::State;
 

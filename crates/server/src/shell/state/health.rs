@@ -12,6 +12,7 @@ use crate::shell::measures::trends;
 /// What findings need beyond the node's present state.
 #[derive(Debug, Default)]
 pub struct Health {
+    /// The findings that follow from how the node's counters rise.
     pub counters: trends::Trends,
     pub target: BackupTargetHealth,
     /// Why this node could not begin the backup that is due.
@@ -21,9 +22,10 @@ pub struct Health {
     pub checkup: Option<RunningCheckup>,
 }
 
-/// What the last checks of the backup target have found.
+/// What the last checks of the backup target, the folder or S3 bucket that holds the backups, have found.
 #[derive(Clone, Debug, Default)]
 pub struct BackupTargetHealth {
+    /// Why the backup settings, key or credentials can't be used, or that the check got no answer.
     pub why_unusable: Option<String>,
     /// Why the last request to the target has failed.
     pub why_unreadable: Option<String>,
@@ -32,7 +34,7 @@ pub struct BackupTargetHealth {
     /// The ID of the last good backup, and why this node could not restore it.
     pub lost: Option<(Arc<str>, String)>,
     /// The path of that backup's manifest, and the modification time of the key file with which this node has opened
-    /// it.
+    /// it. The manifest is read again only if one of them changes.
     pub opened: Option<(String, Option<SystemTime>)>,
 }
 

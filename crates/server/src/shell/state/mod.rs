@@ -23,6 +23,7 @@ const TURNED_AWAY_MS: u64 = 10_000;
 /// Everything that the tasks of the node's thread share.
 pub struct Shell {
     pub shared: Arc<SharedState>,
+    /// The core with its store and its connections to peers.
     pub engine: RefCell<Engine>,
     /// The faults that a test has injected.
     pub faults: RefCell<FaultSet>,
@@ -34,6 +35,7 @@ pub struct Shell {
     pub join_warning: Option<String>,
     /// When a peer last refused this node's handshake, and its reason.
     pub turned_away: RefCell<Option<(Time, String)>>,
+    /// The requests that this node has passed on to other nodes, and whose answers it awaits.
     pub relays: Relays,
 }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::{c_int, c_long};
 
-/// A node with less `memory_max` is small.
+/// A node whose setting `memory_max` is below this counts as small.
 const MEMORY_BYTES_MIN: u64 = 1 << 30;
 /// `mi_option_purge_delay` in `mimalloc.h`, which keeps its numbers across releases. The Rust bindings lack it.
 const PURGE_DELAY: c_int = 15;

@@ -1,4 +1,5 @@
-//! Notifications to systemd, as sd_notify(3) describes them: one datagram each, to the socket that it names.
+//! Notifications to systemd, as sd_notify(3) describes them: one datagram each, to the socket that `NOTIFY_SOCKET`
+//! names.
 
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::Duration;

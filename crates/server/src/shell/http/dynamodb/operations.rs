@@ -26,7 +26,8 @@ use crate::shell::http::body::fits_budget;
 use crate::shell::security::audit::{AuditedAction, Refusal};
 use crate::shell::shards::Shard;
 
-/// How long a read without `ConsistentRead` waits for the leader. Many programs expect to read their writes anyway.
+/// How long a read without `ConsistentRead` waits for the leader before it falls back to this node's records. The
+/// leader is asked first, because many programs expect to read their own writes even without that flag.
 const LEADER_WAIT_MS: u32 = 250;
 /// How long a change of a table may take if the tables' bucket is split. It then locks all groups, taking turns with
 /// other changes and with splits. The SDKs with the shortest timeout wait 30 s.
@@ -36,10 +37,11 @@ pub(super) struct Request<'a> {
     /// The operation, as the header `X-Amz-Target` names it.
     pub target: &'a str,
     pub headers: &'a HeaderMap,
+    /// The access key id and the region that the request names.
     pub claim: Claim<'a>,
     pub host: &'a str,
     pub who: &'a Identity,
-    /// Whether a `Scan` is audited. It is at the HTTP port, where a scan is a page of an export.
+    /// Whether a `Scan` goes into the audit log. True at the HTTP port, where a scan is a page of an export.
     pub audits_scans: bool,
 }
 
@@ -54,7 +56,8 @@ pub async fn of_route(
 ) -> HttpReply {
     let advertised = shard.shared.config.advertised_to_clients();
     let host = split_address(&advertised).map(|(host, base_port)| join_host(host, base_port + DYNAMODB_PORT));
-    // Request tokens are scoped by access key, so each user gets a stand-in. No real access key id has a slash.
+    // Idempotency tokens are scoped by access key id, which this port lacks, so each user gets a made-up one. No real
+    // access key id has a slash.
     let access_key = &format!("user/{}", who.user);
     let request = Request {
         target: &format!("DynamoDB_20120810.{operation}"),
