@@ -12,8 +12,8 @@ use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member, Part, Replicas};
 
 impl Member {
-    /// The name of the member's machine. A member that names none has a machine of its own name, which later nodes may
-    /// share.
+    /// The name of the member's machine. It defaults to the member's own name, which later nodes may give as their
+    /// machine.
     #[must_use]
     pub fn machine(&self) -> &Arc<str> {
         self.machine.as_ref().unwrap_or(&self.name)

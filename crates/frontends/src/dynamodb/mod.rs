@@ -1,6 +1,6 @@
-//! The DynamoDB port: what a request says beside its body, which grants it needs, and how its outcome is answered.
-//! `torc-dynamodb` turns the body into a *job*, the encoded request that the leader of the *tables' bucket*, the
-//! consistent bucket that holds all tables, runs. This module uses no socket, clock or cryptography.
+//! The DynamoDB port: a request's headers, the grants that it needs, and the reply to its outcome. `torc-dynamodb`
+//! turns the body into a *job*, an encoded request. The leader of the *tables' bucket*, the consistent bucket that
+//! holds all tables, runs it. This module uses no socket, clock or cryptography.
 
 mod attempts;
 mod grants;

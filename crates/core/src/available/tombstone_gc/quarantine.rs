@@ -102,8 +102,7 @@ impl Quarantine {
             .collect();
         for &(partition, bucket, generation) in &collected.known {
             let place = (partition, bucket);
-            // A place with one replica has no other to report on it, but its fallbacks (the nodes that may keep its
-            // hints) have promised generations too.
+            // Only the report of a current replica counts.
             if !site.routing.is_replica(from, place) {
                 continue;
             }
@@ -134,7 +133,7 @@ impl Quarantine {
         });
     }
 
-    /// True if another replica has reported that records of the place were collected.
+    /// True if another replica has reported a generation of the place, so records of it may have been collected.
     #[must_use]
     pub(crate) fn is_collected(&self, place: Place) -> bool {
         self.heard.contains(&place)
@@ -155,7 +154,7 @@ impl Quarantine {
     }
 }
 
-/// True if this node holds a place or may have hints for it, and so has or would have promised its generation.
+/// True if this node holds a place or may have hints for it, so that tombstone GC waits for it there.
 fn is_concerned(place: Place, site: &Site) -> bool {
     site.routing.part(place).is_some_and(|part| part.names(site.id))
 }

@@ -21,7 +21,7 @@ use crate::shell::resp::{READ_BYTES_MAX, RespSession};
 const READ_AHEAD_AFTER: Duration = Duration::from_millis(50);
 /// If the budget is exhausted and the client still reads nothing for this long, the rest of its pipeline is refused.
 const REFUSE_AFTER: Duration = Duration::from_secs(1);
-/// One part in this many of what a connection may hold is left for other clients and for its own replies.
+/// A quarter of a connection's memory budget is reserved for other clients and for its own replies.
 const SPARED_PART: usize = 4;
 
 /// Bytes that were read and not parsed, in pieces: one buffer would be copied whenever a command is taken from its
@@ -61,7 +61,7 @@ impl RespSession {
             return Poll::Ready(Ok(()));
         }
         if !ready!(self.stream.poll_has_more(context))? {
-            // The client has closed its direction. That end is read again after the bytes that wait here.
+            // The client has closed its direction. The EOF is seen again once the buffered bytes are consumed.
             return Poll::Pending;
         }
         let bytes_max = self.client.may_hold() - self.client.may_hold() / SPARED_PART;

@@ -16,8 +16,7 @@ use crate::coverage::{Harm, LeaderStage, Situation, SplitEvent};
 use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE_KEYS};
 use crate::setup::consistent::HOUR_US;
 
-/// The first byte of a transaction's record in two-phase commit: this one once it is prepared, the next once it is
-/// decided.
+/// The first byte of a transaction's record in two-phase commit: `PREPARED`, and later `DECIDED`.
 const PREPARED: u8 = 0;
 const DECIDED: u8 = 1;
 
