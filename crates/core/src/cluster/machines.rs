@@ -12,14 +12,15 @@ use crate::base::id::NodeId;
 use crate::cluster::{Cluster, Member, Part, Replicas};
 
 impl Member {
-    /// The name of the member's machine. A member that names none has a machine of its own name, which later nodes may
-    /// share.
+    /// The name of the member's machine. It defaults to the member's own name, which later nodes may give as their
+    /// machine.
     #[must_use]
     pub fn machine(&self) -> &Arc<str> {
         self.machine.as_ref().unwrap_or(&self.name)
     }
 
-    /// True if two different members run on one machine. A successor that only takes a member's name does not.
+    /// True if two different members run on one machine. If neither names a machine they don't, even if one has taken
+    /// over the other's node name.
     pub(super) fn shares_machine_with(&self, other: &Self) -> bool {
         (self.machine.is_some() || other.machine.is_some()) && self.machine() == other.machine()
     }

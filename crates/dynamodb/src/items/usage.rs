@@ -14,6 +14,7 @@ use crate::value::Item;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReturnUsage {
     pub capacity: ReturnCapacity,
+    /// True if the request asks for `ItemCollectionMetrics`.
     pub has_metrics: bool,
 }
 
@@ -26,7 +27,8 @@ impl ReturnUsage {
     }
 
     /// The metrics of the item collection that a written item belongs to. Only tables with a local index have them.
-    /// Collections are not counted one by one, so the upper bound is the size of all that were written in the group.
+    /// Collections are not counted one by one, so the upper bound is the size of all the table's collections that were
+    /// written in this Raft group.
     pub(super) async fn metrics(self, bucket: &Bucket, table: &Table, item: &Item) -> Option<Reply> {
         if !self.has_metrics || !table.indexes.iter().any(|index| matches!(index.scope, Scope::Local(_))) {
             return None;
@@ -64,6 +66,7 @@ impl<'a> Usage<'a> {
         known.extend(metrics.filter(|metrics| !known.contains(metrics)));
     }
 
+    /// The table's entry, which is added if it is missing.
     fn of(&mut self, table: &'a TableName) -> &mut TableUsage<'a> {
         let known = self.0.iter().position(|known| known.table.name == table.name);
         let at = known.unwrap_or_else(|| {

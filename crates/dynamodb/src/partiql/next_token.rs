@@ -1,5 +1,6 @@
 //! `NextToken`: where the next page of a SELECT begins. It is not signed, since it can only leave out a part of what
-//! the statement reads anyway: the leader checks that its bound lies in one of the statement's spans.
+//! the statement reads anyway: the leader checks that its bound lies in one of the statement's spans (the ranges of
+//! record names that it reads).
 //!
 //! ```text
 //! base64 of:  version | fingerprint of the statement (16) | number of the span | a bound of names
@@ -18,7 +19,9 @@ const VERSION: u8 = 1;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct NextToken {
+    /// The index of the span in which the next page begins.
     pub span: u8,
+    /// The bound of record names at which the unread rest of that span begins.
     pub front: Vec<u8>,
 }
 

@@ -1,5 +1,6 @@
-//! Plans which spans a SELECT reads, and in which order. If every branch of its WHERE clause names a partition, it
-//! reads parts of those partitions; otherwise it scans everything.
+//! Plans which spans (ranges of record names) a SELECT reads, and in which order. Its WHERE clause is taken as an OR of
+//! *branches*, each an AND of tests. If every branch names a partition, it reads parts of those partitions; otherwise
+//! it scans everything.
 
 use std::cmp::Ordering;
 
@@ -25,8 +26,10 @@ pub(super) struct SelectPlan {
 
 /// What is read for a branch.
 struct BranchRead<'a> {
+    /// The values of the partition key's attributes.
     partition: Vec<&'a Value>,
     span: Span,
+    /// True if the branch has a test of a key that is no range, so its span may overlap another branch's.
     is_loose: bool,
 }
 
@@ -62,6 +65,7 @@ impl SelectPlan {
         Self::ordered(source, reads, order)
     }
 
+    /// The plan that reads the whole table or index. It allows no ORDER BY.
     fn scan(source: TableOrIndex<'_>, order: &[Order]) -> Result<Self> {
         if !order.is_empty() {
             return Err(messages::order_without_partition());

@@ -14,6 +14,7 @@ use crate::value::Value;
 /// next one.
 pub(super) struct Selection<'a> {
     pub partition: Vec<&'a Value>,
+    /// The fixed values of the leading sort key attributes.
     equal: Vec<&'a Value>,
     pub test: Option<&'a KeyTest>,
 }
@@ -58,7 +59,7 @@ impl<'a> Selection<'a> {
         self.span_in(source, &self.partition)
     }
 
-    /// The span that the same conditions on sort keys select in another partition.
+    /// The span (range of record names) that the same conditions on sort keys select in another partition.
     pub(super) fn span_in(&self, source: TableOrIndex<'_>, partition: &[&Value]) -> Span {
         Span::of_key(source, partition, &self.equal, self.test)
     }

@@ -38,7 +38,7 @@ pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     assert_eq!([A, SOURCE, TARGET].map(|host| fixture.holds(host)), [false; 3]);
 }
 
-/// No replica that stays has the second sibling.
+/// Only the source has the key's second sibling (concurrent value). That must survive the move.
 pub(crate) fn the_source_alone_has_a_sibling(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(A, "1", All, &[]);
@@ -58,7 +58,8 @@ pub(crate) fn a_former_replica_returns_and_stamps(seed: u64) {
     assert_eq!(fixture.get(B, All, &[]), ["1", "2", "3"]);
 }
 
-/// The source has not heard that it has left, and has missed a write since.
+/// The partition moves back to a source that has not heard that it has left. It must get the write that it has missed
+/// since.
 pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.decide(goal(&[TARGET], &[]));
@@ -76,7 +77,7 @@ pub(crate) fn the_source_is_wanted_back_at_once(seed: u64) {
 }
 
 /// The transferred records show the first write that the target has stamped. The second one is still a hint when it
-/// stamps the third.
+/// stamps the third. All three must survive, so the third must not reuse the dot of the second.
 pub(crate) fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.is_strict = false;
@@ -94,7 +95,8 @@ pub(crate) fn a_fallback_that_has_stamped_becomes_the_replica(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["1", "2", "3"]);
 }
 
-/// The source can't reach the replica from which it could repair the record.
+/// The source's record is damaged, and the source can't reach the replica from which it could repair it. The target
+/// must still get the write.
 pub(crate) fn a_record_of_the_source_is_damaged(seed: u64) {
     move_what_one_replica_has_missed(seed, |fixture| {
         let name = fixture.name();
@@ -103,11 +105,13 @@ pub(crate) fn a_record_of_the_source_is_damaged(seed: u64) {
     });
 }
 
+/// The source is lost with its disk before the move. The target must still get the write that one of the remaining
+/// replicas has missed.
 pub(crate) fn the_source_is_lost(seed: u64) {
     move_what_one_replica_has_missed(seed, |fixture| fixture.lose(SOURCE));
 }
 
-/// The target must get the write from the third replica.
+/// Only `B` and the source have a write, and the source is then harmed. The target must get the write from `B`.
 fn move_what_one_replica_has_missed(seed: u64, harm_source: fn(&mut Fixture)) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", Quorum, &[A]);
@@ -116,6 +120,7 @@ fn move_what_one_replica_has_missed(seed: u64, harm_source: fn(&mut Fixture)) {
     assert_eq!(fixture.get(A, Quorum, &[B]), ["v"]);
 }
 
+/// Only the source has a write, and it is down for 30 s during the move. The write must survive the move.
 pub(crate) fn the_source_alone_has_a_write_and_is_away(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(SOURCE, "v", One, &[A, B]);
@@ -145,7 +150,8 @@ pub(crate) fn the_disk_of_the_target_fills(seed: u64) {
     assert_eq!(fixture.get(TARGET, All, &[]), ["v", "w"]);
 }
 
-/// One replica hears of the drop and of the new bucket at once.
+/// A replica that was down hears of the drop and of the new bucket at once. The old value must not show in the new
+/// bucket.
 pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B]);
     let create = |fixture: &mut Fixture| {
@@ -165,8 +171,8 @@ pub(crate) fn a_bucket_is_dropped_and_made_again(seed: u64) {
     assert_eq!(fixture.get(A, All, &[]), ["new"]);
 }
 
-/// If the plan dismissed the fallbacks at once, while the replicas that they substitute for can't leave, requests would
-/// fail.
+/// The replica count n drops from 3 to 1 while two replicas are down. Reads must go on: they would fail if the plan
+/// dismissed the fallbacks at once, while the replicas that they substitute for can't leave.
 pub(crate) fn n_is_lowered_while_replicas_are_down(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.is_strict = false;
@@ -188,7 +194,8 @@ pub(crate) fn n_is_lowered_while_replicas_are_down(seed: u64) {
     assert_eq!((fixture.part().replicas.len(), fixture.part().fallbacks.len()), (1, 1));
 }
 
-/// If the source switched as soon as the empty target is back, it would clean up the only copy.
+/// The target finishes its copy, and then loses its disk. If the source handed the partition over as soon as the empty
+/// target is back, the source would delete the only copy.
 pub(crate) fn the_target_is_ready_and_loses_its_disk(seed: u64) {
     let mut fixture = Fixture::new(seed, &[SOURCE]);
     fixture.put(SOURCE, "v", All, &[]);

@@ -1,6 +1,7 @@
 //! The fixture of a scenario: a simulated world with one partition and one key, and no faults but those that the
 //! scenario injects. Anti-entropy is paused, so it hides no bug of a move. The *voters* of the cluster group, the Raft
-//! group that decides where replicas go, hold no data. So a scenario can keep its decisions from any replica.
+//! group that decides where replicas go, hold no data. So a scenario can keep any replica from hearing that group's
+//! decisions.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,7 +29,7 @@ use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::observations::Observation;
 
-/// So many events at one instant mean that a node spins.
+/// This many events at one simulated instant mean that a node is in an endless loop.
 const EVENTS_AT_ONCE_MAX: u32 = 1_000_000;
 
 pub(crate) const VOTERS: Range<usize> = 0..5;
@@ -151,6 +152,7 @@ impl Fixture {
         }
     }
 
+    /// Lets time pass until the condition holds. Panics after 90 simulated seconds.
     #[track_caller]
     pub(crate) fn until(&mut self, holds: impl Fn(&Self) -> bool) {
         let give_up_us = self.world.now_us + 90_000_000;
@@ -171,6 +173,7 @@ impl Fixture {
         self.until(|fixture| hosts.iter().all(|host| known(fixture, *host) == Some(stage)));
     }
 
+    /// Waits until all moves are over.
     #[track_caller]
     pub(crate) fn come_to_rest(&mut self) {
         self.until(|fixture| fixture.cluster().is_at_rest());
@@ -204,6 +207,7 @@ impl Fixture {
         self.cluster().epoch() > epoch
     }
 
+    /// As `propose`, but panics unless the command changes the cluster.
     #[track_caller]
     pub(crate) fn decide(&mut self, command: impl FnOnce(u64) -> cluster::Command) {
         assert!(self.propose(command), "the group refuses it at {:?}", self.part());
@@ -259,6 +263,7 @@ impl Fixture {
         RecordKey::new(self.bucket, placement_hash(BUCKET, KEY), KEY, b"")
     }
 
+    /// True if the host has a record of the key, be it a value or a tombstone.
     pub(crate) fn holds(&self, host: usize) -> bool {
         self.world.current(host, &self.name()).is_some()
     }

@@ -2,7 +2,8 @@
 //! reading until its replies were taken, the two would deadlock. So once a client stops reading, the node reads on, as
 //! far as its memory budget allows.
 //!
-//! It keeps commands or replies, whichever are shorter: commands run while more bytes of them wait than of replies.
+//! To hold the least memory, the node runs the commands that it has read ahead only while they take more bytes than the
+//! unsent replies do.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -15,11 +16,12 @@ use tokio::io::AsyncReadExt;
 use crate::shell::clients::Ending;
 use crate::shell::resp::{READ_BYTES_MAX, RespSession};
 
-/// A client that reads while it sends takes something within this time. Its own pace then bounds what the node holds.
+/// Read-ahead begins once the client has read no reply for this long. A client that reads while it sends never pauses
+/// so long, and its own pace bounds what the node holds.
 const READ_AHEAD_AFTER: Duration = Duration::from_millis(50);
 /// If the budget is exhausted and the client still reads nothing for this long, the rest of its pipeline is refused.
 const REFUSE_AFTER: Duration = Duration::from_secs(1);
-/// One part in this many of what a connection may hold is left for other clients and for its own replies.
+/// A quarter of a connection's memory budget is reserved for other clients and for its own replies.
 const SPARED_PART: usize = 4;
 
 /// Bytes that were read and not parsed, in pieces: one buffer would be copied whenever a command is taken from its
@@ -32,6 +34,7 @@ pub struct ReadAhead {
     stuck_since: Option<Instant>,
     /// Since when the budget has been exhausted too.
     full_since: Option<Instant>,
+    /// When the timer that `poll_time` has last set fires.
     wakes_at: Option<Instant>,
 }
 
@@ -58,7 +61,7 @@ impl RespSession {
             return Poll::Ready(Ok(()));
         }
         if !ready!(self.stream.poll_has_more(context))? {
-            // The client has closed its direction. That end is read again after the bytes that wait here.
+            // The client has closed its direction. The EOF is seen again once the buffered bytes are consumed.
             return Poll::Pending;
         }
         let bytes_max = self.client.may_hold() - self.client.may_hold() / SPARED_PART;
