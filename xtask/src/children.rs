@@ -275,7 +275,7 @@ fn cpu_seconds(pid: u32, count: usize) -> anyhow::Result<f64> {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const WAIT_TIME_MAX: Duration = Duration::from_secs(30);
 
     #[test]
     fn a_program_that_hangs_is_ended_with_its_group() {
@@ -284,14 +284,14 @@ mod tests {
         shell.args(["-c", "sleep 1234.5 & wait"]);
         let error = run(&mut shell, Duration::from_millis(200)).expect_err("it hangs");
         assert!(error.to_string().contains("took longer"), "{error}");
-        assert!(started.elapsed() < PATIENCE);
+        assert!(started.elapsed() < WAIT_TIME_MAX);
         let own = rustix::process::getpid().as_raw_nonzero().get();
         let lives = || {
             let survivors = living_descendants(own);
             survivors.iter().any(|survivor| survivor.command.contains("1234.5"))
         };
         // A signal takes its time.
-        while lives() && started.elapsed() < PATIENCE {
+        while lives() && started.elapsed() < WAIT_TIME_MAX {
             std::thread::sleep(Duration::from_millis(10));
         }
         assert!(!lives());
@@ -314,7 +314,7 @@ mod tests {
         shell.args(["-c", line]);
         let started = Instant::now();
         let (output, ended) = run_and_read(&mut shell, Duration::from_secs(20)).expect("it starts");
-        assert!(started.elapsed() < PATIENCE);
+        assert!(started.elapsed() < WAIT_TIME_MAX);
         let pid = Pid::from_raw(output.trim().parse().expect("what was said")).expect("a pid");
         rustix::process::kill_process(pid, Signal::KILL).expect("it is still there");
         ended.expect("the shell itself ends well");
@@ -334,7 +334,7 @@ mod tests {
         };
         // A program that is just starting has no command line.
         let started = Instant::now();
-        while find().is_none() && started.elapsed() < PATIENCE {
+        while find().is_none() && started.elapsed() < WAIT_TIME_MAX {
             std::thread::sleep(Duration::from_millis(10));
         }
         let survivor = find().expect("the orphan is a child of this process now");

@@ -182,7 +182,7 @@ impl Server {
     pub fn split(&self, bucket: &str, groups: u16) -> anyhow::Result<()> {
         let (client, url) = (Client::new(), format!("http://{}/v1/buckets/{bucket}", self.http[0]));
         let settings = serde_json::json!({"mode": "consistent", "groups": groups});
-        // The pool of tables is split as it is.
+        // The tables' bucket is split as it is.
         if bucket != "ddb." {
             client.json("DELETE", &url, None)?;
         }

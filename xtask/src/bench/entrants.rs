@@ -7,7 +7,7 @@ use anyhow::Context;
 use super::context::Bench;
 use super::measuring::connection::Connection;
 use super::rival::Rival;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::server::{Durability, Kind, Server};
 
 /// A consistent bucket serves once it has elected its leader.
@@ -98,7 +98,7 @@ impl Entrant {
             Role::Rival(rival) => start_rival(rival),
         }?;
         let entrant = Self { name, server, database };
-        patiently(ELECTION_TIME_MAX, || entrant.connect()?.ask(&["EXISTS", "key"]))?;
+        retry_for(ELECTION_TIME_MAX, || entrant.connect()?.ask(&["EXISTS", "key"]))?;
         Ok(entrant)
     }
 

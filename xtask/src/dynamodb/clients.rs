@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use serde_json::json;
 
 use super::Tools;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::children::{self, Running};
 use crate::client::Client;
 use crate::leader::Leader;
@@ -41,7 +41,7 @@ const OPENTOFU: &str = "opentofu=1.11.5";
 const PROVIDER: &str = "terraform-provider-aws=6.46.0";
 
 /// The bucket that holds all tables.
-const POOL: &str = "ddb.";
+const TABLES_BUCKET: &str = "ddb.";
 const PROGRAM_TIME_MAX: Duration = Duration::from_secs(15 * 60);
 const PROXY_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -58,7 +58,7 @@ pub fn prepare(tools: &Tools, only: &str) -> anyhow::Result<Vec<(&'static str, C
 }
 
 pub fn run(tools: &Tools, programs: Vec<(&str, Command)>, server: &mut Server) -> anyhow::Result<()> {
-    // The pool has no leader before its first table.
+    // The tables' bucket has no leader before its first table.
     let first = json!({
         "TableName": "first",
         "BillingMode": "PAY_PER_REQUEST",
@@ -78,7 +78,7 @@ pub fn run(tools: &Tools, programs: Vec<(&str, Command)>, server: &mut Server) -
 
 /// Runs one program, and returns which node it has killed.
 fn take_turn(tools: &Tools, mut command: Command, server: &mut Server) -> anyhow::Result<usize> {
-    let (leader, folder) = (Leader::settled(server, POOL)?, tools.emptied("program")?);
+    let (leader, folder) = (Leader::settled(server, TABLES_BUCKET)?, tools.emptied("program")?);
     // Each turn gets a new load balancer: the last one may still take the node that has returned for dead.
     let address = format!("127.0.0.1:{}", server.spare_port());
     let mut configuration = std::fs::read_to_string(tools.sources.join("clients/haproxy.cfg"))?;
@@ -97,7 +97,7 @@ fn take_turn(tools: &Tools, mut command: Command, server: &mut Server) -> anyhow
         server::logged(&mut haproxy, &folder.join("haproxy.txt"))?,
         "haproxy",
     )?);
-    patiently(PROXY_TIME_MAX, || Ok(TcpStream::connect(&address)?)).context("HAProxy does not listen")?;
+    retry_for(PROXY_TIME_MAX, || Ok(TcpStream::connect(&address)?)).context("HAProxy does not listen")?;
 
     command
         .current_dir(&folder)

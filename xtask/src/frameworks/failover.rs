@@ -1,7 +1,7 @@
 //! Clients as the connection guide sets them up, all at once, while each node is killed in turn, the primary restarts,
 //! and the primary leaves.
 //!
-//! Each client must go on, and nothing that it saw acknowledged may be lost. A restart and a leave must cost it no
+//! Each client must advance, and nothing that it saw acknowledged may be lost. A restart and a leave must cost it no
 //! error. Its longest pauses are shown and not judged: they depend on the machine.
 
 use std::collections::BTreeSet;
@@ -91,7 +91,7 @@ pub fn run(tools: &Tools, torc: &Path) -> anyhow::Result<()> {
 
 impl Trial<'_> {
     fn run(&mut self) -> anyhow::Result<()> {
-        self.until_all_go_on()?;
+        self.until_all_advance()?;
         let mut spared = vec![0, 1, 2];
         while let Some(&any) = spared.first() {
             let victim = Some(self.primary()?)
@@ -112,7 +112,7 @@ impl Trial<'_> {
         self.begin_event();
         self.server.kill_node(node)?;
         self.hold(|_| false)?;
-        self.until_all_go_on()?;
+        self.until_all_advance()?;
         self.server.start_node(node)?;
         Leader::settled(&self.server, BUCKET)?;
         self.end_event(None)
@@ -173,7 +173,7 @@ impl Trial<'_> {
         })
     }
 
-    fn until_all_go_on(&self) -> anyhow::Result<()> {
+    fn until_all_advance(&self) -> anyhow::Result<()> {
         std::thread::sleep(CALM_TIME);
         let since = Some(Instant::now());
         self.until_each("does not go on", |subject| subject.record().done_at > since)
@@ -202,7 +202,7 @@ impl Trial<'_> {
 
     /// Ends an event. If `harmless` names it, the clients must have seen no error.
     fn end_event(&mut self, harmless: Option<&str>) -> anyhow::Result<()> {
-        self.until_all_go_on()?;
+        self.until_all_advance()?;
         for (subject, row) in self.subjects.iter().zip(&mut self.rows) {
             let record = subject.record();
             let errors = format!("({})", record.errors.len());

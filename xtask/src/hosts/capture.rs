@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use super::network::{BRIDGE, Network};
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::{children, server};
 
 const WAIT_TIME_MAX: Duration = Duration::from_secs(30);
@@ -44,7 +44,7 @@ impl Capture {
             "tcpdump",
         )?;
         let capture = Self { tcpdump, file };
-        patiently(WAIT_TIME_MAX, || {
+        retry_for(WAIT_TIME_MAX, || {
             let said = std::fs::read_to_string(&log)?;
             ensure!(said.contains("listening on"), "tcpdump says: {said}");
             Ok(())
@@ -55,7 +55,7 @@ impl Capture {
     pub fn finish(self, network: &Network) -> anyhow::Result<Traffic> {
         let datagram = format!("echo {END} >/dev/udp/{}/9", network.nodes[0].ip);
         children::said(network.clients.command("bash -c").arg(datagram))?;
-        patiently(WAIT_TIME_MAX, || {
+        retry_for(WAIT_TIME_MAX, || {
             let file = std::fs::read(&self.file)?;
             ensure!(holds(&file, END.as_bytes()), "tcpdump has not seen the last packet");
             Ok(Traffic::read(&file))

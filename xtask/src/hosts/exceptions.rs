@@ -19,18 +19,18 @@ pub fn check(clients: Clients) -> anyhow::Result<()> {
         is_tls: false,
         ..clients
     };
-    let stranger = Clients { key: None, ..plain };
+    let unauthenticated = Clients { key: None, ..plain };
     for node in &network.nodes {
         refuses_plain_text(plain, node)?;
-        expect(stranger, node, "/healthz", 200, "")?;
-        expect(stranger, node, "/readyz", 200, "")?;
-        expect(stranger, node, "/metrics", 403, "tls_required")?;
+        expect(unauthenticated, node, "/healthz", 200, "")?;
+        expect(unauthenticated, node, "/readyz", 200, "")?;
+        expect(unauthenticated, node, "/metrics", 403, "tls_required")?;
         expect(Clients { key: None, ..clients }, node, READ, 401, "unauthenticated")?;
     }
     println!("hosts: plain text is refused at both ports, with advice; the probes are served");
 
     allow(second, "public_metrics")?;
-    expect(stranger, second, "/metrics", 200, "torc_secured")?;
+    expect(unauthenticated, second, "/metrics", 200, "torc_secured")?;
     refuses_plain_text(plain, second)?;
 
     allow(first, "plain_clients")?;
@@ -38,8 +38,8 @@ pub fn check(clients: Clients) -> anyhow::Result<()> {
     expect(plain, first, READ, 404, "not_found")?;
     let answer = plain.redis(first, "ACL WHOAMI")?;
     ensure!(answer == USER, "with `plain_clients`, redis-cli is told: {answer}");
-    expect(stranger, first, READ, 401, "unauthenticated")?;
-    expect(stranger, first, "/metrics", 401, "unauthenticated")?;
+    expect(unauthenticated, first, READ, 401, "unauthenticated")?;
+    expect(unauthenticated, first, "/metrics", 401, "unauthenticated")?;
     let traffic = capture.finish(network)?;
     for port in [HTTP_PORT, RESP_PORT] {
         let is_found = clients.key.is_some_and(|key| traffic.holds_at(port, key.as_bytes()));
@@ -61,8 +61,8 @@ pub fn check(clients: Clients) -> anyhow::Result<()> {
 fn refuses_plain_text(plain: Clients, node: &Host) -> anyhow::Result<()> {
     expect(plain, node, READ, 403, "tls_required")?;
     expect(plain, node, READ, 403, ADVICE)?;
-    let stranger = Clients { key: None, ..plain };
-    let answer = stranger
+    let unauthenticated = Clients { key: None, ..plain };
+    let answer = unauthenticated
         .redis(node, "PING")
         .unwrap_or_else(|error| format!("{error:#}"));
     let is_helpful = answer.contains("--tls") && answer.contains(ADVICE);

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::clients::{CA, Clients};
 use super::network::{Host, Network};
 use super::{RESP_PORT, USER, WAIT_TIME_MAX, await_rest, set_up};
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 
 const SERVICES: [&str; 3] = ["torc", "torc@2", "torc@3"];
 /// An available, a consistent and a split bucket.
@@ -31,7 +31,7 @@ pub fn run(network: &Network) -> anyhow::Result<()> {
         "torc",
         "--nodes 3 --new-token",
         "--nodes 2 --token-file token",
-        || patiently(WAIT_TIME_MAX, || lost.run("cp /etc/torc/token token")).map(drop),
+        || retry_for(WAIT_TIME_MAX, || lost.run("cp /etc/torc/token token")).map(drop),
     )?;
     for host in [survivor, grown] {
         let told = host.run("torc setup --nodes 3")?;
@@ -40,7 +40,7 @@ pub fn run(network: &Network) -> anyhow::Result<()> {
             "its memory has shrunk: {told}"
         );
     }
-    patiently(WAIT_TIME_MAX, || check_placement(survivor))?;
+    retry_for(WAIT_TIME_MAX, || check_placement(survivor))?;
     println!("machines: nine nodes are a cluster, with a third of the replicas and of the voters on each host");
     survivor.run("torc bucket create split --mode consistent --groups 8")?;
     let key = survivor.run(&format!("torc user create {USER} --grant admin"))?;
@@ -71,7 +71,7 @@ pub fn run(network: &Network) -> anyhow::Result<()> {
         "machines: without {}, all {count} acknowledged writes are there",
         lost.name
     );
-    patiently(WAIT_TIME_MAX, || survivor.run("torc bucket create meanwhile"))?;
+    retry_for(WAIT_TIME_MAX, || survivor.run("torc bucket create meanwhile"))?;
     let refusal = may_stop(grown, 0).err().context("a second machine may stop")?;
     ensure!(
         format!("{refusal:#}").contains("would fail without machine"),
@@ -115,7 +115,7 @@ fn write_during(
     // Batches in a row of which every write has succeeded.
     let (is_over, streak) = (AtomicBool::new(false), AtomicUsize::new(0));
     let await_service = || {
-        patiently(WAIT_TIME_MAX, || {
+        retry_for(WAIT_TIME_MAX, || {
             ensure!(streak.load(Ordering::Relaxed) >= BATCHES, "writes fail");
             Ok(())
         })
@@ -165,7 +165,7 @@ fn read_all(clients: Clients<'_>, host: &Host, acknowledged: &Acknowledged) -> a
     for (node, (bucket, keys)) in BUCKETS.into_iter().zip(acknowledged).enumerate() {
         let mut unread = keys.clone();
         // A read may fail, and that of an available bucket may be answered by a fallback that lacks the key.
-        patiently(WAIT_TIME_MAX, || {
+        retry_for(WAIT_TIME_MAX, || {
             let commands = Vec::from_iter(unread.iter().map(|key| format!("GET {key}")));
             let mut answers = ask(clients, host, node, bucket, &commands)?.into_iter();
             unread.retain(|key| answers.next() != Some(format!("\"{key}\"")));

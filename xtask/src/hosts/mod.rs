@@ -21,7 +21,7 @@ use self::capture::{Capture, Traffic};
 use self::clients::{CA, Clients, KEY_MARK, PROFILE, VALUE_MARK};
 use self::network::{Host, NAMESPACES, Network};
 use crate::base::not_run::NotRun;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::packages::{self, Program};
 use crate::{children, server};
 
@@ -100,7 +100,7 @@ fn secured(network: &Network) -> anyhow::Result<()> {
     let [first, second, third] = &network.nodes;
     let capture = Capture::start(network, "secured")?;
     set_up(network, CLUSTER, "--new-token", "--token-file token", || {
-        patiently(WAIT_TIME_MAX, || first.run("cp /etc/torc/token token")).map(drop)
+        retry_for(WAIT_TIME_MAX, || first.run("cp /etc/torc/token token")).map(drop)
     })?;
     println!("hosts: three hosts are a cluster, after one `torc setup` each");
     first.run(&format!(
@@ -195,7 +195,7 @@ fn await_rest(node: &Host) -> anyhow::Result<()> {
     let seconds = WAIT_TIME_MAX.as_secs();
     // A node that has just been started has no socket yet, and an insecure one never has.
     let wait = format!("env TORC_CONFIG=/etc/torc/torc.toml torc cluster wait --timeout {seconds}");
-    patiently(WAIT_TIME_MAX, || node.run(&wait)).map(drop)
+    retry_for(WAIT_TIME_MAX, || node.run(&wait)).map(drop)
 }
 
 /// The node gets the cluster's state, with its secrets, and its replicas from the others.

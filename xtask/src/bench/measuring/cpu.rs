@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 
 /// The sampling interval. A server is at rest once it uses the CPU for less than a tenth of it.
-const LOOK_EVERY: Duration = Duration::from_millis(30);
+const POLL_EVERY: Duration = Duration::from_millis(30);
 /// The longest wait for rest: the compactions after a load of gigabytes take this long.
 const REST_TIME_MAX: Duration = Duration::from_secs(300);
 
@@ -69,9 +69,9 @@ impl Reading {
     pub fn at_rest(pids: &[u32]) -> anyhow::Result<Self> {
         let (started, mut before) = (Instant::now(), Self::now(pids)?);
         loop {
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_EVERY);
             let after = Self::now(pids)?;
-            if !after.has_children && after.since(&before).threads_us < LOOK_EVERY.as_micros() as f64 / 10.0 {
+            if !after.has_children && after.since(&before).threads_us < POLL_EVERY.as_micros() as f64 / 10.0 {
                 return Ok(after);
             }
             ensure!(

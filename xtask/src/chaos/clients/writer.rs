@@ -11,7 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::known::Known;
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::node::Standing;
 use crate::chaos::options::Options;
@@ -117,7 +117,7 @@ impl Writer {
     pub fn check_everything(&mut self) {
         self.strict = true;
         for key in 0..self.keys.len() {
-            if let Err(error) = patiently(LAST_TIME_MAX, || self.read(key).map_err(anyhow::Error::msg)) {
+            if let Err(error) = retry_for(LAST_TIME_MAX, || self.read(key).map_err(anyhow::Error::msg)) {
                 return self.breaks(key, &format!("unreadable at the end: {error:#}"));
             }
         }

@@ -4,7 +4,7 @@ use anyhow::ensure;
 use serde_json::json;
 
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::{Cluster, REST_TIME_MAX};
 use crate::chaos::nodes::node::{Node, Standing};
 
@@ -127,7 +127,7 @@ pub fn abort(cluster: &Cluster) -> anyhow::Result<()> {
 
 /// Waits until all moves of an aborted change have ended or gone back, then asks for a balanced ring again.
 pub fn resume(cluster: &Cluster) -> anyhow::Result<()> {
-    patiently(REST_TIME_MAX, || {
+    retry_for(REST_TIME_MAX, || {
         let view = cluster.view()?;
         ensure!(view.moves() == 0, "partitions still move after an abort: {view:?}");
         Ok(())

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use super::node::Node;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 
 /// How long a cluster may take to have a leader, and its members to hear of a user.
 const NEWS_TIME_MAX: Duration = Duration::from_secs(60);
@@ -35,7 +35,7 @@ impl Access {
         let client_key = node.at_socket("user create clients --grant write:*")?;
         for member in members {
             let client = member.client().with_key(Some(&client_key));
-            patiently(NEWS_TIME_MAX, || client.json("GET", &member.url("/v1/tls/ca"), None))?;
+            retry_for(NEWS_TIME_MAX, || client.json("GET", &member.url("/v1/tls/ca"), None))?;
         }
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(node.at_socket("tls ca")?.as_bytes()) {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::access::Access;
 use super::node::{Node, Standing};
 use super::view::View;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::client::Client;
 use crate::server;
 
@@ -128,7 +128,7 @@ impl Cluster {
             node.start_empty(if members.is_empty() { &new } else { &members }, *capacity)?;
         }
         for node in &new {
-            patiently(ORDER_TIME_MAX, || node.ask("/readyz")).with_context(|| node.last_words())?;
+            retry_for(ORDER_TIME_MAX, || node.ask("/readyz")).with_context(|| node.last_words())?;
             node.set_standing(Standing::Member);
         }
         Ok(new)
@@ -163,7 +163,7 @@ impl Cluster {
 
     /// Asks for a change until it is taken: the group may have no leader just now.
     pub fn order(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<()> {
-        patiently(ORDER_TIME_MAX, || {
+        retry_for(ORDER_TIME_MAX, || {
             self.client().json(method, &self.contact().url(path), body)
         })
         .map(drop)
@@ -194,7 +194,7 @@ impl Cluster {
             .members()
             .into_iter()
             .partition(|node| node.standing() == Standing::Member);
-        let ended = patiently(REST_TIME_MAX, || match staying.iter().find(|node| node.has_ended()) {
+        let ended = retry_for(REST_TIME_MAX, || match staying.iter().find(|node| node.has_ended()) {
             Some(node) => Ok(Some(node)),
             None => staying
                 .iter()
@@ -224,7 +224,7 @@ impl Cluster {
             };
             replicas.len() as u64 == copies && replicas.iter().all(is_as_first)
         };
-        let equal = patiently(REST_TIME_MAX, || {
+        let equal = retry_for(REST_TIME_MAX, || {
             keys.retain(|key| !self.replicas(&client, key).is_ok_and(are_equal));
             ensure!(keys.is_empty(), "the replicas of {} differ", keys[0]);
             Ok(())

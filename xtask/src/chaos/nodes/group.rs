@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, REST_TIME_MAX};
 use super::node::Node;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 
 #[derive(Debug, Deserialize)]
 struct Group {
@@ -28,7 +28,7 @@ pub fn leader(cluster: &Cluster, bucket: &str) -> Option<String> {
 /// Waits until the voters are the replicas and all are caught up: only then may the next disk be lost. The leader comes
 /// first.
 pub fn await_rest<'a>(cluster: &'a Cluster, bucket: &str) -> anyhow::Result<Vec<&'a Node>> {
-    let look = || {
+    let check = || {
         let Group { leader, replicas, .. } = seen_by(cluster.contact(), bucket)?;
         let mut nodes = cluster.members();
         nodes.retain(|node| replicas.contains(&node.name));
@@ -45,12 +45,12 @@ pub fn await_rest<'a>(cluster: &'a Cluster, bucket: &str) -> anyhow::Result<Vec<
         }
         Ok(nodes)
     };
-    patiently(REST_TIME_MAX, look).with_context(|| format!("the group of {bucket} does not come to rest"))
+    retry_for(REST_TIME_MAX, check).with_context(|| format!("the group of {bucket} does not come to rest"))
 }
 
 /// Like `await_rest`, for all groups of a split bucket.
 pub fn await_all(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
-    let look = || {
+    let check = || {
         for node in cluster.members() {
             let groups: Vec<Group> = serde_json::from_value(node.ask("/v1/status")?["groups"].take())?;
             let restless = (groups.iter()).find(|group| group.bucket == bucket && group.state != "serving");
@@ -58,7 +58,7 @@ pub fn await_all(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
         }
         Ok(())
     };
-    patiently(REST_TIME_MAX, look).with_context(|| format!("the groups of {bucket} do not come to rest"))
+    retry_for(REST_TIME_MAX, check).with_context(|| format!("the groups of {bucket} do not come to rest"))
 }
 
 fn seen_by(node: &Node, bucket: &str) -> anyhow::Result<Group> {

@@ -15,7 +15,7 @@ use torc_testkit::process::{self, Process};
 
 use super::access::Access;
 use super::view::View;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::client::Client;
 use crate::{children, server};
 
@@ -194,7 +194,7 @@ impl Node {
 
     /// Waits until a node that was removed has ended by itself.
     pub fn await_end(&self) -> anyhow::Result<()> {
-        patiently(STOP_TIME_MAX, || {
+        retry_for(STOP_TIME_MAX, || {
             ensure!(self.has_ended(), "{} was removed and still runs", self.name);
             Ok(())
         })?;
@@ -243,7 +243,7 @@ impl Node {
 
     /// Replaces the faults in force; `{}` heals. `set` is asked anew for each try.
     pub fn faults(&self, set: impl Fn() -> Value) -> anyhow::Result<()> {
-        patiently(STOP_TIME_MAX, || {
+        retry_for(STOP_TIME_MAX, || {
             let answer = self.client().json("POST", &self.url("/v1/faults"), Some(&set()));
             // A node that is about to go has closed its port. A restart ends its faults too.
             if answer.is_err() && self.standing() == Standing::Leaving {

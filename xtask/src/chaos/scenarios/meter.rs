@@ -111,7 +111,7 @@ impl<'a> Meter<'a> {
     /// Prints each node's bytes against its share.
     pub fn weigh(&mut self) -> anyhow::Result<()> {
         let keys: Vec<String> = self.writers.iter().flat_map(Writer::names).collect();
-        let (held, members) = (census(self.cluster, &keys)?, self.cluster.members());
+        let (held, members) = (bytes_by_node(self.cluster, &keys)?, self.cluster.members());
         self.bytes = held.values().sum::<u64>() as f64;
         for (at, node) in members.iter().enumerate() {
             let (bytes, count) = (held.get(&node.name).copied().unwrap_or(0), members.len());
@@ -234,7 +234,7 @@ fn copied(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
 }
 
 /// The bytes of keys and records at each node. The size of its files would count what no merge has removed yet.
-fn census(cluster: &Cluster, keys: &[String]) -> anyhow::Result<BTreeMap<String, u64>> {
+fn bytes_by_node(cluster: &Cluster, keys: &[String]) -> anyhow::Result<BTreeMap<String, u64>> {
     let (client, mut held) = (Client::new(), BTreeMap::new());
     for key in keys {
         for replica in cluster.replicas(&client, key)? {

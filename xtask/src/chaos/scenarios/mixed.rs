@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use serde_json::{Value, json};
 
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::connection::{BUCKET, Connection};
 use crate::chaos::nodes::node::Node;
@@ -70,7 +70,7 @@ fn collect(cluster: &Cluster, keys: &[String]) -> anyhow::Result<()> {
         let replicas = shown.ok().and_then(|shown| shown["homes"].as_array().cloned());
         replicas.is_some_and(|all| !all.is_empty() && all.iter().all(|replica| replica["state"] == "absent"))
     };
-    patiently(WAIT_MAX, || {
+    retry_for(WAIT_MAX, || {
         for node in &members {
             client.json("POST", &node.url("/v1/admin/reaping"), Some(&json!({"run_now": true})))?;
         }
@@ -104,7 +104,7 @@ fn torc(node: &Node, words: &[&str]) -> anyhow::Result<()> {
 
 /// Sends a command that is safe to run twice, until it succeeds.
 fn insist(node: &Node, bucket: &str, words: &[&str]) -> anyhow::Result<Value> {
-    patiently(WAIT_MAX, || {
+    retry_for(WAIT_MAX, || {
         let reply = Connection::open_in(node, bucket)?.ask(words)?;
         reply.map_err(|error| anyhow!("{} answers {} with {error}", node.name, words[0]))
     })

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, ensure};
 
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::{Cluster, REST_TIME_MAX};
 
 /// Rotates for as long as `faults` takes, and finishes the rotation that is under way then.
@@ -66,7 +66,7 @@ fn agreed(cluster: &Cluster, count: usize) -> anyhow::Result<Vec<String>> {
 /// Waits until all nodes that run show the same fingerprints, and these are the wanted ones. A node that is paused or
 /// has yet to learn the operator's key is waited for.
 fn await_all(cluster: &Cluster, is_wanted: impl Fn(&[String]) -> bool) -> anyhow::Result<Vec<String>> {
-    patiently(REST_TIME_MAX, || {
+    retry_for(REST_TIME_MAX, || {
         let mut agreed = None;
         for node in cluster.nodes().iter().filter(|node| node.memory_bytes() > 0) {
             let shown: Vec<String> = serde_json::from_value(node.ask("/v1/security")?["tokens"].take())?;

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::clients::bank::Bank;
 use crate::chaos::clients::strong::Strong;
 use crate::chaos::clients::tables::Tables;
@@ -141,7 +141,7 @@ fn round(cluster: &Cluster, change: Change, fault: Fault, lasts: Duration, draw:
 /// Waits until the change has a plan, and `percent` percent of its moves are done.
 fn await_moves(cluster: &Cluster, percent: u64) -> anyhow::Result<View> {
     let mut most = 0;
-    patiently(REST_TIME_MAX, || {
+    retry_for(REST_TIME_MAX, || {
         let view = cluster.view()?;
         most = most.max(view.moves());
         let is_far_enough = view.state != "planning" && view.moves() * 100 <= most * (100 - percent);

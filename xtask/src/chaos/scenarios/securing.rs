@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
 use super::upgrade::{serve, step};
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::clients::strong::Strong;
 use crate::chaos::clients::writer::Totals;
 use crate::chaos::nodes::cluster::Cluster;
@@ -37,7 +37,7 @@ pub fn run(cluster: &Cluster, strong: &Strong, tally: &Mutex<Totals>, marks: &mu
     refuse_too_early(cluster, others[0], last)?;
     marks.push(restart(cluster, last, 2, &EXCEPTIONS[1..])?);
     marks.push(step(cluster, "step 3: the cluster is secured".to_owned(), || {
-        patiently(WAIT_TIME_MAX, || last.at_socket("cluster secure --yes")).map(drop)
+        retry_for(WAIT_TIME_MAX, || last.at_socket("cluster secure --yes")).map(drop)
     })?);
     serve(tally)?;
     ensure!(
@@ -46,7 +46,7 @@ pub fn run(cluster: &Cluster, strong: &Strong, tally: &Mutex<Totals>, marks: &mu
     );
     marks.push(step(cluster, "step 4: the clients get keys".to_owned(), || {
         cluster.access.create_users(&members)?;
-        patiently(WAIT_TIME_MAX, || {
+        retry_for(WAIT_TIME_MAX, || {
             let count = keyless_connections(last)?;
             ensure!(count == 0, "{count} connections still have no key");
             Ok(())
@@ -141,7 +141,7 @@ fn refuse_old_release(cluster: &Cluster) -> anyhow::Result<()> {
         .find(|node| node.program() != new)
         .context("no node has the previous release")?;
     node.start_empty(&cluster.members(), 1)?;
-    patiently(WAIT_TIME_MAX, || {
+    retry_for(WAIT_TIME_MAX, || {
         let words = node.last_words();
         ensure!(
             words.contains("takes only TLS"),
@@ -177,7 +177,7 @@ fn refuse_unsecured_start(cluster: &Cluster, node: &Node) -> anyhow::Result<()> 
 
 fn await_refusal(cluster: &Cluster, node: &Node) -> anyhow::Result<()> {
     start(cluster, node)?;
-    patiently(WAIT_TIME_MAX, || {
+    retry_for(WAIT_TIME_MAX, || {
         ensure!(node.has_ended(), "{} runs", node.name);
         Ok(())
     })?;

@@ -11,7 +11,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::faults::change;
 use crate::chaos::faults::fault::{Fault, Strike};
 use crate::chaos::nodes::cluster::{Cluster, REST_TIME_MAX};
@@ -24,7 +24,7 @@ const ROLES: [&str; 4] = ["source", "target", "leader", "bystander"];
 const SOURCE: usize = 0;
 const TARGET: usize = 1;
 const LEADER: usize = 2;
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_EVERY: Duration = Duration::from_millis(5);
 /// A stage may last only milliseconds. After a miss the messages of source and target are delayed by this many, which
 /// makes it last.
 const DELAY_MS: u32 = 400;
@@ -158,7 +158,7 @@ impl Case {
         let meanwhile = &|| {
             std::thread::sleep(NEWS_TIME);
             let is_in_force = self != Self::DiskFull || is_full(node);
-            is_hit.set(is_in_force && scenario.look().is_ok_and(|seen| scenario.shows(&seen, stage)));
+            is_hit.set(is_in_force && scenario.poll().is_ok_and(|seen| scenario.shows(&seen, stage)));
             if is_hit.get() {
                 std::thread::sleep(lasts);
             }
@@ -191,7 +191,7 @@ impl<'a> Scenario<'a> {
         let large = others.iter().copied().find(is_large);
         let (node, capacity) = large.map_or((draw.one_of(&others), 4), |node| (node, 1));
         cluster.change_request(&json!({"capacity": {&node.name: capacity}}))?;
-        patiently(REST_TIME_MAX, || {
+        retry_for(REST_TIME_MAX, || {
             ensure!(cluster.view()?.state != "planning", "no plan is made");
             Ok(())
         })?;
@@ -218,7 +218,7 @@ impl<'a> Scenario<'a> {
         }))
     }
 
-    fn look(&self) -> anyhow::Result<Value> {
+    fn poll(&self) -> anyhow::Result<Value> {
         self.witness.ask(self.path)
     }
 
@@ -231,7 +231,7 @@ impl<'a> Scenario<'a> {
     /// Waits for the stage. False if it has gone by unseen, or another node leads by then.
     fn reaches(&self, stage: &str) -> bool {
         let began = Instant::now();
-        while let Ok(seen) = self.look()
+        while let Ok(seen) = self.poll()
             && !seen["moves"].is_null()
             && began.elapsed() < REST_TIME_MAX
         {
@@ -241,7 +241,7 @@ impl<'a> Scenario<'a> {
                     .view()
                     .is_ok_and(|view| view.leader.as_ref() == Some(&self.cast[LEADER].name));
             }
-            std::thread::sleep(LOOK_EVERY);
+            std::thread::sleep(POLL_EVERY);
         }
         false
     }
@@ -249,11 +249,11 @@ impl<'a> Scenario<'a> {
     /// The abort has met the stage if that still lasts, if nothing else was decided meanwhile, or if it has turned
     /// `joining` back.
     fn abort(&self, stage: &str) -> anyhow::Result<bool> {
-        let before = self.look()?;
+        let before = self.poll()?;
         self.witness
             .client()
             .json("DELETE", &self.witness.url("/v1/cluster/changes"), None)?;
-        let after = self.look()?;
+        let after = self.poll()?;
         let is_next = before["ring_epoch"].as_u64().map(|epoch| epoch + 1) == after["ring_epoch"].as_u64();
         let is_back = stage == "joining" && before["homes"] == after["homes"];
         let is_hit = self.shows(&before, stage) && (is_next || is_back || self.shows(&after, stage));
@@ -270,7 +270,7 @@ impl<'a> Scenario<'a> {
         nodes.iter().for_each(|node| node.signal(Signal::KILL));
         nodes.iter().for_each(|node| node.kill());
         leader.start()?;
-        let seen = patiently(REST_TIME_MAX, || leader.ask(self.path))?;
+        let seen = retry_for(REST_TIME_MAX, || leader.ask(self.path))?;
         nodes.retain(|node| node.name != leader.name);
         nodes.into_iter().try_for_each(Node::start)?;
         Ok(self.shows(&seen, stage))
@@ -289,14 +289,14 @@ fn paths(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
 fn set_transfers(cluster: &Cluster, settings: &Value) -> anyhow::Result<()> {
     cluster.members().into_iter().try_for_each(|node| {
         let url = node.url("/v1/admin/transfers");
-        patiently(REST_TIME_MAX, || node.client().json("POST", &url, Some(settings))).map(drop)
+        retry_for(REST_TIME_MAX, || node.client().json("POST", &url, Some(settings))).map(drop)
     })
 }
 
 /// True once the node has noticed that its disk is full. It checks ten times a second.
 fn is_full(node: &Node) -> bool {
     (0..30).any(|_| {
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_EVERY);
         node.ask("/v1/status")
             .is_ok_and(|status| status["store"]["full"] == true)
     })

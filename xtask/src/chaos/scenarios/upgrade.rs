@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 
 use super::mixed;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::clients::strong::Strong;
 use crate::chaos::clients::writer::Totals;
 use crate::chaos::nodes::cluster::Cluster;
@@ -88,7 +88,7 @@ pub fn serve(tally: &Mutex<Totals>) -> anyhow::Result<()> {
     let writes = || tally.lock().expect("no holder panics").writes;
     let before = writes();
     std::thread::sleep(MIXED_TIME);
-    patiently(MIXED_TIME_MAX, || {
+    retry_for(MIXED_TIME_MAX, || {
         let done = writes() - before;
         ensure!(done >= MIXED_WRITES, "only {done} writes were acknowledged");
         Ok(())

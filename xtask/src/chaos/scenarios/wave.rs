@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use super::meter::{CAPACITIES, Meter};
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::clients::writer::under_load;
 use crate::chaos::nodes::cluster::{Cluster, REST_TIME_MAX};
 use crate::chaos::nodes::node::Standing;
@@ -38,7 +38,7 @@ pub fn run(shape: &WaveShape, cluster: &Cluster, mut meter: Meter, program: &Pat
     cluster.note("the wave is over".to_owned());
     meter.weigh()?;
     while cluster.members().len() > NODES_MIN {
-        meter.step(|| patiently(REST_TIME_MAX, || find_leavers(cluster)), || Ok(()))?;
+        meter.step(|| retry_for(REST_TIME_MAX, || find_leavers(cluster)), || Ok(()))?;
     }
     meter.rest()?;
     meter.weigh()?;
@@ -67,7 +67,7 @@ fn bench(cluster: &Cluster, program: &Path, dir: &Path, rate: Option<u32>) -> an
 fn grow(cluster: &Cluster, meter: &mut Meter, order: &Path) -> anyhow::Result<()> {
     while let count @ ..NODES_MAX = cluster.members().len() {
         let ordered = || {
-            patiently(REST_TIME_MAX, || {
+            retry_for(REST_TIME_MAX, || {
                 let nodes: usize = std::fs::read_to_string(order)?.trim().parse()?;
                 ensure!(nodes > count, "the autoscaler is content with {count} nodes");
                 Ok(nodes)

@@ -220,7 +220,7 @@ fn target(server: &Server, connections: usize) -> Target {
 fn fill(server: &Server, name: &str, partitions: u64) -> anyhow::Result<Measurement> {
     let (client, address) = (Client::new(), &server.dynamodb()[0]);
     client.dynamodb(address, "CreateTable", &table(name))?;
-    crate::base::retry::patiently(Duration::from_secs(10), || {
+    crate::base::retry::retry_for(Duration::from_secs(10), || {
         client.dynamodb(address, "Scan", &json!({"TableName": name}))
     })?;
     let puts = Vec::from_iter((0..PARTITION_ITEMS).map(|place| json!({"PutRequest": {"Item": item(place)}})));

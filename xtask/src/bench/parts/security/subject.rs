@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use serde_json::json;
 
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::bench::context::KEYS;
 use crate::client::Client;
 use crate::{children, server};
@@ -45,9 +45,9 @@ impl Subject {
         std::fs::write(&config, server::torc_config(&dir, base, &more))?;
         let mut subject = Self::start(&mut server::serve(program, &config)?, base + 3)?;
         let (mut client, url) = (Client::new(), |path| format!("http://127.0.0.1:{}{path}", base + 2));
-        patiently(READY_TIME_MAX, || client.json("GET", &url("/readyz"), None))?;
+        retry_for(READY_TIME_MAX, || client.json("GET", &url("/readyz"), None))?;
         if is_secured {
-            let run = |words: &str| patiently(READY_TIME_MAX, || server::at_socket(program, &dir, words));
+            let run = |words: &str| retry_for(READY_TIME_MAX, || server::at_socket(program, &dir, words));
             client = client.with_key(Some(&run("user create operator --grant admin")?));
             let security = Security {
                 key: run(&format!("user create {USER} --grant write:redis"))?,
@@ -108,7 +108,7 @@ impl Subject {
 
     /// Writes the keys that `redis-benchmark -r` draws from, so that no read misses.
     fn filled(self) -> anyhow::Result<Self> {
-        let mut stream = patiently(READY_TIME_MAX, || Ok(TcpStream::connect(("127.0.0.1", self.port))?))?;
+        let mut stream = retry_for(READY_TIME_MAX, || Ok(TcpStream::connect(("127.0.0.1", self.port))?))?;
         stream.set_read_timeout(Some(READY_TIME_MAX))?;
         let (mut answers, value) = (BufReader::new(stream.try_clone()?).lines(), "x".repeat(VALUE_BYTES));
         let login = self

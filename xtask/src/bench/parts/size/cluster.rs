@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::keys::{self, Version};
 use super::node::{Node, WAIT_MAX, bytes_in};
 use super::records::check_all;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::bench::context::Bench;
 use crate::bench::measuring::numbers::grouped;
 use crate::client::Client;
@@ -117,7 +117,7 @@ fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()
 /// Waits until all are ready and members, and nothing moves.
 fn settle(nodes: &mut [Node]) -> anyhow::Result<()> {
     nodes.iter_mut().try_for_each(Node::await_ready)?;
-    patiently(WAIT_MAX, || {
+    retry_for(WAIT_MAX, || {
         let cluster = Client::new().json("GET", &nodes[0].url("/v1/cluster"), None)?;
         let members = cluster["nodes"].as_array().map_or(0, Vec::len);
         ensure!(

@@ -12,14 +12,14 @@ use torc_testkit::resp::{self, Reply};
 use torc_testkit::wire;
 
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 
 pub const VALUE_BYTES: usize = 100;
 const CONNECTIONS: usize = 8;
 /// Commands that a connection sends at once.
 const PIPELINE: u64 = 64;
 /// A pipeline that is refused, as while writes stall, is repeated for this long.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+pub const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
 const POOL_BYTES: usize = 1 << 20;
 
 /// Values are slices of these random letters, so compression gains little.
@@ -124,7 +124,7 @@ struct Client(resp::Client);
 
 impl Client {
     fn open(address: &str) -> anyhow::Result<Self> {
-        let stream = wire::socket(address, PATIENCE).with_context(|| format!("cannot connect to {address}"))?;
+        let stream = wire::socket(address, RETRY_TIME_MAX).with_context(|| format!("cannot connect to {address}"))?;
         Ok(Self(resp::Client::over(Box::new(stream))))
     }
 
@@ -146,7 +146,7 @@ impl Client {
     /// Sends `count` commands, and all of them again while any is answered with an error.
     fn ask(&mut self, commands: &str, count: usize) -> anyhow::Result<Replies> {
         // The outer result has an error reply; the inner one a broken connection, after which no try can succeed.
-        patiently(PATIENCE, || {
+        retry_for(RETRY_TIME_MAX, || {
             let replies = match self.exchange(commands, count) {
                 Ok(replies) => replies,
                 Err(error) => return Ok(Err(error)),

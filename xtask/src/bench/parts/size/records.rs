@@ -6,9 +6,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
-use super::keys::{PATIENCE, VALUE_BYTES, Version, value};
+use super::keys::{RETRY_TIME_MAX, VALUE_BYTES, Version, value};
 use super::node::Node;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::client::Client;
 
 #[derive(Deserialize)]
@@ -28,7 +28,7 @@ pub fn check_all(node: &Node, count: u64) -> anyhow::Result<()> {
     let (client, first) = (Client::new(), node.url("/v1/records/redis?limit=1000&r=all"));
     let (mut is_seen, mut next) = (vec![false; count as usize], Some(first.clone()));
     while let Some(url) = next {
-        let page: Page = patiently(PATIENCE, || {
+        let page: Page = retry_for(RETRY_TIME_MAX, || {
             let answer = client.get(&url).map_err(anyhow::Error::msg)?;
             serde_json::from_str(&answer.body).with_context(|| answer.error())
         })?;

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use self::ordering::Order;
 use self::pipelines::Sent;
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::connection::{Connection, REFUSALS};
 use crate::chaos::nodes::group;
@@ -88,7 +88,7 @@ impl<'a> Bank<'a> {
         let filling = ["EVAL", filling, "1", "queue-0", &JOBS.to_string()].map(String::from);
         for words in [&opening[..], &filling] {
             let open = || ask(&mut Connection::open_in(cluster.contact(), BUCKET)?, words).map_err(anyhow::Error::msg);
-            patiently(READ_TIME_MAX, open).context("the bank can't be opened")?;
+            retry_for(READ_TIME_MAX, open).context("the bank can't be opened")?;
         }
         let bank = Self {
             cluster,
@@ -222,7 +222,7 @@ impl<'a> Bank<'a> {
             let mut connection = Connection::open_in(self.cluster.contact(), BUCKET)?;
             self.check_sum(&mut connection).map_err(anyhow::Error::msg)
         };
-        patiently(READ_TIME_MAX, read).context("the accounts can't be read")?;
+        retry_for(READ_TIME_MAX, read).context("the accounts can't be read")?;
         self.judge_last_pipelines()?;
         let [transfers, sums, moved, watched] =
             [&self.transfers, &self.sums, &self.moved_jobs, &self.watched].map(|count| count.load(Relaxed));

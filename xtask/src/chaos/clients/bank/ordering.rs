@@ -171,7 +171,7 @@ mod tests {
 
     const LAST: [&str; 4] = ["000,004,", "001,", "003,", "003,"];
 
-    fn sound(order: Order) -> Pipeline {
+    fn valid(order: Order) -> Pipeline {
         let (length, saw) = (Outcome::Length, Outcome::Saw);
         Pipeline {
             order,
@@ -195,8 +195,8 @@ mod tests {
 
     #[test]
     fn a_write_that_is_lost_doubled_or_overtaken_is_found_unless_its_outcome_is_unknown() {
-        let mut pipeline = sound(Order::Key);
-        pipeline.check(&view(LAST)).expect("it is sound");
+        let mut pipeline = valid(Order::Key);
+        pipeline.check(&view(LAST)).expect("it is valid");
         let overtaken = ["004,000,", "001,", "003,", "003,"];
         assert_finds(&pipeline, ["000,004,", "", "003,", "003,"], "1 is missing");
         assert_finds(&pipeline, ["000,004,", "001,001,", "003,", "003,"], "twice");
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_read_sees_all_before_it_and_nothing_after() {
-        let mut pipeline = sound(Order::Key);
+        let mut pipeline = valid(Order::Key);
         for (value, words) in [("", "0 is missing"), ("000,004,", "later command"), ("001,", "ends as")] {
             pipeline.outcomes[2] = Outcome::Saw([(0, value.into())].into());
             assert_finds(&pipeline, LAST, words);
@@ -222,7 +222,7 @@ mod tests {
     fn only_the_order_key_lets_keys_overtake_one_another_and_none_passes_a_barrier() {
         let seeing = |order, values| Pipeline {
             views: vec![view(values)],
-            ..sound(order)
+            ..valid(order)
         };
         let ahead = ["", "001,", "", ""];
         seeing(Order::Key, ahead).check(&view(LAST)).expect("the keys differ");

@@ -9,14 +9,14 @@ use serde_json::Value;
 use super::ordering::{Command, Order, Outcome, Pipeline, View, entry};
 use super::{Bank, PAUSE, READ_TIME_MAX};
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::connection::{Connection, REFUSALS};
 
 /// The keys that single commands use. Each `MSET` has two more.
 const KEYS: usize = 16;
 const DEPTH_MIN: u64 = 20;
 const DEPTH_MAX: u64 = 200;
-const LOOK_EVERY: Duration = Duration::from_millis(3);
+const POLL_EVERY: Duration = Duration::from_millis(3);
 const APPEND_AND_READ: &str =
     "redis.call('APPEND', KEYS[tonumber(ARGV[1])], ARGV[2]) return redis.call('MGET', unpack(KEYS))";
 
@@ -63,7 +63,7 @@ impl Bank<'_> {
         let unjudged = std::mem::take(&mut *self.unjudged.lock().expect("no holder panics"));
         unjudged
             .iter()
-            .try_for_each(|sent| patiently(READ_TIME_MAX, || self.judge_pipeline(sent)))
+            .try_for_each(|sent| retry_for(READ_TIME_MAX, || self.judge_pipeline(sent)))
     }
 
     fn judge_pipeline(&self, Sent { keys, pipeline }: &Sent) -> anyhow::Result<()> {
@@ -185,7 +185,7 @@ fn observe(connection: &mut Connection, keys: &[String], is_answered: &AtomicBoo
         if views.last() != Some(&view) {
             views.push(view);
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_EVERY);
     }
     views
 }

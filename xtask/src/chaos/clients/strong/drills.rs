@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{CLIENTS, Strong};
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::connection::{BUCKET, Connection};
 use crate::chaos::nodes::group;
 use crate::chaos::nodes::node::Node;
@@ -131,7 +131,7 @@ impl Strong<'_> {
 
     fn await_write(&self, node: &Node) -> anyhow::Result<()> {
         let began = Instant::now();
-        patiently(RETURN_TIME_MAX, || self.write(CLIENTS, &mut Connection::open(node)?))
+        retry_for(RETURN_TIME_MAX, || self.write(CLIENTS, &mut Connection::open(node)?))
             .context("strong takes no write although its majority is back")?;
         let ms = began.elapsed().as_millis();
         self.notes().drills.returns_ms.push(ms);

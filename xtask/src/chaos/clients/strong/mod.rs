@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::history::{BEAT_US, History, Line};
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::connection::{BUCKET, Connection, REFUSALS};
 use crate::chaos::nodes::group;
@@ -123,7 +123,7 @@ impl<'a> Strong<'a> {
                 numbers,
             )
         };
-        patiently(READ_TIME_MAX, ask).with_context(|| format!("strong does not answer {verb} {key}"))
+        retry_for(READ_TIME_MAX, ask).with_context(|| format!("strong does not answer {verb} {key}"))
     }
 
     /// Sends a command and notes it.

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::requests::with;
 use super::sdk::Sdk;
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::REST_TIME_MAX;
 
 pub const TABLE: &str = "indexed";
@@ -69,12 +69,12 @@ impl Indexed {
         }});
         let defined = json!({"AttributeDefinitions": [{"AttributeName": "g", "AttributeType": "N"}]});
         change(sdk, &with(update_of(create), defined), None, Some("ACTIVE"))?;
-        let in_index = patiently(REST_TIME_MAX, || scan(sdk, json!({"IndexName": INDEX})))?;
+        let in_index = retry_for(REST_TIME_MAX, || scan(sdk, json!({"IndexName": INDEX})))?;
         let lacking = self.steady.difference(&in_index).next();
         ensure!(lacking.is_none(), "the index is active, and lacks {lacking:?}");
         let paused = self.pause.write().expect("no holder panics");
         // A follower may answer for the index, and a write whose outcome was unknown may still arrive.
-        patiently(REST_TIME_MAX, || compare(sdk))?;
+        retry_for(REST_TIME_MAX, || compare(sdk))?;
         drop(paused);
         let delete = update_of(json!({"Delete": {"IndexName": INDEX}}));
         change(sdk, &delete, Some("ACTIVE"), None)
@@ -100,7 +100,7 @@ fn update_of(index: Value) -> Value {
 
 /// Sends the update while the index has the status `from`, until it has `to`.
 fn change(sdk: &mut Sdk, update: &Value, from: Option<&str>, to: Option<&str>) -> anyhow::Result<()> {
-    patiently(REST_TIME_MAX, || {
+    retry_for(REST_TIME_MAX, || {
         let table = sdk.ask("DescribeTable", &json!({"TableName": TABLE}))?;
         let status = table["Table"]["GlobalSecondaryIndexes"][0]["IndexStatus"].as_str();
         if status == from {

@@ -18,7 +18,7 @@ use self::index::Indexed;
 use self::sdk::Sdk;
 use super::history::{BEAT_US, History, Line};
 use crate::base::draw::Draw;
-use crate::base::retry::patiently;
+use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::group;
 
@@ -101,7 +101,7 @@ impl<'a> Tables<'a> {
             for (kind, verb) in [("item", "GET"), ("count", "GET"), ("pair", "get-both")] {
                 let key = format!("{kind}-{generation}");
                 let read = || self.call(CLIENTS, &mut sdk, &key, verb, &[]).context("no answer");
-                patiently(READ_TIME_MAX, read).with_context(|| format!("the item {key} can't be read"))?;
+                retry_for(READ_TIME_MAX, read).with_context(|| format!("the item {key} can't be read"))?;
             }
         }
         Ok(())
