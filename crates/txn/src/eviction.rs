@@ -12,7 +12,7 @@ use crate::expiry::orphans::{follow_latest_note, follow_notes_now, has_notes};
 use crate::model::events::KeyChange;
 use crate::model::head::Head;
 use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
-use crate::model::names::{self, Name};
+use crate::model::names::{self, ExpiryEntry, NameRange};
 use crate::model::size_limit::Eviction;
 use crate::model::slots::SLOTS;
 use crate::state::background::sweep::ExpiryCursor;
@@ -199,16 +199,18 @@ fn evict(tx: &Tx, victims: Vec<(Bytes, Head)>, mut bytes_over: u64) {
     }
 }
 
-/// The start and the end of the heads in the job's slots.
-fn own_heads(tx: &Tx) -> (Name, Name) {
+/// The names of the heads in the job's slots.
+fn own_heads(tx: &Tx) -> NameRange {
     let (slots, from_slot) = (tx.slots(), |slot| tx.heads_from(names::place_in(slot, 0)));
     let (start, end) = from_slot(slots.first);
-    (start, if slots.end < SLOTS { from_slot(slots.end).0 } else { end })
+    let end = if slots.end < SLOTS { from_slot(slots.end).0 } else { end };
+    NameRange { start, end }
 }
 
 /// Samples the next `sample_keys` heads, and returns those that the policy ranks lowest.
 async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims {
-    let ((start, end), mut sample) = (own_heads(tx), Vec::new());
+    let NameRange { start, end } = own_heads(tx);
+    let mut sample = Vec::new();
     let (mut seen, mut has_met_lock) = (0, false);
     let from = tx.state().uses.sample_from.clone().clamp(start.clone(), end.clone());
     for (start, end) in [(from.clone(), end), (start, from)] {
@@ -261,7 +263,7 @@ async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
         && passed < PAGE_RECORDS_MAX
         && let Some((name, _)) = walk.next(tx).await
     {
-        let Some((at_ms, key)) = names::split_expiry(&name) else {
+        let Some(ExpiryEntry { at_ms, key }) = names::split_expiry(&name) else {
             taken += 1;
             continue;
         };

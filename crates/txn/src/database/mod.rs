@@ -47,9 +47,18 @@ pub struct Database {
     call: Option<RunningCall>,
     /// The running job, if it is a client's that blocks to take an element.
     blocking: Option<Job>,
-    /// Caches the call number of the stored answer, by caller and lane. A call with a higher number is new, so its
-    /// answer need not be read.
-    numbers: BTreeMap<(u64, u32), u64>,
+    /// Caches the call number of the stored answer, by lane. A call with a higher number is new, so its answer need
+    /// not be read.
+    numbers: BTreeMap<LaneId, u64>,
+}
+
+/// Identifies a lane among those of all callers.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LaneId {
+    /// One boot of one node.
+    caller: u64,
+    /// One of the caller's lanes.
+    lane: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -92,11 +101,11 @@ impl Database {
         let write_set = &mut self.tx.state().write_set;
         write_set.may_write = job.may_write();
         write_set.replies_bytes_max = job.replies_bytes_max();
-        write_set.is_new = !job.may_write()
-            || self
-                .numbers
-                .get(&(call.caller, call.lane))
-                .is_some_and(|&last| last < call.number);
+        let lane = LaneId {
+            caller: call.caller,
+            lane: call.lane,
+        };
+        write_set.is_new = !job.may_write() || self.numbers.get(&lane).is_some_and(|&last| last < call.number);
     }
 
     /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
@@ -251,7 +260,7 @@ impl Database {
                     if self.numbers.len() >= NUMBERS_MAX {
                         self.numbers.clear();
                     }
-                    self.numbers.insert((caller, lane), number);
+                    self.numbers.insert(LaneId { caller, lane }, number);
                     writes.push((names::answer(caller, lane), Some(answer.encode())));
                 }
                 answer.ending()

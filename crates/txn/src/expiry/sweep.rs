@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::expiry::orphans::{empty_flushed, follow_notes, follow_slotted_notes, has_notes};
 use crate::model::answers::Answer;
 use crate::model::limits::{ANSWER_KEPT_MS, PAGE_RECORDS_MAX};
-use crate::model::names::{self, Name};
+use crate::model::names::{self, ExpiryEntry, Name};
 use crate::model::notes::rest_under;
 use crate::model::page::Range;
 use crate::state::background::backlog::TimeIndex;
@@ -70,9 +70,9 @@ async fn expire_keys(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32
     let page = tx.scan(Range::forwards(start, end, records_max)).await;
     for (name, _) in page.records {
         match names::split_expiry(&name) {
-            Some((at_ms, _)) if at_ms >= now_ms => return ExpiryCursor::at(at_ms),
+            Some(ExpiryEntry { at_ms, .. }) if at_ms >= now_ms => return ExpiryCursor::at(at_ms),
             Some(_) if tx.has_left(&name) => continue,
-            Some((at_ms, key)) if !tx.may_clean(&name) => {
+            Some(ExpiryEntry { at_ms, key }) if !tx.may_clean(&name) => {
                 tx.note_left_due(TimeIndex::Keys, 0, now_ms - at_ms);
                 return ExpiryCursor {
                     at_ms,
@@ -80,14 +80,14 @@ async fn expire_keys(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32
                 };
             }
             // Reading the key deletes it. A head that can't be decoded stays, and must not hold up the others.
-            Some((_, key)) => drop(tx.head(key).await),
+            Some(ExpiryEntry { key, .. }) => drop(tx.head(key).await),
             None => {}
         }
         tx.delete(name);
         *expired += 1;
     }
     match page.next.as_deref().map(names::split_expiry) {
-        Some(Some((at_ms, key))) => ExpiryCursor {
+        Some(Some(ExpiryEntry { at_ms, key })) => ExpiryCursor {
             at_ms,
             key: Bytes::copy_from_slice(key),
         },

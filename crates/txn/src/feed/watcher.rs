@@ -83,9 +83,9 @@ impl Watcher {
     }
 
     fn take(&mut self, entry: Entry, wall_ms: u64) -> Result<Option<Commit>, Refusal> {
-        let (start, end) = names::heads_from(entry.generation, 0);
+        let head_names = names::heads_from(entry.generation, 0);
         for (name, record) in entry.writes {
-            if let Some((_, key)) = names::split_head(&name).filter(|_| (&start..&end).contains(&&name)) {
+            if let Some((_, key)) = names::split_head(&name).filter(|_| head_names.contains(&name)) {
                 let head = record.map(|record| Head::decode(&record).ok_or(Refusal::Malformed));
                 let head = head.transpose()?;
                 self.begun.changes.push(Change { key, head });

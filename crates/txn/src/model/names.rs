@@ -9,6 +9,7 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use crate::model::feed::records::Position;
 use crate::model::page::Range;
 use crate::model::slots::slot_of;
 
@@ -21,6 +22,28 @@ pub use self::owner_of as home_of;
 
 /// The name of a record: 8 to 4,096 bytes, ordered by bytes.
 pub type Name = Bytes;
+
+/// The names between two bounds.
+pub(crate) struct NameRange {
+    /// The lower bound, which is included.
+    pub start: Name,
+    /// The upper bound, which is excluded.
+    pub end: Name,
+}
+
+impl NameRange {
+    pub(crate) fn contains(&self, name: &Name) -> bool {
+        (&self.start..&self.end).contains(&name)
+    }
+}
+
+/// An entry of the expiry index, as its name spells it.
+pub(crate) struct ExpiryEntry<'a> {
+    /// When the key expires, in the group's time.
+    pub at_ms: u64,
+    /// The key that expires.
+    pub key: &'a [u8],
+}
 
 pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
@@ -52,15 +75,21 @@ pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]
     name
 }
 
-/// The start and the end of the heads from `place` on.
-pub(crate) fn heads_from(generation: u16, place: u64) -> (Name, Name) {
+/// The names of the heads from `place` on.
+pub(crate) fn heads_from(generation: u16, place: u64) -> NameRange {
     let start = front(generation, b'H', place);
-    (joined(&start, &[]), end_of(&start[..3]))
+    NameRange {
+        start: joined(&start, &[]),
+        end: end_of(&start[..3]),
+    }
 }
 
-/// The start and the end of a generation's elements and heads.
-pub(crate) fn of_keys(generation: u16) -> (Name, Name) {
-    (joined(&front(generation, b'E', 0), &[]), heads_from(generation, 0).1)
+/// The names of a generation's elements and heads.
+pub(crate) fn of_keys(generation: u16) -> NameRange {
+    NameRange {
+        start: joined(&front(generation, b'E', 0), &[]),
+        end: heads_from(generation, 0).end,
+    }
 }
 
 /// The place and the key in the name of a head.
@@ -86,9 +115,10 @@ pub(crate) fn expiry(generation: u16, at_ms: u64, key: &[u8]) -> Name {
 }
 
 /// The time and the key in the name of an expiry.
-pub(crate) fn split_expiry(name: &[u8]) -> Option<(u64, &[u8])> {
+pub(crate) fn split_expiry(name: &[u8]) -> Option<ExpiryEntry<'_>> {
     let (at_ms, key) = name.get(8..)?.split_first_chunk()?;
-    Some((u64::from_be_bytes(*at_ms), key))
+    let at_ms = u64::from_be_bytes(*at_ms);
+    Some(ExpiryEntry { at_ms, key })
 }
 
 pub(crate) fn note(number: u64) -> Name {
@@ -150,12 +180,13 @@ pub(crate) fn feed_record(topic: u64, revision: u64, part: u32) -> Name {
     joined(&front(0, b'F', 0), &parts)
 }
 
-/// The revision and the part of the first record that can have this name, or a higher one.
-pub(crate) fn split_feed_record(name: &[u8]) -> Option<(u64, u32)> {
+/// The position of the first record that can have this name, or a higher one.
+pub(crate) fn split_feed_record(name: &[u8]) -> Option<Position> {
     let (revision, rest) = name.get(16..)?.split_first_chunk()?;
     let (part, rest) = rest.split_first_chunk()?;
     let part = u32::from_be_bytes(*part).checked_add((!rest.is_empty()).into())?;
-    Some((u64::from_be_bytes(*revision), part))
+    let revision = u64::from_be_bytes(*revision);
+    Some(Position { revision, part })
 }
 
 /// True if a record can have this name.

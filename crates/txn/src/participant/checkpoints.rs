@@ -142,7 +142,7 @@ fn name_of(since: u64) -> Name {
 }
 
 fn read(name: &[u8], record: &[u8]) -> Option<(u64, StoredCheckpoint)> {
-    Some((names::split_feed_record(name)?.0, decode(record)?))
+    Some((names::split_feed_record(name)?.revision, decode(record)?))
 }
 
 /// The latest checkpoint that applies to a revision. Every earlier one applies too, so a damaged one is skipped.

@@ -68,12 +68,12 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     let (size_bytes, is_out_of_room) = (tx.size_bytes(), tx.is_out_of_room());
     let state = tx.state();
     let bytes_max = state.bytes_max();
-    let (deleted, deletions) = deletions_of(&state, &reads.keys);
+    let deletions = deletions_of(&state, &reads.keys);
     Reply::Granted(Box::new(Grant {
         ticket,
         revision: state.root.revision,
         revision_min: state.revision_min(),
-        deleted,
+        deleted: deletions.any,
         time_ms: state.context.time_ms,
         flushes: state.root.flushes,
         flushes_swept: state.root.flushes_swept,
@@ -86,7 +86,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         slots,
         heads,
         appendix: Appendix {
-            deletions,
+            deletions: deletions.by_class,
             size: size_bytes.map(|bytes| GroupSize { bytes, bytes_max }),
             is_out_of_room,
             has_feed: state.context.has_split_recovery && state.root.feed.is_on(),
@@ -95,16 +95,29 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
     }))
 }
 
-/// Computes [`Grant::deleted`] and [`Appendix::deletions`].
-fn deletions_of(state: &State, keys: &[Bytes]) -> (u64, BTreeMap<u16, u64>) {
+/// What a grant says about the revisions at which keys were last deleted.
+struct LastDeletions {
+    /// The revision that holds for a key whose class is not listed: [`Grant::deleted`].
+    any: u64,
+    /// The later revisions, by class of keys: [`Appendix::deletions`].
+    by_class: BTreeMap<u16, u64>,
+}
+
+fn deletions_of(state: &State, keys: &[Bytes]) -> LastDeletions {
     let classes = keys.iter().map(|key| state.root.class(key));
     let lasts = classes.map(|class| (class, state.deletions.last(class)));
     let later = lasts.filter(|(_, last)| *last > state.deletions.any);
     if state.context.has_split_recovery {
-        (state.deletions.any, later.collect())
+        LastDeletions {
+            any: state.deletions.any,
+            by_class: later.collect(),
+        }
     } else {
         let latest = later.map(|(_, last)| last).max();
-        (latest.unwrap_or(state.deletions.any), BTreeMap::new())
+        LastDeletions {
+            any: latest.unwrap_or(state.deletions.any),
+            by_class: BTreeMap::new(),
+        }
     }
 }
 

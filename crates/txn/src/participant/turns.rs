@@ -133,9 +133,9 @@ fn park(state: &mut State, waiter: Waiter, position: QueuePosition) {
 async fn claimed_slot(tx: &Tx, slots: &SlotSet, rank: Rank) -> Option<u16> {
     let (own, since_us) = (slots.within(tx.slots()), tx.context().asker.since_us);
     let claimed = tx.state().group().locks.claims.ahead_of(&own, since_us, rank);
-    for (slot, key) in claimed {
-        if has_key(tx, &key).await {
-            return Some(slot);
+    for candidate in claimed {
+        if has_key(tx, &candidate.key).await {
+            return Some(candidate.slot);
         }
     }
     None

@@ -228,14 +228,25 @@ impl HeldLocks {
             let record = record.map(back);
             all[index].writes.push((name, record));
         }
-        for (index, signal) in self.by_grant(signals) {
-            all[index].signals.push(signal);
+        for GrantSignal { grant_index, signal } in self.by_grant(signals) {
+            all[grant_index].signals.push(signal);
         }
         all
     }
 
     /// Pairs each signal with the index of the grant that covers its key.
-    pub(crate) fn by_grant(&self, signals: Vec<Bytes>) -> impl Iterator<Item = (usize, Bytes)> {
-        (signals.into_iter()).filter_map(|signal| Some((self.index_of(slot_of(signal.get(1..)?))?, signal)))
+    pub(crate) fn by_grant(&self, signals: Vec<Bytes>) -> impl Iterator<Item = GrantSignal> {
+        signals.into_iter().filter_map(|signal| {
+            let grant_index = self.index_of(slot_of(signal.get(1..)?))?;
+            Some(GrantSignal { grant_index, signal })
+        })
     }
+}
+
+/// A signal, and the grant that covers its key.
+pub(crate) struct GrantSignal {
+    /// The index in [`HeldLocks::grants`].
+    pub grant_index: usize,
+    /// The signal: one byte, then the key.
+    pub signal: Bytes,
 }

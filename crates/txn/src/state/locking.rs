@@ -11,7 +11,7 @@ use crate::model::slots::{SlotSet, slot_of};
 use crate::mutants::{Mutant, active};
 use crate::protocol::locks::{LockHandle, LockMode, TxnId};
 use crate::protocol::turns::Rank;
-use crate::state::group::claims::Claim;
+use crate::state::group::claims::{Claim, ClaimedKey};
 use crate::state::group::locks::Lock;
 use crate::state::leader::State;
 
@@ -32,7 +32,11 @@ impl State {
         if key.len() > KEY_BYTES_MAX || claims.count >= CLAIMS_MAX {
             return;
         }
-        let of_key = (claims.by_key.entry((slot_of(key), Bytes::copy_from_slice(key)))).or_default();
+        let claimed = ClaimedKey {
+            slot: slot_of(key),
+            key: Bytes::copy_from_slice(key),
+        };
+        let of_key = claims.by_key.entry(claimed).or_default();
         if of_key.len() < KEY_CLAIMS_MAX && of_key.iter().all(|claim| claim.rank != rank) {
             of_key.push(Claim { rank, asker, until_ms });
             claims.count += 1;
@@ -56,7 +60,7 @@ impl State {
             id: 0,
         };
         let ahead = claims.ahead_of(&SlotSet::from_iter([slot]), asker.since_us, rank);
-        (ahead.iter().any(|(_, key)| key[..] == name[8..])).then_some(Obstacle::Locked(slot))
+        (ahead.iter().any(|claimed| claimed.key[..] == name[8..])).then_some(Obstacle::Locked(slot))
     }
 
     /// The lock, if the group has held it without a break since it granted this ticket. The call also renews the lock.

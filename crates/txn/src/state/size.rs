@@ -1,7 +1,7 @@
 //! Keeps the size in the root (the record with the bucket's counters) up to date: each job adds the bytes that it
 //! writes, and subtracts those of the records that it replaces.
 
-use crate::model::names::{self, Name};
+use crate::model::names::{self, Name, NameRange};
 use crate::model::page::Range;
 use crate::model::slots::SLOTS;
 use crate::model::transfer::is_copied;
@@ -34,13 +34,13 @@ impl State {
         }
     }
 
-    /// The start and the end of the names that may count towards the size.
-    pub(crate) fn counted(&self) -> (Name, Name) {
+    /// The names that may count towards the size.
+    pub(crate) fn counted(&self) -> NameRange {
         if self.root.is_split {
-            (
-                Name::from_static(b"\0\x01\0\0\0\0\0\0"),
-                Name::from_static(b"\xff\0\0\0\0\0\0\0"),
-            )
+            NameRange {
+                start: Name::from_static(b"\0\x01\0\0\0\0\0\0"),
+                end: Name::from_static(b"\xff\0\0\0\0\0\0\0"),
+            }
         } else {
             names::of_keys(self.root.generation())
         }
@@ -51,7 +51,7 @@ impl State {
         if self.write_set.writes.bytes() == 0 {
             return 0;
         }
-        let (start, end) = self.counted();
+        let NameRange { start, end } = self.counted();
         let range = Range::forwards(start, end, 1);
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
         let writes = self.write_set.writes.within(&range);
@@ -76,7 +76,7 @@ impl State {
             self.root.bytes = Some(bytes.saturating_add_signed(self.growth(|_| true)));
         } else if let Some(SizeCount { from, bytes }) = count {
             let bytes = bytes.saturating_add_signed(self.growth(|name| *name < from));
-            if from < self.counted().1 {
+            if from < self.counted().end {
                 self.count = Some(SizeCount { from, bytes });
             } else {
                 self.root.bytes = Some(bytes);

@@ -76,8 +76,8 @@ impl State {
             (changed.first.number, changed.bytes) = (before.number + 1, 0);
             changed.keys.clear();
         }
-        let (start, end) = names::heads_from(self.root.generation(), 0);
-        let heads = writes.iter().filter(|(name, _)| (&start..&end).contains(&name));
+        let head_names = names::heads_from(self.root.generation(), 0);
+        let heads = writes.iter().filter(|(name, _)| head_names.contains(name));
         // Deleting the keys that a split has moved to another group is no change for clients.
         let is_own = |key: &Bytes| (self.scope.group()).is_none_or(|group| group.slots().contains(slot_of(key)));
         for key in heads

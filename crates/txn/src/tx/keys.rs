@@ -158,7 +158,8 @@ impl Tx {
 
     /// The start and the end of the heads from a place on. [`names::split_head`] reads their names.
     pub fn heads_from(&self, place: u64) -> (Name, Name) {
-        names::heads_from(self.state().root.generation(), place)
+        let heads = names::heads_from(self.state().root.generation(), place);
+        (heads.start, heads.end)
     }
 
     /// The end of a ttl that begins now.

@@ -100,10 +100,10 @@ pub(crate) async fn count(tx: &Tx) -> bool {
         if !state.counts_bytes() || state.root.bytes.is_some() {
             return false;
         }
-        let (start, end) = state.counted();
+        let counted = state.counted();
         match &state.count {
-            Some(count) => (count.from.clone(), end, count.bytes),
-            None => (start, end, 0),
+            Some(count) => (count.from.clone(), counted.end, count.bytes),
+            None => (counted.start, counted.end, 0),
         }
     };
     let page = tx.scan(Range::forwards(from, end.clone(), PAGE_RECORDS_MAX)).await;

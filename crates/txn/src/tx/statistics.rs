@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::model::error::Result;
 use crate::model::head::Head;
 use crate::model::limits::PAGE_RECORDS_MAX;
-use crate::model::names::{self, Name};
+use crate::model::names::{self, Name, NameRange};
 use crate::model::page::Range;
 use crate::model::root::Root;
 use crate::model::statistics::Statistics;
@@ -60,8 +60,11 @@ impl Tx {
 async fn count(tx: &Tx, root: Root, now_ms: u64) -> ExpiringKeys {
     let generation = root.generation();
     let was_unchecked = std::mem::replace(&mut tx.state().write_set.is_unchecked, true);
-    let index = [now_ms, u64::MAX].map(|at_ms| names::expiry(generation, at_ms, &[]));
-    let of_index = read(tx, index.into(), |name, _| Some(names::split_expiry(name)?.0)).await;
+    let index = NameRange {
+        start: names::expiry(generation, now_ms, &[]),
+        end: names::expiry(generation, u64::MAX, &[]),
+    };
+    let of_index = read(tx, index, |name, _| Some(names::split_expiry(name)?.at_ms)).await;
     let mut keys = of_index.times.len() as u64;
     let mut times = of_index.times;
     if !of_index.is_whole {
@@ -94,7 +97,8 @@ struct Sample {
     is_whole: bool,
 }
 
-async fn read(tx: &Tx, (mut start, end): (Name, Name), time_of: impl Fn(&Name, &Bytes) -> Option<u64>) -> Sample {
+async fn read(tx: &Tx, range: NameRange, time_of: impl Fn(&Name, &Bytes) -> Option<u64>) -> Sample {
+    let NameRange { mut start, end } = range;
     let mut sample = Sample::default();
     while sample.pages < PAGES_MAX && !sample.is_whole {
         let (end, records_max) = (end.clone(), PAGE_RECORDS_MAX);

@@ -59,10 +59,19 @@ pub struct Clients {
     timed_out: [AtomicU64; State::ALL.len()],
     /// The number of open connections, by shard.
     open: Box<[AtomicUsize]>,
-    /// Redis clients by number, with their addresses and names.
-    redis: Mutex<BTreeMap<u64, (String, String)>>,
+    /// Redis clients by client id.
+    redis: Mutex<BTreeMap<u64, RedisClient>>,
     /// The users of the Redis clients that have authenticated, by client id.
     users: Mutex<BTreeMap<u64, Arc<str>>>,
+}
+
+/// A Redis client's entry in the client list.
+#[derive(Debug)]
+struct RedisClient {
+    /// The address that the client connects from.
+    address: String,
+    /// The name that the client has given itself; empty if it has none.
+    name: String,
 }
 
 /// An admitted connection. Dropping this frees its slot.
@@ -171,14 +180,14 @@ impl Clients {
     /// Keeps a Redis client in the list, under this name.
     pub fn add_redis(&self, id: u64, address: String, name: String) {
         self.channels.roster.note_client(id, &address, &name);
-        self.names().insert(id, (address, name));
+        self.names().insert(id, RedisClient { address, name });
     }
 
     /// The Redis clients: number, address and name.
     pub fn redis(&self) -> Vec<(u64, String, String)> {
         self.names()
             .iter()
-            .map(|(&id, (address, name))| (id, address.clone(), name.clone()))
+            .map(|(&id, client)| (id, client.address.clone(), client.name.clone()))
             .collect()
     }
 
@@ -217,7 +226,7 @@ impl Clients {
         self.users.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn names(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, (String, String)>> {
+    fn names(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, RedisClient>> {
         self.redis.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -9,7 +9,7 @@ use crate::model::slots::{SlotSet, slot_of};
 use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS_MAX, LockRequest, TxnId};
 use crate::protocol::requests::{Reads, Request};
 use crate::protocol::turns::{AWAIT_MS_MAX, QueuePosition, Rank};
-use crate::state::held_locks::HeldLocks;
+use crate::state::held_locks::{GrantSignal, HeldLocks};
 
 /// The locks that groups may have granted again to a waiting transaction, or may still grant.
 pub(crate) struct Turn {
@@ -96,8 +96,8 @@ pub(crate) async fn await_elements(
     until_ms: u64,
 ) -> Option<Vec<GroupNumber>> {
     let mut by_grant = vec![Vec::new(); locks.grants.len()];
-    for (at, signal) in locks.by_grant(signals) {
-        by_grant[at].push(signal);
+    for GrantSignal { grant_index, signal } in locks.by_grant(signals) {
+        by_grant[grant_index].push(signal);
     }
     if let Some(position) = &mut position {
         position.signals = by_grant.concat();

@@ -101,8 +101,7 @@ impl Position {
     }
 
     pub(crate) fn of(name: &[u8]) -> Option<Self> {
-        let (revision, part) = names::split_feed_record(name)?;
-        Some(Self { revision, part })
+        names::split_feed_record(name)
     }
 }
 

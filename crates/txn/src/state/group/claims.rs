@@ -19,21 +19,37 @@ pub(crate) struct Claim {
     pub until_ms: u64,
 }
 
+/// A key that clients claim. These sort by slot first, so the keys of a range of slots lie together.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ClaimedKey {
+    /// The key's hash slot.
+    pub slot: u16,
+    /// The key, as the client named it.
+    pub key: Bytes,
+}
+
+impl ClaimedKey {
+    /// The lowest value in this slot.
+    fn first_in(slot: u16) -> Self {
+        let key = Bytes::new();
+        Self { slot, key }
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Claims {
-    /// By slot and key.
-    pub by_key: BTreeMap<(u16, Bytes), Vec<Claim>>,
+    pub by_key: BTreeMap<ClaimedKey, Vec<Claim>>,
     pub count: usize,
 }
 
 impl Claims {
-    /// The keys in `slots` that earlier clients have claimed, each with its slot. A claimant must be earlier by both
-    /// arrival and rank, or two clients could wait for each other.
-    pub(crate) fn ahead_of(&self, slots: &SlotSet, since_us: i64, rank: Rank) -> Vec<(u16, Bytes)> {
+    /// The keys in `slots` that earlier clients have claimed. A claimant must be earlier by both arrival and rank, or
+    /// two clients could wait for each other.
+    pub(crate) fn ahead_of(&self, slots: &SlotSet, since_us: i64, rank: Rank) -> Vec<ClaimedKey> {
         let is_ahead = |claim: &Claim| claim.asker.since_us < since_us && claim.rank < rank;
         let mut keys = Vec::new();
         for range in slots.ranges() {
-            let inside = (self.by_key).range((range.first, Bytes::new())..(range.end, Bytes::new()));
+            let inside = (self.by_key).range(ClaimedKey::first_in(range.first)..ClaimedKey::first_in(range.end));
             let claimed = inside.filter(|(_, claims)| claims.iter().any(is_ahead));
             keys.extend(claimed.map(|(key, _)| key.clone()));
         }
@@ -43,10 +59,10 @@ impl Claims {
     /// Removes the claims for which `is_over` holds, and returns their slots.
     pub(crate) fn remove(&mut self, is_over: impl Fn(&Claim) -> bool) -> Vec<u16> {
         let mut slots = Vec::new();
-        self.by_key.retain(|(slot, _), claims| {
+        self.by_key.retain(|claimed, claims| {
             let removed = claims.extract_if(.., |claim| is_over(claim)).count();
             self.count -= removed;
-            slots.extend((removed > 0).then_some(*slot));
+            slots.extend((removed > 0).then_some(claimed.slot));
             !claims.is_empty()
         });
         slots
