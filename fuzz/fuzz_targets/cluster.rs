@@ -37,8 +37,8 @@ fuzz_target!(|data: &[u8]| {
     read_snapshot(data);
     // From nothing, the fuzzer hardly gets as far as the users, which come last.
     if let Some((&cut, tail)) = data.split_first() {
-        let sound = snapshot_of(SECURED.clone()).to_bytes();
-        read_snapshot(&[&sound[..sound.len().saturating_sub(cut.into())], tail].concat());
+        let valid = snapshot_of(SECURED.clone()).to_bytes();
+        read_snapshot(&[&valid[..valid.len().saturating_sub(cut.into())], tail].concat());
     }
     let mut cluster = SECURED.clone();
     for (index, bytes) in (3..).zip(data.split(|byte| *byte == 0xff).chain([data])) {

@@ -1,5 +1,5 @@
-//! A request as raw bytes: whatever it is, it is routed or refused, and a refusal is an answer with a body in JSON. A
-//! stranger gets only probes, and a user who may read one bucket gets nothing else.
+//! A request as raw bytes: whatever it is, it is routed or refused, and a refusal is an answer with a body in JSON. An
+//! unauthenticated client gets only probes, and a user who may read one bucket gets nothing else.
 #![no_main]
 
 use std::sync::{Arc, LazyLock};

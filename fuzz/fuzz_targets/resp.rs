@@ -1,6 +1,6 @@
 //! What a client of Redis or memcached sends, in two parts: no bytes panic, each submitted command is answered,
 //! and neither where the stream was cut nor whether reads were answered inside the call shows in the answers. At a
-//! secured node no command of a stranger is submitted, and none of a reader writes.
+//! secured node no command of an unauthenticated client is submitted, and none of a reader writes.
 #![no_main]
 
 use std::collections::VecDeque;

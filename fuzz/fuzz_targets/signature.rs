@@ -10,7 +10,7 @@ use torc_frontends::dynamodb::signature::{Claim, Signature};
 
 const NOW: Wall = Wall(1_767_225_600_000);
 const DATE: &str = "20260101T000000Z";
-/// The fuzzer would take long to find a sound header, so its text replaces one part of this at a time.
+/// The fuzzer would take long to find a valid header, so its text replaces one part of this at a time.
 const PARTS: [&str; 7] = [
     "AWS4-HMAC-SHA256 Credential=",
     "ID",

@@ -278,7 +278,7 @@ fn table(all: &BucketsView) -> String {
 fn split(bucket: &BucketView, all: &BucketsView) -> &'static str {
     let groups = match bucket.mode {
         BucketMode::Consistent => bucket.groups,
-        BucketMode::Table | BucketMode::Index => all.pool.as_ref().and_then(|pool| pool.groups),
+        BucketMode::Table | BucketMode::Index => all.pool.as_ref().and_then(|tables_bucket| tables_bucket.groups),
         _ => return "-",
     };
     groups.map_or("no", |_| "yes")

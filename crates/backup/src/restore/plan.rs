@@ -1,6 +1,6 @@
 //! The plan of a restore, and the steps that follow from it. The plan is stored in the cluster's replicated state, so
 //! that any node can run a step. Buckets are loaded while they are *hidden* from clients, and *published* at the end.
-//! DynamoDB's tables all go into one consistent bucket, the *tables' bucket* or *pool*.
+//! DynamoDB's tables all go into one consistent bucket, the *tables' bucket*.
 
 use serde::{Deserialize, Serialize};
 use torc_core::base::limits::{SIBLINGS_MAX_MAX, VALUE_BYTES_MAX_MAX};
@@ -122,7 +122,7 @@ impl RestorePlan {
             let command = trial.to_create(Bucket { is_hidden, ..bucket }, wanted);
             apply(&mut trial, command, &name)?;
         }
-        if let Some(command) = self.to_create_pool(&trial) {
+        if let Some(command) = self.to_create_tables_bucket(&trial) {
             apply(&mut trial, command, TABLES_BUCKET)?;
         }
         // Try visible buckets too, since hidden ones don't count towards the cluster's limit on buckets.

@@ -1,6 +1,5 @@
 //! Fits a backup's settings to the cluster that restores it, and says in notes what differs from the backup. The
-//! *tables' bucket*, or *pool*, is the one consistent bucket that holds all of DynamoDB's tables, so they share its
-//! replication.
+//! *tables' bucket* is the one consistent bucket that holds all of DynamoDB's tables, so they share its replication.
 
 use std::sync::Arc;
 
@@ -99,7 +98,7 @@ impl RestorePlan {
     /// The command that creates the tables' bucket, if it is unused so far. It gets the backup's settings, so that all
     /// its groups share the work of loading.
     #[must_use]
-    pub fn to_create_pool(&self, cluster: &Cluster) -> Option<Command> {
+    pub fn to_create_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), unused) = self.tables_bucket().zip(cluster.unused_named(TABLES_BUCKET))?;
         let groups = saved.groups;
         Some(cluster.to_create(Bucket { groups, ..unused }, nearest_possible(wanted, cluster)))
@@ -108,7 +107,7 @@ impl RestorePlan {
     /// The command that gives the backup's settings to an existing tables' bucket, if they differ. It never lowers the
     /// number of groups.
     #[must_use]
-    pub fn to_adjust_pool(&self, cluster: &Cluster) -> Option<Command> {
+    pub fn to_adjust_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(TABLES_BUCKET))?;
         let (groups, wanted) = (saved.groups.max(old.groups), nearest_possible(wanted, cluster));
         let is_new = groups != old.groups || cluster.wanted_by(TABLES_BUCKET_ID) != Some(&wanted);

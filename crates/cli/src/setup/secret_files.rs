@@ -34,7 +34,7 @@ impl SecretFiles {
     /// elsewhere than at the usual paths are the operator's own, and are left alone.
     ///
     /// # Errors
-    /// A secret is missing or unsound, or differs from the one that is there.
+    /// A secret is missing or invalid, or differs from the one that is there.
     pub fn plan(settings: &Settings, is_new_token: bool, layout: &Layout) -> anyhow::Result<Self> {
         let (config, mut plan) = (&settings.config, Self::default());
         let (password_file, token_file) = (layout.path(PASSWORD), layout.path(TOKEN));

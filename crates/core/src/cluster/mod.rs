@@ -71,6 +71,7 @@ pub use crate::cluster::splits::SlotGroup;
 pub use crate::cluster::voters::voters_wanted;
 
 #[doc(hidden)]
+#[deprecated = "use `LivenessView`, `RingPlan` and `PlannerTask`"]
 pub use crate::cluster::{
     liveness_view::LivenessView as Survey, plan::RingPlan as Plan, planner::PlannerTask as Chore,
 };

@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_probes_bring_suspicion_nearer_and_impatience_with_oneself_moves_it_away() {
+    fn failed_probes_bring_suspicion_nearer_and_a_larger_timeout_factor_moves_it_away() {
         let silence_s = |probes: bool, timeout_factor: f64| {
             let (mut watch, mut now) = watched();
             for second in 1..100 {

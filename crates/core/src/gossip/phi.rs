@@ -9,7 +9,7 @@
 /// counts like a full history: a few short intervals in a row must not make the detector of a large cluster hasty.
 const WEIGHT: f64 = 1.0 / 16.0;
 /// A sample above the mean by more than this many deviations counts as that many: one long pause makes the detector
-/// more patient, not blind.
+/// slower, not blind.
 const OUTLIER_DEVIATIONS: f64 = 5.0;
 /// Deviations below this share of the mean are not believed.
 const DEVIATION_SHARE_MIN: f64 = 0.2;
@@ -73,7 +73,7 @@ mod tests {
     use crate::base::random::Random;
 
     /// The silence after which φ reaches 8.
-    fn patience_ms(phi: &Phi) -> u64 {
+    fn timeout_ms(phi: &Phi) -> u64 {
         (0..1_000_000)
             .step_by(10)
             .find(|&ms| phi.after(ms) >= 8.0)
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn regular_news_makes_the_detector_quick_and_irregular_news_makes_it_patient() {
+    fn regular_news_makes_the_detector_quick_and_irregular_news_makes_it_slow() {
         let mut regular = Phi::expecting(1_000.0, 500.0);
         let mut irregular = regular;
         let mut random = Random::new(1);
@@ -94,11 +94,11 @@ mod tests {
             irregular.observe(1_000 * periods);
         }
         assert!(
-            (3_500..5_500).contains(&patience_ms(&regular)),
+            (3_500..5_500).contains(&timeout_ms(&regular)),
             "{}",
-            patience_ms(&regular)
+            timeout_ms(&regular)
         );
-        assert!(patience_ms(&irregular) > 2 * patience_ms(&regular));
+        assert!(timeout_ms(&irregular) > 2 * timeout_ms(&regular));
         assert!(regular.after(900) < 0.5 && regular.after(2_500) > 3.0);
     }
 
@@ -106,14 +106,14 @@ mod tests {
     fn one_pause_of_a_minute_leaves_the_detector_able_to_see_the_next() {
         let mut phi = Phi::expecting(1_000.0, 500.0);
         (0..100).for_each(|_| phi.observe(1_000));
-        let before = patience_ms(&phi);
+        let before = timeout_ms(&phi);
         phi.observe(60_000);
-        let after = patience_ms(&phi);
+        let after = timeout_ms(&phi);
         assert!(after > before && after < 2 * before, "{before} to {after} ms");
         (0..100).for_each(|_| phi.observe(60_000));
-        assert!(patience_ms(&phi) < 180_000, "there is a longest patience");
+        assert!(timeout_ms(&phi) < 180_000, "there is a longest patience");
         (0..200).for_each(|_| phi.observe(1_000));
-        assert_eq!(patience_ms(&phi), before, "and it is forgotten");
+        assert_eq!(timeout_ms(&phi), before, "and it is forgotten");
     }
 
     #[test]

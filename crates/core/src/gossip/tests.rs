@@ -295,24 +295,24 @@ fn a_helper_answers_by_its_own_evidence_alone() {
 }
 
 #[test]
-fn strangers_are_neither_heard_nor_told_of() {
+fn non_members_are_neither_heard_nor_told_of() {
     let mut play = Play::settled();
-    let stranger = NodeId(77);
+    let non_member = NodeId(77);
     play.tell(
-        stranger,
+        non_member,
         GossipMessage::Digest {
-            own: state(stranger, 1, 1, None),
+            own: state(non_member, 1, 1, None),
             members: Vec::new(),
         },
     );
     assert!(play.said.is_empty());
-    assert_eq!(play.gossip.liveness(stranger), Liveness::Dead);
+    assert_eq!(play.gossip.liveness(non_member), Liveness::Dead);
     play.tell(
         HELPER,
         GossipMessage::Delta {
-            states: vec![state(stranger, 1, 1, None)],
-            wanted: vec![stranger],
+            states: vec![state(non_member, 1, 1, None)],
+            wanted: vec![non_member],
         },
     );
-    assert!(play.gossip.state(stranger).is_none());
+    assert!(play.gossip.state(non_member).is_none());
 }

@@ -14,6 +14,7 @@ use crate::base::id::NodeId;
 use crate::base::packed::{Packed, enums, structs};
 
 #[doc(hidden)]
+#[deprecated = "use `RegistryMessage`"]
 pub use self::RegistryMessage as PresenceMessage;
 
 /// A key of a node's table, and its new value. `None` removes the key.

@@ -13,4 +13,5 @@ pub mod wire;
 pub mod work;
 
 #[doc(hidden)]
+#[deprecated = "use `client_registry`"]
 pub use self::client_registry as presence;

@@ -45,6 +45,7 @@ pub(crate) const HEARTBEAT_MS: u64 = 250;
 /// leader that has not heard a majority for as long steps down.
 pub const ELECTION_TIMEOUT_MS: u64 = 1_500;
 #[doc(hidden)]
+#[deprecated = "use `ELECTION_TIMEOUT_MS`"]
 pub use self::ELECTION_TIMEOUT_MS as PATIENCE_MS;
 /// The election timeout, in milliseconds. It is randomized between this and twice this, so that two members seldom
 /// start at once.

@@ -475,7 +475,7 @@ mod tests {
     }
 
     #[test]
-    fn the_odd_clock_of_three_is_the_one_that_is_unsound() {
+    fn the_odd_clock_of_three_is_the_one_that_is_unhealthy() {
         let mut mine_is_off = peers();
         mine_is_off.observe(NodeId(1), 5, 1_030_000, Hlc::ZERO, now(0));
         mine_is_off.observe(NodeId(2), 5, 1_030_100, Hlc::ZERO, now(0));

@@ -58,17 +58,17 @@ fn a_cursor_into_another_bucket_is_refused() {
 fn an_import_brings_no_clock_from_the_future_and_undoes_no_write() {
     let mut cluster = Cluster::new(3);
     cluster.put(cluster.names[0], REDIS, "k", "v", None);
-    let Record::Lww(sound) = exported(&cluster) else {
+    let Record::Lww(valid) = exported(&cluster) else {
         panic!("a record of an lww bucket")
     };
     let ahead = |ms| Hlc::at(Wall(cluster.now.wall.0 + ms));
-    let mut cleared = sound.clone();
+    let mut cleared = valid.clone();
     cleared.cleared_at = ahead(HOUR_MS);
-    let mut expires = sound.clone();
+    let mut expires = valid.clone();
     expires.expiry.timestamp.hlc = Hlc(u64::MAX);
-    let mut written = sound.clone();
+    let mut written = valid.clone();
     written.timestamp.hlc = ahead(CLOCK_AHEAD_MS_MAX + 2);
-    let mut near = sound;
+    let mut near = valid;
     near.timestamp.hlc = ahead(CLOCK_AHEAD_MS_MAX / 2);
     for forged in [cleared, expires, written] {
         let mut cluster = Cluster::new(3);
@@ -129,7 +129,7 @@ fn an_import_leaves_no_more_siblings_than_a_put_may() {
 
 /// The node's disk holds a clock reading of the year 10889, as from a client's forged context.
 #[test]
-fn a_node_whose_clock_was_driven_ahead_is_sound_after_a_restart() {
+fn a_node_whose_clock_was_driven_ahead_is_healthy_after_a_restart() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
     let marker = CleanMarker {
@@ -226,20 +226,20 @@ fn forged_contexts_leave_a_token_that_nodes_take() {
 fn an_import_is_held_to_all_limits_of_a_put() {
     let mut cluster = Cluster::new(3);
     cluster.put(cluster.names[0], DEFAULT, "k", "v", None);
-    let Record::Siblings(sound) = exported(&cluster) else {
+    let Record::Siblings(valid) = exported(&cluster) else {
         panic!("a record of a siblings bucket")
     };
-    let (dot, version) = sound.siblings[0].clone();
-    let mut long_token = sound.clone();
+    let (dot, version) = valid.siblings[0].clone();
+    let mut long_token = valid.clone();
     for key_epoch in u64::MAX - 99..u64::MAX {
         let (actor, counter) = (ActorId { key_epoch, ..dot.actor }, u64::MAX);
         long_token.put(&Context::new(), Dot { actor, counter }, version.clone());
     }
-    let mut long_type = sound.clone();
+    let mut long_type = valid.clone();
     if let Payload::Value(value) = &mut long_type.siblings[0].1.payload {
         value.content_type = "t".repeat(257).into();
     }
-    let mut many_marks = sound;
+    let mut many_marks = valid;
     for order in 0..400 {
         let request = (ClientRequestId::parse("id").expect("short"), 1);
         many_marks.mark(RequestMark::new(Hlc(order), Wall(0), request, dot));

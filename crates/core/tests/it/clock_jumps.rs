@@ -143,11 +143,11 @@ fn put_for_ten_minutes() -> Command {
 fn a_time_to_live_is_counted_from_the_peers_time_at_a_node_whose_clock_is_off() {
     for by_ms in [-HOUR_MS, HOUR_MS] {
         let mut cluster = Cluster::new(3);
-        let [off, sound, _] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+        let [off, healthy, _] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
         cluster.clocks_off.insert(off, by_ms);
         let end = cluster.now.wall.0 + 600_000;
         context_of(cluster.ask(off, put_for_ten_minutes()));
-        let found = cluster.get(sound, REDIS, "k");
+        let found = cluster.get(healthy, REDIS, "k");
         let ends = Vec::from_iter(found.siblings.iter().map(|sibling| sibling.expires_at.map(|at| at.0)));
         assert_eq!(ends, [Some(end)], "off by {by_ms}");
     }
@@ -174,13 +174,13 @@ fn a_node_that_hears_nobody_remembers_that_its_clock_is_off() {
 fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
     for half in [1, 2] {
         let mut cluster = Cluster::new(2 * half);
-        let (slow, sound) = (cluster.names[..half].to_vec(), cluster.names[half]);
+        let (slow, healthy) = (cluster.names[..half].to_vec(), cluster.names[half]);
         cluster.clocks_off.extend(slow.iter().map(|node| (*node, -HOUR_MS)));
         cluster.run_for_ms(60_000);
-        assert!(!cluster.nodes[&sound].is_clock_healthy());
+        assert!(!cluster.nodes[&healthy].is_clock_healthy());
         slow.into_iter().for_each(|node| cluster.cut(node));
         cluster.run_for_ms(60_000);
-        assert!(cluster.nodes[&sound].is_clock_healthy(), "{half} against {half}");
+        assert!(cluster.nodes[&healthy].is_clock_healthy(), "{half} against {half}");
     }
 }
 
@@ -247,18 +247,18 @@ fn assert_is_refused_for_its_clock(cluster: &mut Cluster, node: NodeId) {
     assert!(format!("{outcome:?}").contains("can't be dated"), "{outcome:?}");
 }
 
-/// If the sound node forgot its dead peer's clock it would lose the tie, while the slow one remembers being outvoted.
+/// If the healthy node forgot its dead peer's clock it would lose the tie, while the slow one remembers being outvoted.
 /// Then nobody would stamp.
 #[test]
-fn a_sound_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
+fn a_healthy_node_goes_on_stamping_beside_a_slow_one_when_the_third_dies() {
     let mut cluster = Cluster::new(3);
-    let [sound, dead, slow] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    let [healthy, dead, slow] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
     cluster.clocks_off.insert(slow, -HOUR_MS);
     cluster.run_for_ms(60_000);
     cluster.cut(dead);
     cluster.run_for_ms(120_000);
     assert_eq!(
-        [sound, slow].map(|node| cluster.nodes[&node].is_clock_healthy()),
+        [healthy, slow].map(|node| cluster.nodes[&node].is_clock_healthy()),
         [true, false]
     );
     context_of(cluster.ask(slow, put_for_ten_minutes()));

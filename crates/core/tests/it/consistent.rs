@@ -314,9 +314,9 @@ fn a_waiter_at_a_node_that_hangs_takes_nothing() {
 #[test]
 fn a_leader_runs_no_part_of_a_malformed_job_nor_one_in_an_unknown_language() {
     let (mut cluster, [leader, follower, _]) = Cluster::counting();
-    let sound = Job::of(&[b"INCR", b"a"]).as_bytes().clone();
+    let valid = Job::of(&[b"INCR", b"a"]).as_bytes().clone();
     // The first is dropped by the leader. The second is never sent, since every node knows a bucket's language.
-    let (malformed, foreign) = ([&sound[..], b"\x09"].concat(), [b"\x80\x09", &sound[..]].concat());
+    let (malformed, foreign) = ([&valid[..], b"\x09"].concat(), [b"\x80\x09", &valid[..]].concat());
     for (bytes, certainty) in [(malformed, Certainty::Unknown), (foreign, Certainty::NotApplied)] {
         let mut command = call("INCR a");
         if let Command::Call(call) = &mut command {

@@ -152,7 +152,7 @@ fn mixed_cluster(seed: u64, bucket: BucketId) -> Cluster {
         let options = Options::default();
         let cleared = cluster.ask(cluster.names[0], Command::Clear(Clear { bucket, options }));
         assert!(matches!(cleared, Outcome::Written(_)), "{cleared:?}");
-        // A replica that has surveyed a partition skips it while nothing is written there.
+        // A replica that has scanned a partition skips it while nothing is written there.
         for at in 0..40 {
             cluster.put(cluster.names[0], REDIS, &format!("new{at}"), "v", None);
         }
@@ -235,7 +235,7 @@ fn a_damaged_record_is_not_counted_as_absent() {
         let mut cluster = quiet_cluster(3, 4);
         plant_strings(&mut cluster, 50);
         let (node, name) = (cluster.names[damaged_at], cluster.name(REDIS, "k7"));
-        // The next replica has missed the key, so its digest is that of the damaged replica's sound records.
+        // The next replica has missed the key, so its digest is that of the damaged replica's intact records.
         let next = cluster.names[(damaged_at + 1) % 3];
         cluster.disks.get_mut(&next).expect("a disk").records.remove(&name);
         cluster.disks.get_mut(&node).expect("a disk").damaged.insert(name);

@@ -13,7 +13,7 @@ use torc_core::model::storage::{AtHand, Corruption, GroupLog, Range, ScanPage, S
 pub struct Disk {
     pub records: BTreeMap<RecordKey, Arc<Record>>,
     pub damaged: BTreeSet<RecordKey>,
-    /// Sound, and not to be read for now.
+    /// Intact, and not to be read for now.
     pub unreadable: BTreeSet<RecordKey>,
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,

@@ -245,7 +245,7 @@ fn a_leader_whose_store_has_failed_lets_another_lead() {
     assert!(leading.len() == 1 && leading != [leader], "{leading:?}");
 }
 
-/// Five voters are to become three. If the leader removed a sound node first, because the one with the failed store
+/// Five voters are to become three. If the leader removed a healthy node first, because the one with the failed store
 /// still answers, only two of the remaining four could write, and nothing would be decided any more.
 #[test]
 fn a_voter_whose_store_has_failed_counts_for_no_majority() {

@@ -114,7 +114,7 @@ fn one_that_is_refused_costs_the_others_nothing() {
 }
 
 #[test]
-fn who_wants_to_be_surer_or_is_more_patient_waits_for_its_turn() {
+fn who_wants_to_be_surer_or_has_a_longer_timeout_waits_for_its_turn() {
     let (mut cluster, replica) = cluster();
     let within = |timeout_ms| Options {
         timeout_ms: Some(timeout_ms),

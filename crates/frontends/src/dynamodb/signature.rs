@@ -204,8 +204,8 @@ fn parse_mac(text: &str) -> Option<[u8; 32]> {
 fn parse_date(text: &str) -> Option<i64> {
     let (day, time) = text.strip_suffix('Z')?.split_once('T')?;
     let number = |text: &str, digits| {
-        let is_sound = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse::<u32>().ok().filter(|_| is_sound)
+        let is_valid = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
+        text.parse::<u32>().ok().filter(|_| is_valid)
     };
     let (day, time) = (number(day, 8)?, number(time, 6)?);
     let month = Month::try_from((day / 100 % 100) as u8).ok()?;

@@ -188,7 +188,7 @@ pub fn content(manifest: &Manifest) -> BackupContent {
     let mut buckets = Vec::new();
     for bucket in &manifest.buckets {
         match bucket.content.group().filter(|_| bucket.id == TABLES_BUCKET_ID.0) {
-            Some(pool) => buckets.extend(pool.tables.iter().map(|table| format!("{TABLE_PREFIX}{table}"))),
+            Some(group) => buckets.extend(group.tables.iter().map(|table| format!("{TABLE_PREFIX}{table}"))),
             None => buckets.push(bucket.name.clone()),
         }
     }

@@ -120,6 +120,6 @@ impl Config {
 /// True for a `host:base_port` that another machine can be told.
 fn is_reachable(address: &str) -> bool {
     let is_host = |host: &str| !is_unspecified(host) && (!host.contains(':') || host.parse::<IpAddr>().is_ok());
-    let is_sound = split_address(address).is_some_and(|(host, port)| is_host(host) && port <= BASE_PORT_MAX);
-    is_sound && address.len() <= MEMBER_TEXT_BYTES_MAX
+    let is_valid = split_address(address).is_some_and(|(host, port)| is_host(host) && port <= BASE_PORT_MAX);
+    is_valid && address.len() <= MEMBER_TEXT_BYTES_MAX
 }

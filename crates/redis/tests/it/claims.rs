@@ -122,10 +122,10 @@ proptest! {
 
     #[test]
     fn a_damaged_job_is_refused_or_answered(damage in damage()) {
-        let sound = job(JobBuilder::transaction(&[("a".into(), 0)]), "set a 1; get a");
+        let valid = job(JobBuilder::transaction(&[("a".into(), 0)]), "set a 1; get a");
         let checked = |bytes| Redis::default().check(Job::from_bytes(bytes)?);
-        assert_eq!(checked(sound.as_bytes().clone()).as_ref(), Some(&sound));
-        if let Some(job) = checked(damaged(sound.as_bytes(), &damage)) {
+        assert_eq!(checked(valid.as_bytes().clone()).as_ref(), Some(&valid));
+        if let Some(job) = checked(damaged(valid.as_bytes(), &damage)) {
             job.first_key();
             Redis::default().later_keys(&job);
             Memory::new(None).replies(&job);

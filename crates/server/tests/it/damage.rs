@@ -223,7 +223,7 @@ fn a_node_whose_list_of_tables_is_damaged_says_so_and_is_rebuilt_by_the_same_com
     cluster[1].await_ready();
 }
 
-/// For a store that fails again and again and has no mark: its data are sound enough to be opened, and are set aside
+/// For a store that fails again and again and has no mark: its data are healthy enough to be opened, and are set aside
 /// all the same.
 #[test]
 fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {

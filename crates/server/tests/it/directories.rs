@@ -41,13 +41,13 @@ fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_an
     });
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"kept").expect(204);
     cluster.stop_all();
-    let sound = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
+    let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
 
     let other = Cluster::start(&Settings {
         nodes: 1,
         ..Settings::default()
     });
-    let text = format!("partitions = 512\nstorage = \"memory\"\nrack = \"b\"\n{sound}");
+    let text = format!("partitions = 512\nstorage = \"memory\"\nrack = \"b\"\n{valid}");
     std::fs::write(&cluster[0].config, text).expect("a configuration");
     cluster[0].start_with(&["--join", &other[0].peer_address()]);
     cluster.await_ready();
@@ -65,11 +65,11 @@ fn a_directory_in_use_and_a_directory_of_another_node_are_refused() {
         nodes: 1,
         ..Settings::default()
     });
-    let sound = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
+    let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
     // The same directory under other ports, while the first node runs.
     let port = |base: u16| format!("base_port = {base}\n");
     let base = cluster[0].base_port;
-    let moved = sound.replace(&port(base), &port(base + 50));
+    let moved = valid.replace(&port(base), &port(base + 50));
     std::fs::write(&cluster[0].config, moved).expect("a configuration");
     let refused = refusal(&cluster[0]);
     let told = String::from_utf8_lossy(&refused.stderr).into_owned();
@@ -80,7 +80,7 @@ fn a_directory_in_use_and_a_directory_of_another_node_are_refused() {
         .expect(204);
 
     cluster.stop_all();
-    std::fs::write(&cluster[0].config, sound.replace("name = \"n1\"", "name = \"n9\"")).expect("a configuration");
+    std::fs::write(&cluster[0].config, valid.replace("name = \"n1\"", "name = \"n9\"")).expect("a configuration");
     let refused = refusal(&cluster[0]);
     let told = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert_eq!(refused.status.code(), Some(1), "{told}");
@@ -94,8 +94,8 @@ fn a_directory_that_cannot_be_made_is_named() {
         ..Settings::default()
     });
     cluster.stop_all();
-    let sound = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
-    let elsewhere = sound.replace(&*cluster[0].dir.to_string_lossy(), "/proc/foo");
+    let valid = std::fs::read_to_string(&cluster[0].config).expect("its configuration");
+    let elsewhere = valid.replace(&*cluster[0].dir.to_string_lossy(), "/proc/foo");
     std::fs::write(&cluster[0].config, elsewhere).expect("a configuration");
     let refused = refusal(&cluster[0]);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");

@@ -153,14 +153,14 @@ fn a_wiped_first_node_founds_no_second_cluster() {
 fn a_node_that_does_not_fit_is_told_why_and_is_no_member() {
     let mut cluster = Cluster::start(&small(1));
     let node = cluster.add();
-    let sound = std::fs::read_to_string(&node.config).expect("its configuration");
+    let valid = std::fs::read_to_string(&node.config).expect("its configuration");
     for (text, words) in [
-        (format!("cluster = \"other\"\n{sound}"), "the cluster is called 'torc'"),
+        (format!("cluster = \"other\"\n{valid}"), "the cluster is called 'torc'"),
         (
-            format!("secret = \"a long and secret text\"\n{sound}"),
+            format!("secret = \"a long and secret text\"\n{valid}"),
             "the same `secret`",
         ),
-        (sound.replace("\"n2\"", "\"n1\""), "the name 'n1' is taken"),
+        (valid.replace("\"n2\"", "\"n1\""), "the name 'n1' is taken"),
     ] {
         std::fs::write(&node.config, text).expect("a configuration");
         node.start();
@@ -169,7 +169,7 @@ fn a_node_that_does_not_fit_is_told_why_and_is_no_member() {
     }
     assert_eq!(cluster[0].members("name"), ["n1"]);
     // The directory is as good as a new one, under any name.
-    std::fs::write(&cluster[1].config, sound).expect("a configuration");
+    std::fs::write(&cluster[1].config, valid).expect("a configuration");
     cluster[1].start();
     cluster.await_ready();
 }
@@ -383,7 +383,7 @@ fn sockets_that_say_nothing_keep_no_caller_out() {
     assert!(is_heard(&cluster[0]), "by a member");
 }
 
-/// This caller knows more than a stranger would: the cluster has no secret, so it can get a true snapshot to forge.
+/// This caller knows more than an outsider would: the cluster has no secret, so it can get a true snapshot to forge.
 #[test]
 fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
     let mut cluster = Cluster::start(&small(2));

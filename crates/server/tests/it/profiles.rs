@@ -283,7 +283,7 @@ fn a_running_cluster_is_secured_at_the_socket_and_then_tells_who_lacks_a_key() {
     refused(&cluster, "cluster secure", &["not_confirmed"]);
     assert!(run(&cluster, "cluster secure --yes").contains("The cluster is secured"));
 
-    let mut anonymous = cluster[1].stranger();
+    let mut anonymous = cluster[1].unauthenticated();
     anonymous.call("GET cart");
     let listed = run(&cluster, "user list");
     assert!(listed.contains("n2 serves 127.0.0.1 without a key"), "{listed}");

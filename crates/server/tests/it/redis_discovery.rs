@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Cluster, Node, Reply, Settings, eventually};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn named_by(node: &Node) -> String {
     let reply = node.resp().call("SENTINEL get-master-addr-by-name mymaster");
@@ -16,7 +16,7 @@ fn named_by(node: &Node) -> String {
 /// The one of these nodes that all of them name, once it leads `strong`.
 fn primary_of(cluster: &Cluster, nodes: &[usize]) -> usize {
     let mut primary = None;
-    eventually("all name the leader", PATIENCE, || {
+    eventually("all name the leader", TIMEOUT, || {
         let leader = cluster[nodes[0]].json("/v1/cluster")["groups"][0]["leader"].clone();
         primary = nodes.iter().copied().find(|&at| leader == cluster[at].name);
         primary.is_some_and(|at| {
@@ -83,13 +83,13 @@ fn a_node_without_a_majority_fails_its_health_check_and_answers_before_clients_g
         doubt.starts_with("UNKNOWN") || doubt.starts_with("NOREPLICAS"),
         "{doubt}"
     );
-    eventually("it is not ready, and names no node", PATIENCE, || {
+    eventually("it is not ready, and names no node", TIMEOUT, || {
         client.call("TORC.READY").text().starts_with("NOTREADY ") && named_by(&cluster[0]) == "nil"
     });
     assert!(client.call("INFO").text().contains("# Keyspace"));
     assert!(matches!(client.call("INFO keyspace"), Reply::Error(_)));
     cluster.nodes[1..].iter().for_each(|node| node.signal(Signal::CONT));
-    eventually("it is ready again", PATIENCE, || {
+    eventually("it is ready again", TIMEOUT, || {
         client.call("TORC.READY") == Reply::ok()
     });
 }
@@ -108,7 +108,7 @@ fn a_data_centre_that_is_cut_off_sends_the_clients_of_consistent_databases_away(
     cluster.start_all();
     assert_eq!(cluster[0].resp().call("INCR n"), Reply::Integer(1));
     cluster.nodes[1..].iter_mut().for_each(Node::kill);
-    eventually("it names no node", PATIENCE, || named_by(&cluster[0]) == "nil");
+    eventually("it names no node", TIMEOUT, || named_by(&cluster[0]) == "nil");
     assert!(cluster[0].resp().call("TORC.READY").text().contains("no majority"));
     assert_eq!(cluster[0].get("/readyz").status, 200);
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::harness::{Cluster, Reply, Resp, eventually};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn heard(client: &mut Resp) -> String {
     client.reply().expect("a message").text()
@@ -71,7 +71,7 @@ fn a_client_of_any_node_is_unblocked_and_killed() {
     for at in 0..2 {
         let mut worker = cluster[at].database(1);
         let id = worker.call("CLIENT ID").text();
-        eventually("it is listed", PATIENCE, || {
+        eventually("it is listed", TIMEOUT, || {
             !operator.call(&format!("CLIENT LIST ID {id}")).text().is_empty()
         });
         for (how, reply) in [
@@ -82,7 +82,7 @@ fn a_client_of_any_node_is_unblocked_and_killed() {
             ),
         ] {
             worker.send_raw(b"BLPOP jobs 0\r\n").expect("it is sent");
-            eventually("it blocks", PATIENCE, || {
+            eventually("it blocks", TIMEOUT, || {
                 cluster[at]
                     .resp()
                     .call("INFO clients")
@@ -99,11 +99,11 @@ fn a_client_of_any_node_is_unblocked_and_killed() {
         );
         assert_eq!(worker.call("RENAME jobs done"), Reply::ok());
         worker.call("SUBSCRIBE news");
-        eventually("it is killed", PATIENCE, || {
+        eventually("it is killed", TIMEOUT, || {
             operator.call("CLIENT KILL TYPE pubsub") == Reply::Integer(1)
         });
         assert!(worker.reply().is_err());
-        eventually("it is gone", PATIENCE, || {
+        eventually("it is gone", TIMEOUT, || {
             operator.call("CLIENT LIST TYPE pubsub").text().is_empty()
         });
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::harness::{Dev, TORC, Turn, eventually};
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 /// The disk's share depends on the machine.
 const SETTINGS: &str = "partitions = 16\nlog = 'file'\n[scaling]\ngrow_after_seconds = 2\nrest_seconds = 2\n\
                         shrink_after_seconds = 3\nbusy_percent_max = 40\ndisk_percent_max = 100\n";
@@ -31,7 +31,7 @@ fn a_cluster_grows_under_load_and_shrinks_without_it() {
         view["state"] == "settled" && view["nodes"].as_array().map(Vec::len) == Some(count)
     };
 
-    eventually("it has grown", PATIENCE, || {
+    eventually("it has grown", TIMEOUT, || {
         let mut bench = Command::new(TORC);
         bench.args([
             "bench",
@@ -50,8 +50,8 @@ fn a_cluster_grows_under_load_and_shrinks_without_it() {
         bench.stdin(Stdio::null()).output().expect("torc starts");
         has_settled_with(4)
     });
-    eventually("it has shrunk", PATIENCE, || has_settled_with(3));
-    eventually("the leader has nothing more to do", PATIENCE, || {
+    eventually("it has shrunk", TIMEOUT, || has_settled_with(3));
+    eventually("the leader has nothing more to do", TIMEOUT, || {
         let mut all = (0..3).map(|node| ask(node, "GET", "/v1/status", b"").json()["scaling"].take());
         all.any(|scaling| {
             scaling["state"] == "watching" && scaling["nodes_wanted"] == 3 && scaling["failure"].is_null()

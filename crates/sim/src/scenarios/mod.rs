@@ -190,10 +190,10 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::CreationUsesUpFoundingWait,
         redis_port::a_database_is_first_used_on_slow_disks,
     ),
-    (Mutant::LostChangeSkipped, redis_port::presence_changes_on_a_bad_network),
+    (Mutant::LostChangeSkipped, redis_port::registry_changes_on_a_bad_network),
     (
         Mutant::LastChangeUnnoticed,
-        redis_port::presence_changes_on_a_bad_network,
+        redis_port::registry_changes_on_a_bad_network,
     ),
     (Mutant::DeadPrimaryNamed, redis_port::the_primary_dies),
     (Mutant::LagIsSilence, slow_links::a_large_write_and_its_read_take_long),

@@ -1,6 +1,6 @@
 //! Scenarios of what the Redis port needs from the core besides commands: the bucket that each numbered database gets
-//! on first use, the registry of each node's subscriptions (its *presence*), and the *primary*, the node to which
-//! clients are directed.
+//! on first use, the registry of each node's subscriptions, and the *primary*, the node to which clients are
+//! directed.
 
 use bytes::Bytes;
 use torc_core::base::features;
@@ -14,9 +14,9 @@ use torc_redis::{Job, RedisJob, RedisReplies, Reply};
 
 use crate::rng::Rng;
 use crate::scenarios::fixture::{Fixture, id};
+use crate::world::client_registry::Table;
 use crate::world::disk::SyncMode;
 use crate::world::lifecycle::Death;
-use crate::world::presence::Table;
 
 /// Two of the hosts are no replicas of the bucket.
 const NODES: usize = 5;
@@ -89,7 +89,7 @@ pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
 /// Registries of several pages change while messages are lost, repeated and late, and while a host restarts. Every host
 /// must end with an exact copy of each peer's registry, also if the very last change is lost, and must forget that of a
 /// dead peer.
-pub(crate) fn presence_changes_on_a_bad_network(seed: u64) {
+pub(crate) fn registry_changes_on_a_bad_network(seed: u64) {
     let mut fixture = serving(seed);
     let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
     (fixture.world.network.plan.loss, fixture.world.network.plan.duplicates) = (150, 100);

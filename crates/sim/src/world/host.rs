@@ -10,12 +10,12 @@ use torc_core::protocol::effect::Input;
 
 use crate::rng::Rng;
 use crate::setup::Setup;
+use crate::world::client_registry::ClientFacts;
 use crate::world::clock::Clock;
 use crate::world::disk::Disk;
 use crate::world::handshakes::Transport;
 use crate::world::image::Image;
 use crate::world::membership::Standing;
-use crate::world::presence::ClientFacts;
 
 /// The place where one node runs. A machine may have several hosts.
 #[derive(Debug)]

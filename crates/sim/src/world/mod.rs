@@ -5,6 +5,7 @@
 //! that runs clients, faults and checkers on the world.
 
 pub(crate) mod bandwidth;
+pub(crate) mod client_registry;
 pub(crate) mod clock;
 pub(crate) mod data_centres;
 pub(crate) mod disk;
@@ -17,7 +18,6 @@ mod links;
 pub(crate) mod membership;
 pub(crate) mod network;
 pub(crate) mod observations;
-pub(crate) mod presence;
 mod previous_release;
 mod queue;
 pub(crate) mod sending;

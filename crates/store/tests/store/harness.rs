@@ -20,7 +20,7 @@ use torc_core::model::storage::{
 };
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const BUCKET: BucketId = BucketId(2);
 /// The only bucket that is not on disk.
 pub const IN_MEMORY: BucketId = BucketId(4);
@@ -165,7 +165,7 @@ impl Tested {
 
     pub fn wait(&mut self, token: Token) -> StoreReply {
         while !self.answered.contains_key(&token) {
-            self.take(self.replies.recv_timeout(PATIENCE).expect("an answer in time"));
+            self.take(self.replies.recv_timeout(TIMEOUT).expect("an answer in time"));
         }
         self.answered.remove(&token).expect("answered")
     }
@@ -223,7 +223,7 @@ impl Tested {
 
     /// Waits for a condition. Meanwhile it keeps the store busy, as a node would.
     pub fn until(&mut self, is_so: impl Fn(&Store) -> bool) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !is_so(&self.store) {
             assert!(Instant::now() < until, "{:?}", self.store.stats());
             let _ = self.get(&key(0));
@@ -233,7 +233,7 @@ impl Tested {
 
     /// Waits until the store reports a health that meets the condition.
     pub fn tells(&self, is_so: impl Fn(StoreHealth) -> bool) {
-        while !is_so(self.health.recv_timeout(PATIENCE).expect("told in time")) {}
+        while !is_so(self.health.recv_timeout(TIMEOUT).expect("told in time")) {}
     }
 
     /// Stops cleanly.

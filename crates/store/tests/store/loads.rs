@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::storage::{AtHand, StoreReply};
 
-use crate::harness::{Dir, MARKER, PATIENCE, Tested, get, key, put, record};
+use crate::harness::{Dir, MARKER, TIMEOUT, Tested, get, key, put, record};
 
 const DELAY: Duration = Duration::from_millis(40);
 
@@ -42,7 +42,7 @@ fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
     let known = tested.submit(get(&key(107)));
     assert!(tested.answered.contains_key(&known));
     tested.store.faults().read_delay = Duration::ZERO;
-    let (until, mut absent) = (Instant::now() + PATIENCE, 1_000);
+    let (until, mut absent) = (Instant::now() + TIMEOUT, 1_000);
     while tested.store.at_hand(&key(90), StorageClass::Disk).is_none() {
         assert!(Instant::now() < until, "reads stay with the loaders");
         tested.ask(get(&key(absent)));

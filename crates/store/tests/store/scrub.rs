@@ -11,7 +11,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Scrubbed, StoreError, StoreOp, StoreReply};
 use torc_store::Store;
 
-use crate::harness::{BUCKET, Dir, PATIENCE, Tested, all_of, damage, key, put, record, scan};
+use crate::harness::{BUCKET, Dir, TIMEOUT, Tested, all_of, damage, key, put, record, scan};
 
 const COUNT: u64 = 3_000;
 
@@ -171,7 +171,7 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     let table = tested.dir.table();
     // The new tables overlap the damaged one, so a merge must read it.
     let write = |tested: &mut Tested, is_enough: &dyn Fn(&Store) -> bool| {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while !is_enough(&tested.store) {
             assert!(Instant::now() < until, "{:?}", tested.store.stats());
             tested.fill(0..2 * COUNT, value);

@@ -10,7 +10,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Corruption, DiskSpace, StoreOp};
 use torc_store::Store;
 
-use crate::harness::{BUCKET, Dir, IN_MEMORY, PATIENCE, all_of, commit, key, put, record, scan, write};
+use crate::harness::{BUCKET, Dir, IN_MEMORY, TIMEOUT, all_of, commit, key, put, record, scan, write};
 use crate::scrub::value;
 
 #[test]
@@ -88,7 +88,7 @@ fn soon_after_a_large_delete_one_page_reaches_the_end() {
                 .chunks(500)
                 .map(|writes| commit(writes.to_vec(), Durability::Buffered)),
         );
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while tested.page(scan(all_of(BUCKET), 16, 1 << 20, false)).next.is_some() {
             assert!(Instant::now() < until, "{:?}", tested.store.stats());
             std::thread::sleep(Duration::from_millis(100));

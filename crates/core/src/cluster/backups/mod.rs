@@ -24,6 +24,7 @@ use crate::model::bucket::{Bucket, Databases};
 pub use schedule::Schedule;
 
 #[doc(hidden)]
+#[deprecated = "use `TaskProgress`"]
 pub use self::TaskProgress as Progress;
 
 /// These bounds keep a snapshot of the cluster state within one frame.

@@ -206,9 +206,9 @@ fn a_frame_longer_than_allowed_is_refused_before_it_is_read() {
         }),
         ..pulse()
     };
-    let mut stranger = framed(&envelope);
+    let mut before_hello = framed(&envelope);
     assert!(matches!(
-        FrameDecoder::before_hello().next_frame(&mut stranger),
+        FrameDecoder::before_hello().next_frame(&mut before_hello),
         Err(WireError::TooLarge(_))
     ));
     let too_long = Range {

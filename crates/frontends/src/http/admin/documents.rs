@@ -20,10 +20,10 @@ impl BucketsView {
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
         let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
         let mut buckets = Vec::from_iter(shown.map(|bucket| BucketView::of(bucket, ring)));
-        let pool = buckets.extract_if(.., |bucket| bucket.name == TABLES_BUCKET).next();
+        let tables_bucket = buckets.extract_if(.., |bucket| bucket.name == TABLES_BUCKET).next();
         Self {
             buckets,
-            pool,
+            pool: tables_bucket,
             tables: None,
             tables_error: None,
         }

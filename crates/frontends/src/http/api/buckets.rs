@@ -21,7 +21,7 @@ pub struct BucketsView {
     /// DynamoDB's tables by name, each followed by its global indexes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables: Option<Vec<BucketView>>,
-    /// Why the tables are not listed, if the pool did not answer.
+    /// Why the tables are not listed, if the tables' bucket did not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables_error: Option<String>,
 }

@@ -224,15 +224,15 @@ fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
         )
         .expect("it is valid");
     for lost in [&replicas[..1], &replicas[..2]] {
-        let mut survey = LivenessView::default();
-        survey.away.extend(lost);
-        survey.dead.extend(lost);
+        let mut liveness = LivenessView::default();
+        liveness.away.extend(lost);
+        liveness.dead.extend(lost);
         let change_request = ChangeRequest {
             remove: lost.iter().map(|node| format!("n{}", node.0)).collect(),
             ..ChangeRequest::default()
         };
-        let preview = change_request.preview(&cluster, &survey).expect("they are members");
-        let plan = held(&PlanView::of(&preview, &cluster, &survey, 1), "Plan").to_string();
+        let preview = change_request.preview(&cluster, &liveness).expect("they are members");
+        let plan = held(&PlanView::of(&preview, &cluster, &liveness, 1), "Plan").to_string();
         assert_eq!(plan.contains("'strong' loses its majority"), lost.len() == 2, "{plan}");
     }
 }
@@ -249,7 +249,7 @@ fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot
             free_bytes: u64::MAX,
             ..Usage::default()
         };
-        let survey = LivenessView {
+        let liveness = LivenessView {
             away: [NodeId(4)].into(),
             dead: [NodeId(4)].into(),
             usage: (1..=3).map(|id| (NodeId(id), usage(id))).collect(),
@@ -259,8 +259,8 @@ fn a_removal_warns_of_replicas_that_may_be_rebuilding_and_of_quorums_that_cannot
             remove: vec!["n4".into()],
             ..ChangeRequest::default()
         };
-        let preview = change_request.preview(&cluster, &survey).expect("it is a member");
-        let told = held(&PlanView::of(&preview, &cluster, &survey, 1), "Plan").to_string();
+        let preview = change_request.preview(&cluster, &liveness).expect("it is a member");
+        let told = held(&PlanView::of(&preview, &cluster, &liveness, 1), "Plan").to_string();
         assert_eq!(told.contains("DATA LOSS is possible: n3"), !is_n3_ready, "{told}");
         assert_eq!(told.contains("'pair'"), !is_n3_ready, "{told}");
         assert!(told.contains("its w = 4"), "{told}");
@@ -277,7 +277,7 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
         free_bytes: u64::MAX,
         ..Usage::default()
     };
-    let survey = LivenessView {
+    let liveness = LivenessView {
         away: [NodeId(4)].into(),
         dead: [NodeId(4)].into(),
         usage: (1..=3).map(|id| (NodeId(id), usage)).collect(),
@@ -287,8 +287,8 @@ fn a_plan_says_what_moves_how_long_that_takes_and_what_is_lost() {
     else {
         panic!("another order")
     };
-    let preview = change_request.preview(&cluster, &survey).expect("it is a member");
-    let plan = held(&PlanView::of(&preview, &cluster, &survey, 100), "Plan");
+    let preview = change_request.preview(&cluster, &liveness).expect("it is a member");
+    let plan = held(&PlanView::of(&preview, &cluster, &liveness, 100), "Plan");
     assert_eq!([&plan["copies"], &plan["bytes"], &plan["seconds"]], [16, 16_000, 160]);
     for told in [plan, held(&RescueView::of(&cluster, &[NodeId(4)]), "RescuePlan")] {
         let warnings = told["warnings"].to_string();

@@ -156,7 +156,7 @@ impl Task<'_> {
                 .await?;
         }
         let plan = Arc::new(plan.clone());
-        let created = self.decide_command(move |cluster| plan.to_create_pool(cluster));
+        let created = self.decide_command(move |cluster| plan.to_create_tables_bucket(cluster));
         created.await.map_err(refused)
     }
 
@@ -164,7 +164,7 @@ impl Task<'_> {
     /// retries, because the cluster group refuses to change a bucket's replication while that bucket moves.
     async fn adjust_tables_bucket(&self, plan: &restore::Plan) -> Result<()> {
         let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.time_max());
-        let make = move |cluster: &Cluster| plan.to_adjust_pool(cluster);
+        let make = move |cluster: &Cluster| plan.to_adjust_tables_bucket(cluster);
         while let Err(problem) = self.decide_command(make.clone()).await {
             if problem.code != Code::ChangeRefused || Instant::now() >= give_up_at {
                 return Err(Error::Refused(format!(

@@ -165,9 +165,9 @@ impl Engine {
     /// The bytes of memory that the node holds outside the store and the clients' shared budget.
     fn held_bytes(&self) -> usize {
         let connections = self.shared.clients.open() * OWN_BYTES;
-        let roster = self.shared.clients.channels.roster.bytes();
+        let subscriptions = self.shared.clients.channels.roster.bytes();
         let in_core = self.node.backlog_bytes() + self.node.group_bytes() as usize;
-        in_core + self.links.queued_bytes() + self.pubsub.bytes() + roster + connections
+        in_core + self.links.queued_bytes() + self.pubsub.bytes() + subscriptions + connections
     }
 
     /// The clocks of this turn.

@@ -1,4 +1,4 @@
-//! Keeps the cluster-wide list of Redis subscriptions and connections (the roster) current: passes this node's changes
+//! Keeps the cluster-wide registry of Redis subscriptions and connections current: passes this node's changes
 //! to the core, which sends them to the peers, and applies the peers' changes. It also keeps the topology that Sentinel
 //! and Cluster clients are told.
 
@@ -18,9 +18,9 @@ const GATHER_TIME: Duration = Duration::from_millis(1);
 
 /// Hands this node's changes to the core, for ever.
 pub async fn tell_peers(engine: &RefCell<Engine>, shared: &SharedState) {
-    let roster = &shared.clients.channels.roster;
+    let registry = &shared.clients.channels.roster;
     loop {
-        let changes = std::future::poll_fn(|context| roster.poll_changes(context)).await;
+        let changes = std::future::poll_fn(|context| registry.poll_changes(context)).await;
         engine.borrow_mut().change_subscriptions(changes);
         tokio::time::sleep(GATHER_TIME * shared.ring().members().len() as u32).await;
     }

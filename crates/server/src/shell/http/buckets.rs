@@ -40,11 +40,11 @@ struct Entry {
 
 pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpReply {
     let mut all = BucketsView::of(shard.ring().catalog(), &shard.ring());
-    let (pool, visible) = (all.pool.clone(), visible(rights));
+    let (tables_bucket, visible) = (all.pool.clone(), visible(rights));
     all.buckets.retain(|bucket| rights.may_see(&bucket.name));
-    all.pool.take_if(|pool| !rights.may_see(&pool.name));
-    if let Some(pool) = pool.filter(|_| visible.as_ref().is_none_or(|names| !names.is_empty())) {
-        match tables(shard, client, &pool, visible.as_deref()).await {
+    all.pool.take_if(|bucket| !rights.may_see(&bucket.name));
+    if let Some(tables_bucket) = tables_bucket.filter(|_| visible.as_ref().is_none_or(|names| !names.is_empty())) {
+        match tables(shard, client, &tables_bucket, visible.as_deref()).await {
             Ok(tables) => all.tables = Some(tables),
             Err(why) => all.tables_error = Some(why),
         }
@@ -61,8 +61,8 @@ pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpRe
 pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> HttpReply {
     let ring = shard.ring();
     // Don't ask the tables' bucket unless it exists: the first request to it would create it.
-    let pool = ring.catalog().iter().find(|bucket| bucket.id == TABLES_BUCKET_ID);
-    let pool = pool.map(|pool| BucketView::of(pool, &ring));
+    let tables_bucket = ring.catalog().iter().find(|bucket| bucket.id == TABLES_BUCKET_ID);
+    let tables_bucket = tables_bucket.map(|bucket| BucketView::of(bucket, &ring));
     drop(ring);
     let table = bucket
         .strip_prefix(TABLE_PREFIX)
@@ -71,8 +71,8 @@ pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> Htt
         text: table.unwrap_or_default().to_owned(),
         is_prefix: false,
     }];
-    let found = match pool {
-        Some(pool) => tables(shard, client, &pool, Some(&only)).await,
+    let found = match tables_bucket {
+        Some(tables_bucket) => tables(shard, client, &tables_bucket, Some(&only)).await,
         None => Ok(Vec::new()),
     };
     match found.map(|all| all.into_iter().find(|view| view.name == bucket)) {
@@ -89,7 +89,7 @@ pub async fn show_table(shard: &Shard, client: &Rc<Client>, bucket: &str) -> Htt
 async fn tables(
     shard: &Shard,
     client: &Rc<Client>,
-    pool: &BucketView,
+    tables_bucket: &BucketView,
     visible: Option<&[TableNames]>,
 ) -> Result<Vec<BucketView>, String> {
     let response = match outcome(shard, client, &inventory(visible), Some(TABLES_WAIT_MS)).await {
@@ -109,7 +109,7 @@ async fn tables(
         items: entry.items,
         bytes: entry.bytes,
         value_bytes_max: ITEM_BYTES_MAX as u32,
-        ..pool.clone()
+        ..tables_bucket.clone()
     };
     Ok(buckets.into_iter().map(view).collect())
 }

@@ -20,15 +20,15 @@ fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
     assert_eq!(id_of(&run(&cluster, &verify_alone)), id);
     let data = target.files(".data");
     for file in [&data[0], &data[1], &target.files(".manifest")[0]] {
-        let (sound, name) = (
+        let (intact, name) = (
             read(file).expect("a file"),
             file.file_name().expect("a name").to_string_lossy(),
         );
-        let mut flipped = sound.clone();
-        flipped[sound.len() / 2] ^= 1;
+        let mut flipped = intact.clone();
+        flipped[intact.len() / 2] ^= 1;
         for damaged in [
             Some(flipped),
-            Some(sound[..sound.len() - 1].to_vec()),
+            Some(intact[..intact.len() - 1].to_vec()),
             read(&data[2]).ok(),
             None,
         ] {
@@ -48,7 +48,7 @@ fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
                 assert_has(&refused(&cluster, line), named);
             }
         }
-        write(file, sound).expect("our file");
+        write(file, intact).expect("our file");
     }
     now.iter()
         .for_each(|(bucket, now)| assert_same(&exported(&cluster, bucket), now));

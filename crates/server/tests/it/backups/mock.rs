@@ -121,7 +121,7 @@ impl S3 {
         cluster
     }
 
-    pub fn archive(&self, patience: Duration) -> Archive {
+    pub fn archive(&self, timeout: Duration) -> Archive {
         let target = torc_backup::Target::S3 {
             bucket: "backups".into(),
             prefix: String::new(),
@@ -134,7 +134,7 @@ impl S3 {
             },
             tls: None,
         };
-        Archive::open(&target, Keys::default(), patience).expect("the settings are sound")
+        Archive::open(&target, Keys::default(), timeout).expect("the settings are sound")
     }
 
     fn accept(&self, mut stream: TcpStream) -> io::Result<()> {

@@ -243,7 +243,7 @@ fn the_index_of_a_restored_table_follows_its_older_items() {
 
 /// Such a transaction once took no revision unless a stream did, and lay at the mark before it.
 #[test]
-fn a_later_backup_has_the_transactions_of_a_split_pool() {
+fn a_later_backup_has_the_transactions_of_a_split_tables_bucket() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
     let node = &cluster[0];

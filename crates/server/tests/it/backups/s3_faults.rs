@@ -14,7 +14,7 @@ fn base_of_newest(cluster: &Cluster) -> Value {
 
 /// Retries were counted, and twenty of them were used up after seven seconds.
 #[test]
-fn a_request_is_repeated_for_as_long_as_the_patience_lasts() {
+fn a_request_is_repeated_until_the_timeout() {
     let s3 = S3::start();
     let end = Instant::now() + Duration::from_secs(12);
     s3.set_rule(move |_| (Instant::now() < end).then_some(Fault::Refuse(503, "SlowDown")));

@@ -2,9 +2,9 @@
 
 use super::*;
 
-fn pool(cluster: &Cluster) -> Value {
-    let pool = cluster[0].json("/v1/buckets")["pool"].take();
-    json!([pool["n_wanted"], pool["groups"]])
+fn tables_bucket(cluster: &Cluster) -> Value {
+    let bucket = cluster[0].json("/v1/buckets")["pool"].take();
+    json!([bucket["n_wanted"], bucket["groups"]])
 }
 
 #[test]
@@ -21,28 +21,28 @@ fn the_tables_get_their_copies_and_groups_unless_that_would_harm_other_tables() 
     let unused = target.cluster(1, "");
     run(&unused, &format!("restore {id} --all --replace --yes"));
     assert_eq!(
-        (pool(&unused), orders(&unused[0], "Orders")),
+        (tables_bucket(&unused), orders(&unused[0], "Orders")),
         (json!([2, 4]), vec!["a".into()])
     );
     drop(unused);
 
     let used = target.cluster(1, "");
     create_orders(&used[0]);
-    let own = pool(&used);
+    let own = tables_bucket(&used);
     let told = done(&torc(
         &used,
         &format!("restore {id} --bucket ddb.Orders --as ddb.One --yes"),
     ));
     assert_has(&told, "The tables will have n=3, not n=2");
-    assert_eq!(pool(&used), own);
+    assert_eq!(tables_bucket(&used), own);
     run(&used, &format!("restore {id} --bucket ddb. --replace --yes"));
     assert_eq!(
-        (pool(&used), orders(&used[0], "Orders")),
+        (tables_bucket(&used), orders(&used[0], "Orders")),
         (json!([2, 4]), vec!["a".into()])
     );
     run(&used, "cluster wait --timeout 60");
     run(&used, &format!("restore {id} --bucket ddb. --replace --n 1 --yes"));
-    assert_eq!(pool(&used), json!([1, 4]));
+    assert_eq!(tables_bucket(&used), json!([1, 4]));
 }
 
 #[test]

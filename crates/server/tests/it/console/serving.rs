@@ -10,14 +10,14 @@ use crate::harness::{Cluster, Http, Settings, eventually};
 fn a_node_serves_the_pages_without_a_key_and_every_other_answer_in_a_sandbox() {
     let cluster = Cluster::secured(&small(1));
     let node = &cluster[0];
-    let stranger = |target: &str| node.ask_as("", "GET", target, b"");
-    assert_eq!(stranger("/").expect(302).header("location"), Some("console/"));
-    let page = stranger("/console/").expect(200);
+    let without_key = |target: &str| node.ask_as("", "GET", target, b"");
+    assert_eq!(without_key("/").expect(302).header("location"), Some("console/"));
+    let page = without_key("/console/").expect(200);
     let policy = page.header("content-security-policy").unwrap_or_default();
     assert!(policy.starts_with("default-src 'none'; script-src 'self';") && page.text().contains("main.js"));
     assert_eq!(page.header("connection"), Some("close"));
     for target in ["/v1/stats", "/console/../v1/status", "/console/nothing.js"] {
-        stranger(target).expect(401);
+        without_key(target).expect(401);
     }
     for target in [
         "/v1/status",

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{WAIT, call, increment, of_item, send, verdict, with_orders};
 use crate::harness::{Answer, Cluster, Node, eventually};
 
-/// The pool's leader and the two other nodes, once all three are sound.
+/// The leader of the tables' bucket and the two other nodes, once all three are healthy.
 pub(super) fn roles(cluster: &Cluster) -> [usize; 3] {
     cluster.roles("ddb.")
 }

@@ -62,7 +62,7 @@ fn a_node_leaves_the_port_to_a_member_that_starts_later() {
 }
 
 #[test]
-fn the_other_ports_refuse_the_pool_and_what_walks_all_buckets_passes_it() {
+fn the_other_ports_refuse_the_tables_bucket_and_what_walks_all_buckets_passes_it() {
     let cluster = with_orders(1, "");
     let node = &cluster[0];
     call(node, "UpdateItem", &increment()).expect(200);

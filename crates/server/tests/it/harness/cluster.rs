@@ -157,7 +157,7 @@ impl Cluster {
         });
     }
 
-    /// The leader of a consistent bucket and the two other nodes, once all three are sound.
+    /// The leader of a consistent bucket and the two other nodes, once all three are healthy.
     pub fn roles(&self, bucket: &str) -> [usize; 3] {
         done(&torc(self, &["cluster", "wait", "--timeout", "40"]));
         let status = self[0].json("/v1/status");

@@ -124,7 +124,7 @@ impl Node {
     pub fn resp(&self) -> Resp {
         self.key
             .as_ref()
-            .map_or_else(|| self.stranger(), |key| self.resp_as(key))
+            .map_or_else(|| self.unauthenticated(), |key| self.resp_as(key))
     }
 
     /// One request on a connection of its own.

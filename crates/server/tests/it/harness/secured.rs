@@ -117,13 +117,13 @@ impl Node {
     }
 
     /// A Redis client that has sent nothing yet.
-    pub fn stranger(&self) -> Resp {
+    pub fn unauthenticated(&self) -> Resp {
         Resp::connect(&self.resp_address()).expect("the node takes Redis clients")
     }
 
     /// A Redis client that has shown this key.
     pub fn resp_as(&self, key: &str) -> Resp {
-        self.stranger().authenticated(key)
+        self.unauthenticated().authenticated(key)
     }
 
     /// The same over TLS.

@@ -79,12 +79,12 @@ fn it_finds_what_would_keep_a_node_from_starting_or_from_lasting() {
     let (node, file) = (&cluster[0], cluster.dir.path().join("file"));
     node.give_token(TOKEN);
     write_secret(&file, TOKEN);
-    let sound = std::fs::read_to_string(&node.config).expect("its file");
+    let valid = std::fs::read_to_string(&node.config).expect("its file");
     assert_eq!(doctor(node)["health"], "healthy");
     let found_with = |setting: &str, value: &str, kind: &Kind| {
         node.set(setting, value);
         let found = causes(&doctor(node), kind);
-        std::fs::write(&node.config, &sound).expect("written");
+        std::fs::write(&node.config, &valid).expect("written");
         assert_eq!(doctor(node)["health"], "healthy");
         found
     };

@@ -162,7 +162,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
 }
 
 #[test]
-fn a_sound_cluster_has_no_finding() {
+fn a_healthy_cluster_has_no_finding() {
     let cluster = Cluster::secured(&small(3));
     cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
     for node in &cluster.nodes {

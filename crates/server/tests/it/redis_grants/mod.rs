@@ -32,8 +32,8 @@ impl Secured {
             .create_user(&name, &Vec::from_iter(grants.split_whitespace()))
     }
 
-    fn stranger(&self, node: usize) -> Resp {
-        self.cluster[node].stranger()
+    fn unauthenticated(&self, node: usize) -> Resp {
+        self.cluster[node].unauthenticated()
     }
 
     fn client(&self, node: usize, key: &str, database: u8) -> Resp {
@@ -80,10 +80,10 @@ fn is_closed(client: &mut Resp) -> bool {
 }
 
 #[test]
-fn a_stranger_has_three_tries_and_sixteen_kibibytes_but_any_pipeline_behind_its_key() {
+fn an_unauthenticated_client_has_three_tries_and_sixteen_kibibytes_but_any_pipeline_behind_its_key() {
     let cluster = Secured::start(1);
     let key = cluster.user("write:redis");
-    let mut client = cluster.stranger(0);
+    let mut client = cluster.unauthenticated(0);
     tell(
         &mut client,
         &format!(
@@ -97,13 +97,13 @@ fn a_stranger_has_three_tries_and_sixteen_kibibytes_but_any_pipeline_behind_its_
     client.send_raw(format!("AUTH {key}\r\n").as_bytes()).ok();
     assert!(is_closed(&mut client));
 
-    let mut client = cluster.stranger(0);
+    let mut client = cluster.unauthenticated(0);
     let long = command(&[b"SET", b"k", &[b'x'; 500_000]]);
     client.send_raw(&long[..17_000]).expect("sent");
     assert!(client.reply().expect("an error").text().contains("16384 bytes"));
     assert!(is_closed(&mut client));
 
-    let mut client = cluster.stranger(0);
+    let mut client = cluster.unauthenticated(0);
     let pipeline = [command(&[b"AUTH", key.as_bytes()]), long, b"STRLEN k\r\n".repeat(2_000)];
     client.send_raw(&pipeline.concat()).expect("sent");
     let replies = Vec::from_iter((0..2_002).map(|_| client.reply().expect("a reply")));

@@ -7,7 +7,7 @@ use crate::harness::{Reply, Resp};
 const OF_THE_CONNECTION: &str = "acl asking auth client cluster command config discard echo exec hello info multi ping \
     pubsub punsubscribe quit readonly readwrite reset role select sentinel sunsubscribe time torc.quorum torc.ready \
     unsubscribe unwatch wait waitaof";
-const FOR_STRANGERS: &str = "auth hello quit";
+const BEFORE_AUTH: &str = "auth hello quit";
 const READS: &str = "bitcount bitfield_ro bitpos dbsize digest dump eval_ro evalsha_ro exists expiretime fcall_ro \
     geodist geohash geopos georadius_ro georadiusbymember_ro geosearch get getbit getrange hexists hexpiretime hget \
     hgetall hkeys hlen hmget hpexpiretime hpttl hrandfield hscan hstrlen httl hvals keys lcs lindex llen lpos lrange \
@@ -96,10 +96,10 @@ fn every_command_runs_with_its_grant_and_changes_nothing_without() {
         let mut allowed = Vec::new();
         for (name, line) in &commands {
             assert!(is_among(name, ALL), "no list has {name}");
-            let told = cluster.stranger(0).call(line).text();
+            let told = cluster.unauthenticated(0).call(line).text();
             assert_eq!(
                 told == "NOAUTH Authentication required.",
-                !is_among(name, &[FOR_STRANGERS]),
+                !is_among(name, &[BEFORE_AUTH]),
                 "{line}: {told}"
             );
             for (key, (grants, lists)) in keys.iter().zip(USERS) {

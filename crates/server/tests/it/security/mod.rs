@@ -7,7 +7,7 @@ mod revocation;
 mod routes;
 mod secrets;
 mod securing;
-mod strangers;
+mod unauthenticated;
 
 use std::time::Duration;
 

@@ -57,7 +57,7 @@ fn a_revoked_key_ends_a_wait_a_subscription_and_a_pipeline_at_every_node() {
     for node in &cluster.nodes {
         node.ask_as(&key, "GET", "/v1/buckets", b"").expect(401);
         assert!(
-            node.stranger()
+            node.unauthenticated()
                 .call(&format!("AUTH {key}"))
                 .text()
                 .starts_with("WRONGPASS")

@@ -30,7 +30,7 @@ fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
             "AUHT @",
             "@",
         ] {
-            shown += &node.stranger().call(&line.replace('@', wrong)).text();
+            shown += &node.unauthenticated().call(&line.replace('@', wrong)).text();
         }
         let mut client = node.resp_as(&key);
         for line in [

@@ -71,7 +71,7 @@ fn a_running_cluster_is_secured_in_five_steps_and_not_too_early() {
     eventually("the cluster is secured", WAIT, || secure(&cluster).status == 200);
     secure(&cluster).expect(409);
 
-    let mut anonymous = cluster[1].stranger();
+    let mut anonymous = cluster[1].unauthenticated();
     assert_eq!(anonymous.call("SET k v"), Reply::ok());
     cluster.create_root();
     let lacking = cluster[1].json("/v1/security")["lacking"].clone();
@@ -119,7 +119,7 @@ fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_sec
         leader.is_some()
     });
     let [leader, back, other] = [0, 1, 2].map(|at| (leader.expect("it was waited for") + at) % 3);
-    // Their links look sound, and they never read the entry.
+    // Their links look healthy, and they never read the entry.
     [back, other]
         .iter()
         .for_each(|node| cluster[*node].signal(Signal::STOP));
@@ -170,7 +170,7 @@ fn a_node_that_is_alone_needs_one_restart_with_a_password_and_a_token_to_grow() 
 }
 
 #[test]
-fn a_node_that_waits_to_join_tells_systemd_and_its_socket_for_whom_and_strangers_nothing() {
+fn a_node_that_waits_to_join_tells_systemd_and_its_socket_for_whom_and_unauthenticated_clients_nothing() {
     let mut cluster = Cluster::configure(&small(2));
     cluster.nodes.iter().for_each(|node| node.give_token(TOKEN));
     let path = cluster.dir.path().join("notify");

@@ -51,7 +51,7 @@ fn lock_b_and_d(cluster: &Cluster, coordinator: usize) -> Option<Resp> {
     Some(script)
 }
 
-/// They would lapse after 1.5 s at the earliest.
+/// They would expire after 1.5 s at the earliest.
 #[test]
 fn locks_end_with_the_process_of_their_node() {
     succeeds("a locked key is written", |cluster, coordinator, other| {

@@ -20,7 +20,7 @@ fn set_groups(cluster: &Cluster, bucket: &str, groups: &str) {
     });
 }
 
-fn await_pool(cluster: &Cluster, groups: usize) {
+fn await_tables_bucket(cluster: &Cluster, groups: usize) {
     eventually("the pool is split", SOON, || {
         run(cluster, "bucket show ddb.").matches(" serving: ").count() == groups
     });
@@ -72,7 +72,7 @@ fn the_ids_of_a_splits_shards_tell_when_they_began() {
     std::thread::sleep(Duration::from_millis(500));
     let before_ms = now_ms();
     set_groups(&cluster, "ddb.", "2");
-    await_pool(&cluster, 2);
+    await_tables_bucket(&cluster, 2);
     tables::put(&cluster[0], 1, 1);
     let arn = tables::ask(&cluster[0], "ListStreams", json!({}))["Streams"][0]["StreamArn"].take();
     let described = tables::ask(&cluster[0], "DescribeStream", json!({ "StreamArn": arn }));
@@ -100,7 +100,7 @@ fn changes_of_tables_wait_for_their_turn_over_slow_links() {
         is_created(&try_create(&cluster[0], "First"))
     });
     set_groups(&cluster, "ddb.", "2");
-    await_pool(&cluster, 2);
+    await_tables_bucket(&cluster, 2);
     cluster
         .nodes
         .iter()
@@ -120,7 +120,7 @@ fn a_terminal_is_told_which_buckets_are_split_and_a_pipe_keeps_its_columns() {
     run(&cluster, "bucket create whole --mode consistent");
     tables::create(&cluster[0]);
     set_groups(&cluster, "ddb.", "2");
-    await_pool(&cluster, 2);
+    await_tables_bucket(&cluster, 2);
     let last_words = |list: String| {
         ["name", "default", "whole", "strong", "ddb.", "ddb.Orders"].map(|name| {
             let line = list.lines().find(|line| line.split_whitespace().next() == Some(name));

@@ -365,10 +365,10 @@ mod tests {
         // The second growth time names the first actor too.
         twice[last - 2] = 0;
         assert_eq!(decode(&sealed(twice)), Err(CodecError::Malformed), "not sorted");
-        let mut stranger = timed_siblings();
-        stranger.mark(mark(3));
-        stranger.growth.note(actor(3), Wall(5));
-        let bytes = Bytes::from(encode(&Record::Siblings(stranger)));
+        let mut unknown_actor = timed_siblings();
+        unknown_actor.mark(mark(3));
+        unknown_actor.growth.note(actor(3), Wall(5));
+        let bytes = Bytes::from(encode(&Record::Siblings(unknown_actor)));
         assert_eq!(
             decode(&bytes),
             Err(CodecError::Malformed),

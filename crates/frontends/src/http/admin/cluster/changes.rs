@@ -50,12 +50,12 @@ pub(crate) fn parse_rescue(body: &[u8]) -> Result<RescueRequest, Problem> {
 }
 
 impl PlanView {
-    /// The plan of a change. `preview` is its trial on a copy of `cluster`, `survey` says which members are up and how
-    /// much they hold, and `bytes_per_second` is the transfer rate for the estimate.
+    /// The plan of a change. `preview` is its trial on a copy of `cluster`, `liveness` says which members are up and
+    /// how much they hold, and `bytes_per_second` is the transfer rate for the estimate.
     #[must_use]
-    pub fn of(preview: &Preview, cluster: &Cluster, survey: &LivenessView, bytes_per_second: u64) -> Self {
+    pub fn of(preview: &Preview, cluster: &Cluster, liveness: &LivenessView, bytes_per_second: u64) -> Self {
         let shares = preview.after.shares();
-        let partition_bytes = survey.partition_bytes(cluster);
+        let partition_bytes = liveness.partition_bytes(cluster);
         let bytes_of = |copies: u32| partition_bytes.saturating_mul(copies.into());
         let taken = || shares.values().map(|share| share.to_take);
         let rows = shares.iter().map(|(node, share)| PlanRow {
@@ -72,14 +72,14 @@ impl PlanView {
             seconds: bytes_of(taken().max().unwrap_or(0)).div_ceil(bytes_per_second.max(1)),
             bytes_per_second,
             nodes: rows.collect(),
-            warnings: warnings(preview, cluster, survey),
+            warnings: warnings(preview, cluster, liveness),
         }
     }
 }
 
-fn warnings(preview: &Preview, cluster: &Cluster, survey: &LivenessView) -> Vec<String> {
+fn warnings(preview: &Preview, cluster: &Cluster, liveness: &LivenessView) -> Vec<String> {
     let mut warnings = losses(cluster, &preview.removed);
-    warnings.extend(losses_beside_rebuilds(cluster, &preview.removed, survey));
+    warnings.extend(losses_beside_rebuilds(cluster, &preview.removed, liveness));
     warnings.extend(
         cluster
             .buckets()
@@ -169,14 +169,14 @@ fn losses(cluster: &Cluster, removed: &[NodeId]) -> Vec<String> {
 
 /// A warning about further data that can be lost because other replicas are not ready. They may be rebuilding; gossip
 /// does not say.
-fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], survey: &LivenessView) -> Option<String> {
+fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], liveness: &LivenessView) -> Option<String> {
     if removed.is_empty() {
         return None;
     }
-    let unready = survey
+    let unready = liveness
         .usage
         .iter()
-        .filter(|(node, usage)| !usage.is_ready && !survey.away.contains(node));
+        .filter(|(node, usage)| !usage.is_ready && !liveness.away.contains(node));
     let unready = Vec::from_iter(unready.map(|(node, _)| *node).filter(|node| !removed.contains(node)));
     let (certain, possible) = (cluster.losses(removed, &[]), cluster.losses(removed, &unready));
     let worse = possible.iter().filter(|loss| !certain.contains(loss));

@@ -20,16 +20,23 @@ impl ClusterView {
     /// The cluster of this name, as this node sees it.
     #[must_use]
     pub fn of(name: &str, node: &Node) -> Self {
-        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
-        let (shares, partition_bytes) = (cluster.shares(), survey.partition_bytes(cluster));
+        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+        let (shares, partition_bytes) = (cluster.shares(), liveness.partition_bytes(cluster));
         let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
-            let moves = MovesView::new(id, shares[&id], partition_bytes, &survey);
-            NodeRow::of(id, member, moves, counts.get(&id).copied().unwrap_or(0), node, &survey)
+            let moves = MovesView::new(id, shares[&id], partition_bytes, &liveness);
+            NodeRow::of(
+                id,
+                member,
+                moves,
+                counts.get(&id).copied().unwrap_or(0),
+                node,
+                &liveness,
+            )
         });
-        let blocked = blocked(cluster, &survey);
+        let blocked = blocked(cluster, &liveness);
         let databases = node.ring().catalog().databases().iter();
-        let can_move = cluster.is_moving(&survey) && survey.can_decide();
+        let can_move = cluster.is_moving(&liveness) && liveness.can_decide();
         Self {
             cluster: name.into(),
             ring_epoch: cluster.epoch(),
@@ -56,10 +63,10 @@ impl Blocked {
     /// What holds a change of the members up; nothing if none is under way.
     #[must_use]
     pub fn of_change(node: &Node) -> Vec<Self> {
-        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
-        let is_blocked = !cluster.waits(&survey).is_empty() || matches!(cluster.phase(), Phase::Blocked(_));
+        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+        let is_blocked = !cluster.waits(&liveness).is_empty() || matches!(cluster.phase(), Phase::Blocked(_));
         if is_blocked {
-            blocked(cluster, &survey)
+            blocked(cluster, &liveness)
         } else {
             Vec::new()
         }
@@ -81,23 +88,23 @@ fn virtual_nodes(ring: &Ring) -> BTreeMap<NodeId, usize> {
     counts
 }
 
-fn blocked(cluster: &Cluster, survey: &LivenessView) -> Vec<Blocked> {
-    let mut all = Vec::from_iter(group_words(cluster, survey));
+fn blocked(cluster: &Cluster, liveness: &LivenessView) -> Vec<Blocked> {
+    let mut all = Vec::from_iter(group_words(cluster, liveness));
     if let Phase::Blocked(obstacle) = cluster.phase() {
         all.push(obstacle_words(cluster, obstacle));
     }
-    for ((node, duty), partitions) in cluster.waits(survey) {
+    for ((node, duty), partitions) in cluster.waits(liveness) {
         all.push(wait_words(&name_of(cluster, node), duty, partitions));
     }
     // A leaving node keeps its vote in the cluster group until the voters that are to succeed it are reachable.
     let is_held = |voter: &NodeId| cluster.member(*voter).is_some_and(Member::is_leaving);
-    if all.is_empty() && cluster.is_at_rest() && survey.voters.iter().any(is_held) {
+    if all.is_empty() && cluster.is_at_rest() && liveness.voters.iter().any(is_held) {
         let heirs = cluster
-            .voters(&survey.voters, |_| false, |node| survey.away.contains(&node))
+            .voters(&liveness.voters, |_| false, |node| liveness.away.contains(&node))
             .into_iter();
         all.extend(
             heirs
-                .filter(|heir| survey.away.contains(heir))
+                .filter(|heir| liveness.away.contains(heir))
                 .map(|heir| vote_words(&name_of(cluster, heir))),
         );
     }
@@ -111,9 +118,9 @@ impl NodeRow {
         moves: MovesView,
         virtual_nodes: usize,
         node: &Node,
-        survey: &LivenessView,
+        liveness: &LivenessView,
     ) -> Self {
-        let (ring, usage) = (node.ring(), survey.usage.get(&id));
+        let (ring, usage) = (node.ring(), liveness.usage.get(&id));
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
         let machine = (ring.cluster().has_feature(features::UPKEEP)).then(|| member.machine());
         let state = if member.is_gone {
@@ -140,7 +147,7 @@ impl NodeRow {
                 node.liveness(id).name().into()
             },
             state,
-            voter: survey.voters.contains(&id),
+            voter: liveness.voters.contains(&id),
             virtual_nodes,
             bytes: usage.map(|usage| usage.data_bytes),
             busy_percent: usage.map(|usage| usage.busy_percent),
@@ -153,14 +160,14 @@ impl NodeRow {
 impl MovesView {
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
+        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
         let share = cluster.shares().remove(&node.id()).unwrap_or_default();
-        Self::new(node.id(), share, survey.partition_bytes(cluster), &survey)
+        Self::new(node.id(), share, liveness.partition_bytes(cluster), &liveness)
     }
 
-    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, survey: &LivenessView) -> Self {
-        let is_copying = share.to_take > 0 && !survey.away.contains(&id);
-        let usage = survey.usage.get(&id).filter(|_| is_copying);
+    fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, liveness: &LivenessView) -> Self {
+        let is_copying = share.to_take > 0 && !liveness.away.contains(&id);
+        let usage = liveness.usage.get(&id).filter(|_| is_copying);
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
         // A fallback estimate: a node reports no time while it learns its backlog, nor during an upgrade from 0.3.0.
         let by_bytes = (partition_bytes.saturating_mul(share.to_take.into())).checked_div(bytes_per_second);
@@ -178,12 +185,12 @@ impl MovesView {
 impl GroupView {
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let (cluster, survey) = (node.ring().cluster(), node.liveness_view());
+        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
         Self {
             ring_epoch: cluster.epoch(),
             leader: node.group().leader().map(|leader| name_of(cluster, leader)),
-            voters: names_of(cluster, &survey.voters),
-            has_majority: survey.can_decide(),
+            voters: names_of(cluster, &liveness.voters),
+            has_majority: liveness.can_decide(),
         }
     }
 }

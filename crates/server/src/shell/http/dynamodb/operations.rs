@@ -162,7 +162,7 @@ async fn perform(
     let may_write = call.job.may_write();
     let is_retry = may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
     client.holds(call.job.as_bytes().len());
-    let is_split = || (shard.ring().catalog().bucket(TABLES_BUCKET_ID)).is_some_and(|pool| pool.groups > 0);
+    let is_split = || (shard.ring().catalog().bucket(TABLES_BUCKET_ID)).is_some_and(|bucket| bucket.groups > 0);
     let timeout_ms = (manages && may_write && is_split()).then_some(TABLE_CHANGE_MS);
     let response = match outcome(shard, client, call, timeout_ms).await {
         Ok(Outcome::Replies(replies, _)) => operation.respond(&replies),

@@ -1,5 +1,5 @@
-//! What a server keeps for its Redis port: the topology (where to send clients), and each peer's *presence*, the
-//! registry of its clients' subscriptions.
+//! What a server keeps for its Redis port: the topology (where to send clients), and each peer's registry of its
+//! clients' subscriptions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use crate::harness::{Cluster, Reply, Settings, eventually, resident_kib, wire};
 const HALF_A_HANDSHAKE: &[u8] = &[0x16, 3, 1, 0x3f, 0, 1, 0, 0xf0];
 
 #[test]
-fn idle_slow_and_oversized_strangers_are_closed_and_users_are_served_meanwhile() {
+fn idle_slow_and_oversized_unauthenticated_clients_are_closed_and_users_are_served_meanwhile() {
     let tables = "[limits]\nconnections_max = 200";
     let cluster = Cluster::secured(&Settings { tables, ..small(1) });
     let (node, ca) = (&cluster[0], cluster.ca());
@@ -39,12 +39,12 @@ fn idle_slow_and_oversized_strangers_are_closed_and_users_are_served_meanwhile()
         (&http, &put),
         (&http, HALF_A_HANDSHAKE),
     ];
-    let mut strangers = Vec::new();
+    let mut clients = Vec::new();
     for (at, (address, bytes)) in kinds.iter().cycle().take(700).enumerate() {
-        let mut stranger = TcpStream::connect(address).expect("it listens");
+        let mut client = TcpStream::connect(address).expect("it listens");
         // The node may hang up before all is sent.
-        drop(stranger.write_all(bytes));
-        strangers.push(stranger);
+        drop(client.write_all(bytes));
+        clients.push(client);
         if at % 100 == 99 {
             assert_eq!(node.tls_resp_as(&ca, key).call("SET k v"), Reply::ok());
             assert!(node.get("/metrics").metric("torc_unauthenticated_connections") <= 100.0);
@@ -52,15 +52,15 @@ fn idle_slow_and_oversized_strangers_are_closed_and_users_are_served_meanwhile()
     }
     // All of these wait to be accepted at once, and a user behind them.
     node.signal(Signal::STOP);
-    strangers.extend((0..150).map(|_| TcpStream::connect(&redis).expect("it listens")));
-    let mut behind = node.stranger();
+    clients.extend((0..150).map(|_| TcpStream::connect(&redis).expect("it listens")));
+    let mut behind = node.unauthenticated();
     node.signal(Signal::CONT);
     assert_eq!(behind.call(&format!("AUTH {key}")), Reply::ok());
     let grown = resident_kib(node.pid()).saturating_sub(before);
     assert!(grown < 40 << 10, "{grown} KiB for 160 MB that were sent");
-    for stranger in &mut strangers {
-        stranger.set_read_timeout(Some(WAIT)).expect("set");
-        let ended = stranger.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
+    for client in &mut clients {
+        client.set_read_timeout(Some(WAIT)).expect("set");
+        let ended = client.read_to_end(&mut Vec::new()).map_err(|error| error.kind());
         assert_ne!(ended, Err(std::io::ErrorKind::WouldBlock), "it is still open");
     }
     assert_eq!(early.call("GET k"), Reply::bulk("v"));
@@ -72,7 +72,7 @@ fn idle_slow_and_oversized_strangers_are_closed_and_users_are_served_meanwhile()
 }
 
 #[test]
-fn a_stranger_gets_the_probes_without_details_and_metrics_only_where_they_are_public() {
+fn an_unauthenticated_client_gets_the_probes_without_details_and_metrics_only_where_they_are_public() {
     let mut cluster = Cluster::secured(&small(2));
     cluster.stop_all();
     cluster[0].start_with(&["--allow", "public_metrics"]);
@@ -96,12 +96,12 @@ fn a_stranger_gets_the_probes_without_details_and_metrics_only_where_they_are_pu
 }
 
 #[test]
-fn an_anonymous_client_may_say_nothing_for_longer_than_a_stranger() {
+fn an_anonymous_client_may_say_nothing_for_longer_than_an_unauthenticated_one() {
     let mut cluster = Cluster::secured(&small(1));
     cluster[0].stop();
     cluster[0].start_with(&["--allow", "anonymous"]);
     cluster[0].await_ready();
-    let mut pooled = cluster[0].stranger();
+    let mut pooled = cluster[0].unauthenticated();
     let mut wrong = wire::tcp(&cluster[0].resp_address()).expect("it listens");
     let began = Instant::now();
     wrong
