@@ -22,27 +22,17 @@ pub struct Fork {
     pub is_dated: bool,
 }
 
-/// A fork in the format of 0.3.0, which has no room for another field. The fields are stored in this order.
-#[derive(Serialize, Deserialize)]
-struct StoredFork {
-    /// The first slot of the parent.
-    parent: u16,
-    /// The first slot of the child.
-    child: u16,
-    /// The parent's last revision before the split.
-    revision: u64,
-    /// The wall-clock time in milliseconds, with the bit [`DATED`].
-    date: u64,
-}
+/// A fork in the format of 0.3.0, which has no room for another field: parent, child, revision and date.
+type StoredFork = (u16, u16, u64, u64);
 
 impl From<StoredFork> for Fork {
-    fn from(stored: StoredFork) -> Self {
+    fn from((parent, child, revision, date): StoredFork) -> Self {
         Self {
-            parent: stored.parent,
-            child: stored.child,
-            revision: stored.revision,
-            wall_ms: stored.date & !DATED,
-            is_dated: stored.date & DATED != 0,
+            parent,
+            child,
+            revision,
+            wall_ms: date & !DATED,
+            is_dated: date & DATED != 0,
         }
     }
 }
@@ -50,12 +40,7 @@ impl From<StoredFork> for Fork {
 impl From<Fork> for StoredFork {
     fn from(fork: Fork) -> Self {
         let date = fork.wall_ms & !DATED | if fork.is_dated { DATED } else { 0 };
-        Self {
-            parent: fork.parent,
-            child: fork.child,
-            revision: fork.revision,
-            date,
-        }
+        (fork.parent, fork.child, fork.revision, date)
     }
 }
 
