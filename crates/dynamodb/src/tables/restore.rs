@@ -56,10 +56,7 @@ pub enum RestoreStep {
     },
     /// Writes records of staged tables. `stage` orders the batches of a [`Loader`](torc_txn::feed::Loader): a late
     /// batch, whose stage is below the last one loaded, is ignored.
-    Load {
-        stage: u64,
-        writes: Vec<u8>,
-    },
+    Load { stage: u64, writes: Vec<u8> },
     /// Makes the staged tables visible.
     Install,
     /// Drops the tables that are staged and not installed.
