@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -55,7 +56,19 @@ impl Program {
 
     /// Runs it in the folder where cargo would.
     pub fn command(&self) -> Command {
-        let mut command = Command::new(&self.path);
+        self.in_its_folder(Command::new(&self.path))
+    }
+
+    /// Like `command`, under coreutils' `timeout`, which ends a hung program even if this task was interrupted.
+    pub fn command_within(&self, time_max: Duration) -> Command {
+        let mut command = Command::new("timeout");
+        command
+            .args(["-s", "KILL", &time_max.as_secs().to_string()])
+            .arg(&self.path);
+        self.in_its_folder(command)
+    }
+
+    fn in_its_folder(&self, mut command: Command) -> Command {
         command
             .current_dir(&self.package)
             .env("CARGO_MANIFEST_DIR", &self.package);

@@ -86,6 +86,7 @@ pub const PLAN: &[Round] = &[
                 simulation::MUTANTS,
                 simulation::RAFT,
                 step("collection-costs", &["build"], collection_costs),
+                step("backfill-mutants", &[], backfill_mutants),
             ],
         ],
         is_long: true,
@@ -200,6 +201,12 @@ fn sweep(root: &Path) -> anyhow::Result<String> {
 fn collection_costs(root: &Path) -> anyhow::Result<String> {
     let words = "--workspace --test it a_command_touches_only_its_paths_among_a_million";
     ignored_tests(root, "collection-costs", words, 1)
+}
+
+/// The model test of DynamoDB's indexes finds the bugs that are planted in backfills.
+fn backfill_mutants(root: &Path) -> anyhow::Result<String> {
+    let words = "--package torc-dynamodb --features mutants --test it the_planted_bugs_of_backfills";
+    ignored_tests(root, "backfill-mutants", words, 1)
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {

@@ -1,34 +1,20 @@
-//! How many tests ran, for the summary of a run.
+//! How many tests passed, by the output of Rust's test runner.
 
-/// The sums over all test binaries of one run.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// The sum over all test programs of one run.
+#[derive(Debug, Clone, Copy)]
 pub struct TestCount {
-    /// Tests that passed.
     pub passed: u32,
-    /// Tests that failed.
-    pub failed: u32,
-    /// Tests that were not run.
-    pub ignored: u32,
 }
 
 impl TestCount {
     /// Adds up the `test result:` lines of `cargo test`.
     pub fn read(output: &str) -> TestCount {
-        let mut count = TestCount::default();
-        for line in output
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("test result:"))
-        {
-            for part in line.split([';', '.']) {
-                match part.split_whitespace().collect::<Vec<_>>()[..] {
-                    [number, "passed"] => count.passed += number.parse().unwrap_or(0),
-                    [number, "failed"] => count.failed += number.parse().unwrap_or(0),
-                    [number, "ignored"] => count.ignored += number.parse().unwrap_or(0),
-                    _ => {}
-                }
-            }
-        }
-        count
+        let passed_in = |line: &str| {
+            let (start, _) = line.trim().strip_prefix("test result:")?.split_once(" passed")?;
+            start.rsplit(' ').next()?.parse::<u32>().ok()
+        };
+        let passed = output.lines().filter_map(passed_in).sum();
+        TestCount { passed }
     }
 }
 
@@ -42,14 +28,7 @@ mod tests {
 
     #[test]
     fn the_results_of_all_binaries_are_added_up() {
-        assert_eq!(
-            TestCount::read(OUTPUT),
-            TestCount {
-                passed: 12,
-                failed: 1,
-                ignored: 1
-            }
-        );
-        assert_eq!(TestCount::read("nothing ran\n"), TestCount::default());
+        assert_eq!(TestCount::read(OUTPUT).passed, 12);
+        assert_eq!(TestCount::read("nothing ran\n").passed, 0);
     }
 }

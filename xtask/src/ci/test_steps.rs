@@ -58,6 +58,8 @@ fn ordinary_of(root: &Path, is_chosen: impl Fn(&Program, &Stamp) -> bool) -> any
     for program in programs.iter().filter(|program| program.has_tests()) {
         let stamp = Stamp::of(program, programs)?;
         if is_chosen(program, &stamp) {
+            // An interrupted run must not leave an older stamp.
+            stamp.write(false)?;
             chosen.push((program, stamp));
         }
     }

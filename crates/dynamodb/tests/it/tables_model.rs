@@ -203,6 +203,7 @@ proptest! {
 
 #[cfg(feature = "mutants")]
 #[test]
+#[ignore = "needs a build of its own: cargo xtask ci backfill-mutants"]
 fn the_planted_bugs_of_backfills_are_caught() {
     use proptest::test_runner::{Config, TestRunner};
     use torc_dynamodb::mutants::{ACTIVE, Mutant};

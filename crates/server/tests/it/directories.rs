@@ -9,7 +9,7 @@ use torc_store::{Completions, Opened, Store, StoreOptions};
 
 use crate::harness::{Cluster, Node, Reply, Settings, TORC, err};
 
-/// Runs the node until it ends by itself; the turn's time limit ends it if it does not.
+/// Runs the node until it ends by itself; CI's time limit for the test ends it if it does not.
 fn refusal(node: &Node) -> Output {
     let mut process = Command::new(TORC)
         .args(["serve", "--exit-with-parent", "--config"])

@@ -274,7 +274,6 @@ setpriv --reuid 992 --regid 992 --clear-groups torc --addr unix:/var/lib/torc/ad
 
 /// What a script prints in namespaces of its own; `None` where the test can't have those.
 pub fn on_own_machine(script: &str) -> Option<String> {
-    let _turn = Turn::take();
     let within = |script: &str| {
         let mut unshare = Command::new("unshare");
         unshare.args([

@@ -1,7 +1,7 @@
 //! Runs one test in a process of its own, and judges how it ended.
 
 use std::io::{Read, Seek};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, WaitId, WaitIdOptions};
@@ -27,7 +27,7 @@ pub struct Ending {
     pub cpu_time: Duration,
 }
 
-/// Runs a test, and ends it with its processes after `time_max`. Its output is shown only if it fails.
+/// Runs a test, and ends it with its process group after `time_max`. Its output is shown only if it fails.
 pub fn run(test: &Test, time_max: Duration) -> Ending {
     let started = Instant::now();
     let (verdict, cpu_time) =
@@ -48,13 +48,17 @@ pub fn run(test: &Test, time_max: Duration) -> Ending {
 
 fn attempt(test: &Test, time_max: Duration) -> anyhow::Result<(Verdict, Duration)> {
     let mut file = tempfile::tempfile()?;
-    let mut command = test.program.command();
+    let mut command = test.program.command_within(time_max);
     // With one thread, the test runner would put the test's name in front of its first line.
     command.args(["--test-threads=2", "--nocapture", "--include-ignored", "--exact"]);
     command.arg(&test.name).stdin(Stdio::null());
     command.stdout(file.try_clone()?).stderr(file.try_clone()?);
+    let started = Instant::now();
     let mut process = Running(children::start(&mut command, &test.name)?);
-    let has_ended = ends_within(&process.0, time_max)?;
+    // The process is not reaped yet, so that its processor time can still be read.
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+    rustix::io::retry_on_intr(|| rustix::process::waitid(WaitId::Pid(Pid::from_child(&process.0)), options))?;
+    let is_late = started.elapsed() >= time_max;
     let cpu_time = children::cpu_time_with_children(process.0.id());
     children::end_group(&mut process.0);
     let status = process.0.wait()?;
@@ -63,7 +67,7 @@ fn attempt(test: &Test, time_max: Duration) -> anyhow::Result<(Verdict, Duration
     file.rewind()?;
     file.read_to_end(&mut output)?;
     let output = String::from_utf8_lossy(&output);
-    let verdict = if !has_ended {
+    let verdict = if is_late {
         Verdict::Failed(format!("it took longer than {} s and was ended", time_max.as_secs()))
     } else if !status.success() {
         Verdict::Failed(first_panic(&output).unwrap_or_else(|| status.to_string()))
@@ -78,20 +82,6 @@ fn attempt(test: &Test, time_max: Duration) -> anyhow::Result<(Verdict, Duration
         println!("---- output of {}\n{output}", test.name);
     }
     Ok((verdict, cpu_time))
-}
-
-/// Waits for a child's end, but does not reap it, so that its processor time can still be read.
-fn ends_within(child: &Child, time_max: Duration) -> anyhow::Result<bool> {
-    let started = Instant::now();
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    while rustix::process::waitid(WaitId::Pid(Pid::from_child(child)), options)?.is_none() {
-        if started.elapsed() > time_max {
-            return Ok(false);
-        }
-        // Thousands of tests end within milliseconds.
-        std::thread::sleep((started.elapsed() / 8).clamp(Duration::from_millis(1), Duration::from_millis(50)));
-    }
-    Ok(true)
 }
 
 /// Where and why a test failed, without the logs of its nodes.

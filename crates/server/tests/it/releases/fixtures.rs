@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::questions::{Client, Expected};
 use super::{read, root};
-use crate::harness::{Cluster, Dev, Http, Resp, Settings, Turn, done, eventually, torc};
+use crate::harness::{Cluster, Dev, Http, Resp, Settings, done, eventually, torc};
 
 /// The releases that have one.
 const FIXTURES: [&str; 2] = ["0.2.0", "0.3.0"];
@@ -40,10 +40,10 @@ fn unpack(release: &str) -> (TempDir, Expected) {
     (dir, expected)
 }
 
-/// Claims the fixtures' block as a [`Turn`] claims one: by its last port.
+/// Claims the fixtures' block as a `Turn` claims one: by its last port.
 pub(super) fn claim_ports() -> TcpListener {
     let mut claim = None;
-    eventually("the ports of the fixtures are free", Duration::from_secs(300), || {
+    eventually("the ports of the fixtures are free", Duration::from_secs(200), || {
         claim = TcpListener::bind(("127.0.0.1", BASE_PORT + 99)).ok();
         claim.is_some() && (BASE_PORT..BASE_PORT + 99).all(|port| TcpStream::connect(("127.0.0.1", port)).is_err())
     });
@@ -73,7 +73,6 @@ fn assert_nothing_was_repaired(http: &mut Http) {
 #[test]
 fn a_cluster_of_each_format_opens_whole_and_goes_on() {
     let _ports = claim_ports();
-    let _turn = Turn::take();
     for release in FIXTURES {
         let (dir, expected) = unpack(release);
         let dir = dir.path().join("cluster");

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::fixtures::{BASE_PORT, claim_ports, unpacked};
 use super::read;
-use crate::harness::{Node, Reply, Turn, done};
+use crate::harness::{Node, Reply, done};
 
 /// What its clients have kept, and what it answered.
 #[derive(Deserialize)]
@@ -84,7 +84,6 @@ fn check_keys_and_grants(node: &Node, expected: &Expected) {
 #[test]
 fn the_keys_grants_token_and_ca_of_a_secured_cluster_hold() {
     let _ports = claim_ports();
-    let _turn = Turn::take();
     let dir = unpacked("0.3.0", "secured");
     let expected: Expected = serde_json::from_str(&read(&dir.path().join("expected.json"))).expect("keys");
     let ca = read(&dir.path().join("ca.pem"));

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::fixtures::{BASE_PORT, claim_ports, client_of, unpacked};
 use super::questions::Client;
-use crate::harness::{Cluster, Dev, Settings, Turn, done, torc};
+use crate::harness::{Cluster, Dev, Settings, done, torc};
 
 const ITEMS: i64 = 60;
 
@@ -109,7 +109,6 @@ fn check_table(client: &mut Client) {
 #[test]
 fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
     let _ports = claim_ports();
-    let _turn = Turn::take();
     let dir = unpacked("0.3.0", "tables");
     let dev = Dev::start(&dir.path().join("cluster"), BASE_PORT, &[]);
     for node in 0..dev.nodes.len() {
