@@ -505,3 +505,10 @@ fn a_listing_is_compared_with_reads_that_are_still_true() {
 fn a_part_of_a_batch_is_judged_by_the_ring_that_its_host_knew() {
     is_clean(1_300_000_868);
 }
+
+/// After a bad network the lone survivor took over three minutes to call the lost nodes dead, as it may. The operator
+/// could not remove them before, and the run had counted that wait as the cluster's time to converge.
+#[test]
+fn the_time_to_come_to_rest_begins_when_lost_nodes_can_be_removed() {
+    is_clean(6_500_004_394);
+}

@@ -4,6 +4,7 @@
 pub(crate) mod at_rest;
 mod faults;
 pub(crate) mod rescue;
+mod rest_deadline;
 mod situations;
 pub(crate) mod workload;
 
@@ -17,6 +18,7 @@ use crate::consistent::checkers::feed_space::FeedSpaceChecker;
 use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::Call;
 use crate::consistent::run::faults::Trigger;
+use crate::consistent::run::rest_deadline::RestDeadline;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::views;
 use crate::faults::Faults;
@@ -32,8 +34,6 @@ use crate::world::observations::Observation;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 42;
-/// The time that the group has to converge after the last fault, in microseconds.
-const REST_US_MAX: u64 = 200_000_000;
 /// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
 
@@ -97,11 +97,11 @@ impl<W: Workload> ConsistentRun<W> {
         }
         self.run_for(self.world.setup.hostile_us - self.world.now_us)?;
         self.stop_faults();
-        let give_up_us = self.world.now_us + REST_US_MAX;
+        let mut deadline = RestDeadline::new(&self.world);
         loop {
             self.run_for(1_000_000)?;
             match self.judge() {
-                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
+                Err(found) if ["rest", "expiry"].contains(&found.property) && !deadline.is_over(&self.world) => {}
                 verdict => return verdict,
             }
         }

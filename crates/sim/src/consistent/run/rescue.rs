@@ -13,8 +13,9 @@ use torc_txn::names::{Owner, owner_of};
 
 use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::checkers::raft::{Committed, RaftChecker};
+use crate::consistent::run::ConsistentRun;
+use crate::consistent::run::rest_deadline::RestDeadline;
 use crate::consistent::run::workload::Workload;
-use crate::consistent::run::{ConsistentRun, REST_US_MAX};
 use crate::consistent::views::view;
 use crate::coverage::{RescueLoss, Situation, SplitEvent};
 use crate::workloads::orders::{Progress, Running};
@@ -76,11 +77,11 @@ impl<W: Workload> ConsistentRun<W> {
         let into_split_us = self.rng.below(1_500_000);
         self.run_for(into_split_us)?;
         let mut remains = self.lose(lost);
-        let give_up_us = self.world.now_us + REST_US_MAX;
+        let mut deadline = RestDeadline::new(&self.world);
         loop {
             self.rescue_groups(&mut remains)?;
             match self.judge_rescued(&remains, judge) {
-                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
+                Err(found) if ["rest", "expiry"].contains(&found.property) && !deadline.is_over(&self.world) => {}
                 verdict => return verdict,
             }
         }
