@@ -12,7 +12,7 @@ use std::process::Command;
 
 use anyhow::bail;
 
-use super::inputs::{Inputs, Sources, simulator_sources};
+use super::inputs::{Inputs, SIMULATOR_FOLDER, Sources, simulator_sources};
 use super::outcome::Record;
 use super::tree::{Tree, hash_of};
 use crate::children;
@@ -111,6 +111,7 @@ impl History {
     fn select(&self, inputs: Inputs, tree: &Tree) -> Tree {
         match (inputs, &self.simulator_sources) {
             (Inputs::Simulator, Some(sources)) => sources.select(tree),
+            (Inputs::Product, _) => tree.filter(|file| !file.starts_with(SIMULATOR_FOLDER)),
             (Inputs::Simulator, None) | (Inputs::Tree, _) => tree.clone(),
         }
     }

@@ -11,7 +11,7 @@ use toml::{Table, Value};
 
 use super::tree::Tree;
 
-const SIMULATOR_FOLDER: &str = "crates/sim";
+pub const SIMULATOR_FOLDER: &str = "crates/sim";
 /// What configures every build. Some of these need not exist.
 const BUILD_SETTINGS: [&str; 5] = [
     "Cargo.toml",
@@ -36,15 +36,18 @@ pub enum Inputs {
     Tree,
     /// The files of [`simulator_sources`].
     Simulator,
+    /// Every file outside the simulator's own folder. No program that is shipped depends on that.
+    Product,
 }
 
 impl Inputs {
-    pub const ALL: [Self; 2] = [Self::Tree, Self::Simulator];
+    pub const ALL: [Self; 3] = [Self::Tree, Self::Simulator, Self::Product];
 
     pub fn in_words(self) -> &'static str {
         match self {
             Self::Tree => "the whole tree",
             Self::Simulator => "the simulator's sources",
+            Self::Product => "the tree without the simulator",
         }
     }
 }

@@ -50,6 +50,18 @@ pub const fn step(
     }
 }
 
+/// A step that runs no code of the simulator, and so holds across an edit of it.
+pub const fn product_step(
+    name: &'static str,
+    needs: &'static [&'static str],
+    run: fn(&Path) -> anyhow::Result<String>,
+) -> Step {
+    Step {
+        inputs: Inputs::Product,
+        ..step(name, needs, run)
+    }
+}
+
 impl Round {
     pub fn steps(&self) -> impl Iterator<Item = &'static Step> + use<> {
         self.lanes.iter().copied().flatten()

@@ -208,7 +208,7 @@ mod tests {
 
     use super::*;
     use crate::ci::inputs::workspace;
-    use crate::ci::plan::step;
+    use crate::ci::plan::{product_step, step};
     use crate::ci::tree::repository;
 
     const PASSES: Step = step("passes", &[], |_| Ok(String::new()));
@@ -341,6 +341,19 @@ mod tests {
             assert_eq!(new_run(root, &[]).has_passed(&SIMULATES), is_kept);
             History::open(root)?.forget()?;
             assert!(!new_run(root, &[]).has_passed(&SIMULATES));
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn a_product_step_holds_across_an_edit_of_the_simulator_only() -> anyhow::Result<()> {
+        const SERVES: Step = product_step("serves", &[], |_| Ok(String::new()));
+        for (file, is_kept) in [("crates/sim/world.rs", true), ("crates/core/raft.rs", false)] {
+            let folder = workspace()?;
+            let root = folder.path();
+            new_run(root, &[]).step(&SERVES);
+            std::fs::write(root.join(file), "")?;
+            assert_eq!(new_run(root, &[]).has_passed(&SERVES), is_kept);
         }
         Ok(())
     }

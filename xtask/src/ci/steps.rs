@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Context;
 
 use super::aside::{STEP_TIME_MAX, cargo_aside, ignored_tests};
-use super::plan::{Round, Step, step};
+use super::plan::{Round, Step, product_step, step};
 use super::programs::Kind;
 use super::test_steps::{self, build, built};
 use super::{clients, simulation};
@@ -44,15 +44,15 @@ pub const PLAN: &[Round] = &[
                 step("deny", &[], deny),
                 step("package", &[], package),
                 step("sweep", &["build"], sweep),
-                step("migrate", &["build", "clients"], super::migrate::check),
+                product_step("migrate", &["build", "clients"], super::migrate::check),
             ],
         ],
         is_long: false,
     },
     Round {
         lanes: &[&[
-            step("large-commands", FOR_PROCESS_TESTS, test_steps::large_commands),
-            step("console", FOR_PROCESS_TESTS, test_steps::console),
+            product_step("large-commands", FOR_PROCESS_TESTS, test_steps::large_commands),
+            product_step("console", FOR_PROCESS_TESTS, test_steps::console),
         ]],
         is_long: false,
     },
@@ -66,27 +66,27 @@ pub const PLAN: &[Round] = &[
     Round {
         lanes: &[
             &[
-                step("frameworks", &[], frameworks),
-                step("prometheus", FOR_PROCESS_TESTS, test_steps::prometheus),
-                step("s3", FOR_PROCESS_TESTS, test_steps::s3),
-                step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
-                step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
-                step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
-                step("dynamodb-differential", &[], |root| {
+                product_step("frameworks", &[], frameworks),
+                product_step("prometheus", FOR_PROCESS_TESTS, test_steps::prometheus),
+                product_step("s3", FOR_PROCESS_TESTS, test_steps::s3),
+                product_step("dynamodb-clients", &[], |root| dynamodb::step(root, "clients")),
+                product_step("split-tables", &[], |root| dynamodb::step(root, "clients --groups 8")),
+                product_step("dynamodb-moto", &[], |root| dynamodb::step(root, "moto")),
+                product_step("dynamodb-differential", &[], |root| {
                     dynamodb::step(root, "differential")
                 }),
-                step("dist", &[], crate::dist::step),
-                step("failing-calls", &[], failing_calls),
-                step("judge", &[], judge),
-                step("redis-suite", &[], redis_suite),
+                product_step("dist", &[], crate::dist::step),
+                product_step("failing-calls", &[], failing_calls),
+                product_step("judge", &[], judge),
+                product_step("redis-suite", &[], redis_suite),
             ],
             // The other lane mostly waits.
             &[
                 simulation::SEARCH,
                 simulation::MUTANTS,
                 simulation::RAFT,
-                step("collection-costs", &["build"], collection_costs),
-                step("backfill-mutants", &[], backfill_mutants),
+                product_step("collection-costs", &["build"], collection_costs),
+                product_step("backfill-mutants", &[], backfill_mutants),
             ],
         ],
         is_long: true,
@@ -94,11 +94,11 @@ pub const PLAN: &[Round] = &[
     // Each of these ends every process that is left after it, so nothing can run beside them.
     Round {
         lanes: &[&[
-            step("upgrade", &[], upgrade),
-            step("chaos", &[], |root| chaos(root, "")),
-            step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
-            step("hosts", &[], crate::hosts::step),
-            step("machines", &[], crate::hosts::machines_step),
+            product_step("upgrade", &[], upgrade),
+            product_step("chaos", &[], |root| chaos(root, "")),
+            product_step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
+            product_step("hosts", &[], crate::hosts::step),
+            product_step("machines", &[], crate::hosts::machines_step),
         ]],
         is_long: true,
     },
