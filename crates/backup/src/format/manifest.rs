@@ -18,7 +18,7 @@ use torc_txn::feed::Mark;
 use crate::error::{Error, Result};
 
 /// The newest version of manifests. Version 2 has the same fields as 1, but the backup may hold records that release
-/// 0.3.0 can't read, such as those of large trims.
+/// 0.3.0 can't read, such as those of large trims, and tree nodes in the row form.
 const VERSION: u32 = 2;
 /// An available bucket is saved in this many equal ranges of its keys' hashes, regardless of the cluster's partitions.
 pub(crate) const RANGES: usize = 32;
@@ -339,7 +339,7 @@ mod tests {
             });
             Manifest::decode("c/f/id.manifest", json.to_string().as_bytes()).unwrap()
         };
-        let mixed = features::ALL & !(features::SPLIT_RECOVERY | features::UPKEEP);
+        let mixed = features::ALL & !(features::SPLIT_RECOVERY | features::UPKEEP | features::ROW_NODES);
         assert_eq!(written_by(mixed).version, 1, "0.3.0 reads no other");
         assert!(written_by(mixed).check_fits(mixed).is_ok());
         assert!(written_by(mixed).check_fits(features::ALL).is_ok());

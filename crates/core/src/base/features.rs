@@ -39,6 +39,9 @@ pub const SPLIT_RECOVERY: u64 = 1 << 10;
 /// reports of idle Raft groups, and the pacing of bulk requests. Members may name a machine.
 pub const UPKEEP: u64 = 1 << 11;
 
+/// In consistent buckets, the tree nodes of collections are stored in the row form, which is searched in place.
+pub const ROW_NODES: u64 = 1 << 12;
+
 /// The features of this release.
 pub const ALL: u64 = DATABASES
     | LARGE_JOBS
@@ -51,4 +54,5 @@ pub const ALL: u64 = DATABASES
     | FEED
     | SPLITS
     | SPLIT_RECOVERY
-    | UPKEEP;
+    | UPKEEP
+    | ROW_NODES;

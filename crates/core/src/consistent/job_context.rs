@@ -68,6 +68,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
         lacks_feed: !cluster.has_feature(features::FEED),
         has_split_recovery: cluster.has_feature(features::SPLIT_RECOVERY),
+        has_row_nodes: cluster.has_feature(features::ROW_NODES),
         may_wait: false,
         asker: Asker::default(),
         keeps_expired: false,

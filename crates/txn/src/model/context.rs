@@ -39,6 +39,8 @@ pub struct JobContext {
     pub lacks_feed: bool,
     /// No member is of a release before 0.4.0, which would misread the newer records and requests of split buckets.
     pub has_split_recovery: bool,
+    /// Every member reads the nodes of collections in their row form. Otherwise they are written in the form of 0.3.0.
+    pub has_row_nodes: bool,
     /// The job may wait for an element or a lock. False once its time to wait is over.
     pub may_wait: bool,
     /// Expired keys are not deleted. This is set for stale reads, which can't log a deletion.
