@@ -22,8 +22,11 @@ pub(crate) const SHORT_TEXT_BYTES_MAX: usize = 128;
 /// Entries of a tree's node. Each change writes a node on each level, so small nodes cost fewer bytes and more reads.
 /// Part of the format. Unit tests have tiny nodes, so that few elements make a deep tree.
 pub(crate) const NODE_ENTRIES_MAX: usize = if cfg!(test) { 4 } else { 64 };
-/// A leaf is split when its members and values are longer than this.
+/// A leaf is split when its record is longer than this. Not part of the format: a longer one can be read.
 pub(crate) const LEAF_BYTES: usize = 1024;
+/// The same below the roots of a sorted set, where a new score rewrites three leaves. Smaller leaves need more parents,
+/// and those are rewritten too.
+pub(crate) const SORTED_SET_LEAF_BYTES: usize = 640;
 /// Nodes that a command keeps loaded for one tree. Each takes up to 30 KB.
 pub(crate) const LOADED_NODES_MAX: usize = if cfg!(test) { 16 } else { 1024 };
 /// A command that removes nearly all elements copies the rest to a new tree instead, if the rest is at most this large.

@@ -47,8 +47,9 @@ impl Collection<'_> {
     pub(super) async fn locate(&mut self, member: &[u8]) -> Result<Lookup> {
         self.tx.work(member.len() / 1024).await;
         let hash = hash_of(member);
-        let mut rank = self.members.rank(&Side::Before.of_order(hash)).await?;
-        while rank < self.members.len() {
+        // The last entry with this hash lies in the leaf that the search ends in. The first need not.
+        let after = self.members.rank(&Side::After.of_order(hash)).await?;
+        for rank in (0..after).rev() {
             let entry = self.members.at(rank).await?;
             if entry.order != hash {
                 break;
@@ -61,10 +62,9 @@ impl Collection<'_> {
                     is_trimmed: false,
                 });
             }
-            rank += 1;
         }
         Ok(Lookup {
-            rank,
+            rank: after,
             hash,
             entry: None,
             is_trimmed: false,

@@ -10,8 +10,10 @@
 mod entry;
 pub(crate) mod field_expiry;
 pub(crate) mod groups;
+mod loaded_nodes;
 mod members;
 pub(crate) mod node;
+mod old_form;
 mod parts;
 mod rows;
 mod scores;
@@ -29,16 +31,17 @@ use torc_txn::{Head, Kind};
 
 use crate::blocking;
 pub(crate) use crate::collection::entry::{Entry, Text};
+use crate::collection::loaded_nodes::NODE_WORK;
 pub(crate) use crate::collection::members::hash_of;
 use crate::collection::node::Node;
 use crate::collection::parts::Parts;
 pub(crate) use crate::collection::scores::order_of;
 pub(crate) use crate::collection::scores::score_of;
 pub(crate) use crate::collection::tree::{Gap, Side};
-use crate::collection::tree::{NODE_WORK, Sorted, Tree};
+use crate::collection::tree::{Sorted, Tree};
 use crate::collection::trims::{BODY_PART, has_external_body};
 use crate::execution::tx::Tx;
-use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX};
+use crate::limits::{LEAF_BYTES, REBUILD_BYTES_MAX, SORTED_SET_LEAF_BYTES};
 use crate::protocol::error::{Error, Result};
 
 /// An open collection, as one command sees it. A command that changes it must end with [`Collection::save`]. The key's
@@ -146,13 +149,18 @@ impl<'a> Collection<'a> {
         } else {
             Sorted::ByOrder
         };
+        let leaf_bytes = if kind == Kind::SortedSet {
+            SORTED_SET_LEAF_BYTES
+        } else {
+            LEAF_BYTES
+        };
         Collection {
             length_before: body.sequence.count(),
-            sequence: Tree::new(parts.clone(), body.sequence, Sorted::ByOrderAndKey),
-            members: Tree::new(parts.clone(), body.members, members_sorted),
+            sequence: Tree::new(parts.clone(), body.sequence, Sorted::ByOrderAndKey, leaf_bytes),
+            members: Tree::new(parts.clone(), body.members, members_sorted, leaf_bytes),
             serial: body.serial,
             history: body.history,
-            sweep_tasks: Tree::new(parts.clone(), body.sweep_tasks, Sorted::ByOrder),
+            sweep_tasks: Tree::new(parts.clone(), body.sweep_tasks, Sorted::ByOrder, LEAF_BYTES),
             last_trim: body.last_trim,
             indexed_ms: None,
             tx,

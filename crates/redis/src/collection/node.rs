@@ -1,289 +1,471 @@
-//! A node of a collection's B+tree. Its entries stay encoded: a command reads a few of them, and copies the others as
-//! they are.
+//! A node of a collection's B+tree. It is searched and edited in the form in which it is stored, the *row form*.
 //!
 //! ```text
-//! height, number of entries, entries; above the leaves each entry is followed by: part, count
+//! node  64 + height (1 byte) | number of entries (1) | a row for each entry | a cell for each entry
+//! row   where its cell ends (2); above the leaves also the elements below this and all earlier entries (6)
+//! cell  the entry; above the leaves also the part (numbered record) of its child, as a number of variable length
 //! ```
+//! Rows are little-endian. A load checks only the node's length: each access checks its own row, or gives `None`.
 
 use std::ops::Range;
 
 use bytes::Bytes;
-use torc_txn::codec::{Reader, put_number, take_number};
+use torc_txn::codec::{Reader, take_number};
 
-use crate::collection::entry::Entry;
-use crate::limits::{LEAF_BYTES, NODE_ENTRIES_MAX};
+use crate::collection::entry::{Entry, skip_back, take_front};
+use crate::collection::old_form;
+use crate::limits::NODE_ENTRIES_MAX;
 
-/// No tree reaches this height or count. A record that claims more is damaged.
-const HEIGHT_MAX: u8 = 48;
-const COUNT_MAX: u64 = 1 << 48;
-/// When `Node::added` exceeds this size, the entries in it that were replaced or removed are dropped. The live entries
-/// of a node are always smaller.
-const ADDED_BYTES_MAX: usize = if cfg!(test) { 64 } else { 12 << 10 };
+/// A node in the [`old_form`] begins with its height, so with less than this.
+const TAG: u8 = 64;
+const HEADER_BYTES: usize = 2;
+const LEAF_ROW_BYTES: usize = 2;
+const INNER_ROW_BYTES: usize = 8;
+/// Where the count lies in a row that is read as one number.
+const COUNT_SHIFT: u32 = 16;
+
+/// No node reaches these limits, and a record that exceeds one is damaged. Edits can't overflow a row within them.
+pub(super) const HEIGHT_MAX: u8 = 48;
+const COUNT_MAX: u64 = 1 << 47;
+const CELLS_BYTES_MAX: usize = 32 << 10;
 
 /// A leaf has elements. Any other node has children, and for each an entry that sorts like the child's first element.
-#[derive(Debug, Default)]
-pub(crate) struct Node {
-    pub height: u8,
-    /// Whether the node differs from its record.
-    pub is_changed: bool,
-    spans: Vec<Span>,
-    children: Vec<Child>,
-    /// The record from which the node was read.
-    record: Bytes,
-    /// The encoded entries that were added since the node was read.
-    added: Vec<u8>,
-}
-
-/// Where an entry's bytes are: in the node's `record` or, if `is_added`, in its `added`.
-#[derive(Debug, Clone, Copy)]
-struct Span {
-    start: u32,
-    length: u16,
-    /// How many of the entry's bytes are its key and value.
-    inline_bytes: u16,
-    /// The length of the entry and its child in the record, if both are unchanged and can be copied from there; else 0.
-    unchanged_bytes: u16,
-    is_added: bool,
-}
-
-/// A node's link to a child. `part` is the number of the record that holds the child.
 #[derive(Debug)]
-pub(crate) struct Child {
-    pub part: u64,
-    /// The number of elements below it; never zero.
-    pub count: u64,
-    /// The node, if it is loaded.
-    pub node: Option<Box<Node>>,
+pub(crate) struct Node {
+    shape: Shape,
+    /// It has all rows, and ends where the last row says.
+    record: Record,
+}
+
+/// What a node's header and last row say.
+#[derive(Debug, Clone, Copy, Default)]
+struct Shape {
+    height: u8,
+    length: u8,
+    count: u64,
+}
+
+#[derive(Debug)]
+enum Record {
+    Stored(Bytes),
+    /// The first edit makes this copy.
+    Changed(Vec<u8>),
 }
 
 /// A stored node, and the number of elements in or below it.
 #[derive(Clone, Copy)]
-pub(super) struct Subtree {
+pub(crate) struct Subtree {
     pub part: u64,
     pub count: u64,
 }
 
 impl Node {
+    /// A node without entries.
+    pub(super) fn new(height: u8) -> Node {
+        let shape = Shape {
+            height,
+            ..Shape::default()
+        };
+        let record = Record::Changed(vec![TAG + height, 0]);
+        Node { shape, record }
+    }
+
+    /// Reads a record that has one node, in either form.
+    #[inline]
+    pub(crate) fn load(record: Bytes) -> Option<Node> {
+        if *record.first()? < TAG {
+            return old_form::decode(&mut Reader::new(&record));
+        }
+        let (shape, _) = Shape::read(&record).filter(|(_, bytes)| *bytes == record.len())?;
+        let record = Record::Stored(record);
+        Some(Node { shape, record })
+    }
+
+    /// Reads a node in either form, which other bytes may follow.
+    pub(crate) fn decode(reader: &mut Reader) -> Option<Node> {
+        if *reader.left().first()? < TAG {
+            return old_form::decode(reader);
+        }
+        let (shape, bytes) = Shape::read(reader.left())?;
+        let record = Record::Stored(reader.take(bytes)?);
+        Some(Node { shape, record })
+    }
+
+    /// A node that counts as unchanged, of `length` cells that have about `cells_bytes` together. `append` appends the
+    /// next one, and returns the number of elements that it stands for.
+    pub(super) fn of_cells(
+        height: u8,
+        length: usize,
+        cells_bytes: usize,
+        mut append: impl FnMut(&mut Vec<u8>) -> Option<u64>,
+    ) -> Option<Node> {
+        let mut shape = Shape {
+            height,
+            length: length as u8,
+            count: 0,
+        };
+        let mut record = Vec::with_capacity(shape.cells_start() + cells_bytes);
+        record.extend_from_slice(&[TAG + height, shape.length]);
+        record.resize(shape.cells_start(), 0);
+        for at in 0..length {
+            shape.count = shape.count.saturating_add(append(&mut record)?);
+            let row = row_of(record.len() - shape.cells_start(), shape.count);
+            let place = &mut record[shape.row_start(at)..];
+            match height {
+                0 => *place.first_chunk_mut()? = (row as u16).to_le_bytes(),
+                _ => *place.first_chunk_mut()? = row.to_le_bytes(),
+            }
+        }
+        let is_possible = shape.count <= COUNT_MAX && record.len() - shape.cells_start() <= CELLS_BYTES_MAX;
+        let record = Record::Stored(record.into());
+        is_possible.then_some(Node { shape, record })
+    }
+
+    /// The node in the row form.
+    #[inline]
+    pub(super) fn bytes(&self) -> &[u8] {
+        match &self.record {
+            Record::Stored(bytes) => bytes,
+            Record::Changed(bytes) => bytes,
+        }
+    }
+
+    /// Like [`Node::bytes`], for a record that may stay in a cache, and so should have little spare memory.
+    #[inline]
+    pub(super) fn into_bytes(self) -> Bytes {
+        match self.record {
+            Record::Stored(bytes) => bytes,
+            Record::Changed(mut bytes) => {
+                if bytes.capacity() > bytes.len() + bytes.len() / 4 {
+                    bytes.shrink_to_fit();
+                }
+                bytes.into()
+            }
+        }
+    }
+
+    /// Whether the node differs from its record.
+    pub(super) fn is_changed(&self) -> bool {
+        matches!(self.record, Record::Changed(_))
+    }
+
+    /// 0 for a leaf.
+    pub(super) fn height(&self) -> u8 {
+        self.shape.height
+    }
+
     /// The number of its entries.
     pub(crate) fn len(&self) -> usize {
-        self.spans.len()
+        self.shape.length.into()
     }
 
     /// The number of elements in or below it.
     pub(crate) fn count(&self) -> u64 {
-        match self.height {
-            0 => self.len() as u64,
-            _ => self.children.iter().map(|child| child.count).sum(),
+        self.shape.count
+    }
+
+    #[inline]
+    pub(super) fn is_overfull(&self, leaf_bytes_max: usize) -> bool {
+        self.len() > NODE_ENTRIES_MAX || (self.height() == 0 && self.len() > 1 && self.bytes().len() > leaf_bytes_max)
+    }
+
+    /// A binary search among some entries, by their order alone. Returns those that it has not ruled out: either the
+    /// middle one of them has this order, or there are none and the order belongs at their start.
+    #[inline]
+    pub(super) fn narrow(&self, open: Range<usize>, order: u64) -> Option<Range<usize>> {
+        let (rows, cells) = self.rows_and_cells();
+        match self.height() {
+            0 => narrow::<LEAF_ROW_BYTES>(rows.as_chunks().0, cells, open, order),
+            _ => narrow::<INNER_ROW_BYTES>(rows.as_chunks().0, cells, open, order),
         }
     }
 
-    pub(crate) fn children(&self) -> &[Child] {
-        &self.children
+    #[inline]
+    pub(super) fn cell(&self, at: usize) -> Option<&[u8]> {
+        let (rows, cells) = self.rows_and_cells();
+        cells.get(self.shape.cell_start(rows, at)?..self.shape.cell_start(rows, at + 1)?)
     }
 
-    pub(super) fn subtrees(&self) -> impl Iterator<Item = Subtree> {
-        self.children
-            .iter()
-            .map(|&Child { part, count, .. }| Subtree { part, count })
+    /// An entry that borrows its texts.
+    #[inline]
+    pub(super) fn view(&self, at: usize) -> Option<Entry<&[u8]>> {
+        Entry::decode(self.cell(at)?)
+    }
+
+    pub(crate) fn entry(&self, at: usize) -> Option<Entry> {
+        let view = self.view(at)?;
+        let own = |text: &[u8]| match &self.record {
+            Record::Stored(record) => record.slice_ref(text),
+            Record::Changed(_) => Bytes::copy_from_slice(text),
+        };
+        Some(Entry {
+            order: view.order,
+            note: view.note,
+            key: view.key.owned(own),
+            value: view.value.owned(own),
+        })
     }
 
     /// The entries of a leaf, and none of any other node.
     pub(super) fn elements(&self) -> Option<Vec<Entry>> {
-        let length = if self.height == 0 { self.len() } else { 0 };
+        let length = if self.height() == 0 { self.len() } else { 0 };
         (0..length).map(|at| self.entry(at)).collect()
     }
 
-    /// Where a child's node is kept while it is loaded.
-    pub(crate) fn loaded(&mut self, at: usize) -> &mut Option<Box<Node>> {
-        &mut self.children[at].node
+    /// The children; a leaf has none.
+    pub(crate) fn subtrees(&self) -> Option<Vec<Subtree>> {
+        let length = if self.height() == 0 { 0 } else { self.len() };
+        (0..length).map(|at| Some(self.subtree(at)?.1)).collect()
     }
 
-    /// The index of the child that holds the element at a rank (position), and the element's rank within that child.
-    /// The rank after the last element belongs to the last child.
-    pub(crate) fn child_at(&self, mut rank: u64) -> (usize, u64) {
-        let mut at = 0;
-        while at + 1 < self.children.len() && rank >= self.children[at].count {
-            rank -= self.children[at].count;
-            at += 1;
+    /// The index of the child that holds the element at a rank (position). The rank after the last element belongs to
+    /// the last child.
+    pub(super) fn child_at(&self, rank: u64) -> usize {
+        let rows = self.rows_and_cells().0.as_chunks::<INNER_ROW_BYTES>().0;
+        let (mut low, mut high) = (0, rows.len().saturating_sub(1));
+        while low < high {
+            let middle = (low + high) / 2;
+            if u64::from_le_bytes(rows[middle]) >> COUNT_SHIFT <= rank {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
         }
-        (at, rank)
+        low
     }
 
-    /// The numeric sort key of an entry, read without decoding the rest.
-    pub(crate) fn order(&self, at: usize) -> Option<u64> {
-        Entry::order_in(self.bytes_of(self.spans.get(at)?))
-    }
-
-    pub(crate) fn entry(&self, at: usize) -> Option<Entry> {
-        let span = self.spans.get(at)?;
-        if span.is_added {
-            Entry::decode(&mut Reader::new(&Bytes::copy_from_slice(self.bytes_of(span))))
-        } else {
-            Entry::decode(&mut Reader::after(&self.record, span.start as usize))
+    /// A child, after the rank within this node of its first element.
+    #[inline]
+    pub(super) fn subtree(&self, at: usize) -> Option<(u64, Subtree)> {
+        let (rows, cells) = self.rows_and_cells();
+        let rows = rows.as_chunks::<INNER_ROW_BYTES>().0;
+        let row = u64::from_le_bytes(*rows.get(at)?);
+        let previous = if at == 0 { 0 } else { u64::from_le_bytes(rows[at - 1]) };
+        let (first_rank, end_rank) = (previous >> COUNT_SHIFT, row >> COUNT_SHIFT);
+        if first_rank >= end_rank || end_rank > self.count() {
+            return None;
         }
+        let mut cell = cells.get(usize::from(previous as u16)..usize::from(row as u16))?;
+        skip_back(take_front(&mut cell)?.0, &mut cell)?;
+        let (part, count) = (take_number(&mut cell)?, end_rank - first_rank);
+        Some((first_rank, Subtree { part, count }))
     }
 
-    /// Adds an entry, which has a child unless this is a leaf.
-    pub(crate) fn insert(&mut self, at: usize, entry: &Entry, child: Option<Child>) {
-        let span = self.add(entry);
-        self.spans.insert(at, span);
-        if let Some(child) = child {
-            self.children.insert(at, child);
+    /// The number of elements in or below some entries.
+    pub(super) fn count_in(&self, entries: Range<usize>) -> Option<u64> {
+        self.ranks(entries).map(|ranks| ranks.end - ranks.start)
+    }
+
+    /// Adds an entry, which stands for `count` elements.
+    pub(super) fn insert(&mut self, at: usize, cell: &[u8], count: u64) -> Option<()> {
+        self.splice(at..at, Some((cell, count)))
+    }
+
+    /// Gives an entry another cell. Its count stays.
+    pub(super) fn replace(&mut self, at: usize, cell: &[u8]) -> Option<()> {
+        if self.cell(at)? == cell {
+            return Some(());
         }
-        self.is_changed = true;
+        self.splice(at..at + 1, Some((cell, self.count_in(at..at + 1)?)))
     }
 
-    pub(crate) fn replace(&mut self, at: usize, entry: &Entry) {
-        let span = self.add(entry);
-        if self.bytes_of(&span) == self.bytes_of(&self.spans[at]) {
-            self.added.truncate(span.start as usize);
-        } else {
-            (self.spans[at], self.is_changed) = (span, true);
-        }
+    pub(super) fn remove(&mut self, at: usize) -> Option<()> {
+        self.splice(at..at + 1, None)
     }
 
-    /// Removes an entry, and returns its child.
-    pub(crate) fn remove(&mut self, at: usize) -> Option<Child> {
-        self.spans.remove(at);
-        self.is_changed = true;
-        (self.height > 0).then(|| self.children.remove(at))
-    }
-
-    pub(crate) fn set_count(&mut self, at: usize, count: u64) {
-        if std::mem::replace(&mut self.children[at].count, count) != count {
-            (self.spans[at].unchanged_bytes, self.is_changed) = (0, true);
-        }
-    }
-
-    pub(crate) fn is_overfull(&self) -> bool {
-        let inline_bytes = || self.spans.iter().map(|span| usize::from(span.inline_bytes));
-        self.len() > NODE_ENTRIES_MAX || (self.height == 0 && inline_bytes().sum::<usize>() > LEAF_BYTES)
-    }
-
-    /// Moves the entries from `at` on to a new node.
-    pub(crate) fn split_off(&mut self, at: usize) -> Node {
-        self.cut_out(at..self.len())
+    /// Changes the number of elements below a child that [`Node::subtree`] has given.
+    pub(super) fn grow(&mut self, at: usize, growth: i64) {
+        let rows = self.shape.row_start(at)..self.shape.cells_start();
+        add_to_inner_rows(&mut self.changed(0)[rows], (growth as u64) << COUNT_SHIFT);
+        self.shape.count = self.shape.count.wrapping_add_signed(growth);
     }
 
     /// Moves these entries to a new node.
-    pub(crate) fn cut_out(&mut self, entries: Range<usize>) -> Node {
-        self.is_changed = true;
-        let children = if self.height > 0 { entries.clone() } else { 0..0 };
-        let mut cut = Node {
-            height: self.height,
-            is_changed: true,
-            spans: self.spans.drain(entries).collect(),
-            children: self.children.drain(children).collect(),
-            record: self.record.clone(),
-            added: Vec::new(),
+    pub(super) fn cut_out(&mut self, entries: Range<usize>) -> Option<Node> {
+        let mut places = entries.clone();
+        let mut cut = Node::of_cells(self.height(), entries.len(), self.bytes().len(), |out| {
+            let at = places.next()?;
+            out.extend_from_slice(self.cell(at)?);
+            self.count_in(at..at + 1)
+        })?;
+        cut.changed(0);
+        self.splice(entries, None)?;
+        Some(cut)
+    }
+
+    /// Puts a cell with its count, or nothing, in the place of some entries.
+    fn splice(&mut self, entries: Range<usize>, new: Option<(&[u8], u64)>) -> Option<()> {
+        let (shape, (rows, cells)) = (self.shape, self.rows_and_cells());
+        let old_cells = shape.cell_start(rows, entries.start)?..shape.cell_start(rows, entries.end)?;
+        let old_cells_bytes = cells.get(old_cells.clone())?.len();
+        let ranks = self.ranks(entries.clone())?;
+        let (cell, count) = new.unwrap_or_default();
+        let row = row_of(old_cells.start + cell.len(), ranks.start + count);
+        let growth = row.wrapping_sub(row_of(old_cells.end, ranks.end));
+        let new_entries = usize::from(new.is_some());
+        let new_row = &row.to_le_bytes()[..new_entries * shape.row_bytes()];
+        let old_rows = shape.row_start(entries.start)..shape.row_start(entries.end);
+
+        let length = (self.len() - entries.len() + new_entries) as u8;
+        self.shape.length = length;
+        self.shape.count = shape.count - (ranks.end - ranks.start) + count;
+        let record = self.changed((new_row.len() + cell.len()).saturating_sub(old_rows.len() + old_cells_bytes));
+        record[1] = length;
+        let later_rows = &mut record[old_rows.end..shape.cells_start()];
+        match shape.height {
+            0 => add_to_leaf_rows(later_rows, growth as u16),
+            _ => add_to_inner_rows(later_rows, growth),
+        }
+        overwrite(record, shape.cells_start() + old_cells.start, old_cells_bytes, cell);
+        overwrite(record, old_rows.start, old_rows.len(), new_row);
+        Some(())
+    }
+
+    /// The ranks within this node of the elements in or below some entries.
+    #[inline]
+    fn ranks(&self, entries: Range<usize>) -> Option<Range<u64>> {
+        let rows = self.rows_and_cells().0.as_chunks::<INNER_ROW_BYTES>().0;
+        let before = |at: usize| match at {
+            _ if at == 0 || self.height() == 0 => Some(at as u64),
+            _ => Some(u64::from_le_bytes(*rows.get(at - 1)?) >> COUNT_SHIFT),
         };
-        cut.added = in_use(&self.added, &mut cut.spans);
-        cut
+        let (start, end) = (before(entries.start)?, before(entries.end)?);
+        (start <= end && end <= self.count()).then_some(start..end)
     }
 
-    /// An upper bound on the length of the node's encoding.
-    pub(crate) fn encoded_bytes(&self) -> usize {
-        let child_bytes = if self.height > 0 { 20 } else { 0 };
-        let of_span = |span: &Span| match span.unchanged_bytes {
-            0 => usize::from(span.length) + child_bytes,
-            bytes => bytes.into(),
-        };
-        2 + self.spans.iter().map(of_span).sum::<usize>()
+    #[inline]
+    fn rows_and_cells(&self) -> (&[u8], &[u8]) {
+        let (front, cells) = self.bytes().split_at(self.shape.cells_start());
+        (&front[HEADER_BYTES..], cells)
     }
 
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        out.push(self.height);
-        put_number(out, self.len() as u64);
-        // Unchanged entries that are adjacent in the record are copied at once.
-        let mut run = 0..0;
-        for (at, span) in self.spans.iter().enumerate() {
-            let start = span.start as usize;
-            if span.unchanged_bytes == 0 || start != run.end {
-                out.extend_from_slice(&self.record[std::mem::take(&mut run)]);
-            }
-            if span.unchanged_bytes > 0 {
-                run = if run.is_empty() { start } else { run.start }..start + usize::from(span.unchanged_bytes);
-                continue;
-            }
-            out.extend_from_slice(self.bytes_of(span));
-            if let Some(child) = self.children.get(at) {
-                put_number(out, child.part);
-                put_number(out, child.count);
-            }
+    /// The bytes to edit. If they must be copied first, the copy has room to grow by this much.
+    #[inline]
+    fn changed(&mut self, room: usize) -> &mut Vec<u8> {
+        if let Record::Stored(stored) = &self.record {
+            let mut copy = Vec::with_capacity(stored.len() + room);
+            copy.extend_from_slice(stored);
+            self.record = Record::Changed(copy);
         }
-        out.extend_from_slice(&self.record[run]);
-    }
-
-    /// Reads a node. Its entries are validated, but stay encoded.
-    pub(crate) fn decode(reader: &mut Reader) -> Option<Node> {
-        let height = reader.byte().filter(|height| *height <= HEIGHT_MAX)?;
-        let lengths = u64::from(height > 0)..=NODE_ENTRIES_MAX as u64;
-        let length = reader.number().filter(|length| lengths.contains(length))? as usize;
-        if length == 0 {
-            return Some(Node::default());
-        }
-        let mut spans = Vec::with_capacity(length + 1);
-        let mut children = Vec::with_capacity(if height > 0 { length } else { 0 });
-        let (mut rest, whole_bytes) = (reader.left(), reader.left().len());
-        for _ in 0..length {
-            let before = rest.len();
-            let inline_bytes = Entry::skip(&mut rest)? as u16;
-            let length = (before - rest.len()) as u16;
-            if height > 0 {
-                let part = take_number(&mut rest)?;
-                let count = take_number(&mut rest).filter(|count| (1..=COUNT_MAX).contains(count))?;
-                children.push(Child {
-                    part,
-                    count,
-                    node: None,
-                });
-            }
-            spans.push(Span {
-                start: (whole_bytes - before) as u32,
-                length,
-                inline_bytes,
-                unchanged_bytes: (before - rest.len()) as u16,
-                is_added: false,
-            });
-        }
-        Some(Node {
-            height,
-            is_changed: false,
-            spans,
-            children,
-            record: reader.take(whole_bytes - rest.len())?,
-            added: Vec::new(),
-        })
-    }
-
-    fn bytes_of(&self, span: &Span) -> &[u8] {
-        let bytes = if span.is_added { &self.added[..] } else { &self.record };
-        &bytes[span.start as usize..][..span.length.into()]
-    }
-
-    fn add(&mut self, entry: &Entry) -> Span {
-        if self.added.len() > ADDED_BYTES_MAX {
-            self.added = in_use(&self.added, &mut self.spans);
-        }
-        let (start, inline_bytes) = (self.added.len(), entry.key.inline().len() + entry.value.inline().len());
-        self.added.reserve(inline_bytes + 32);
-        entry.encode(&mut self.added);
-        Span {
-            start: start as u32,
-            length: (self.added.len() - start) as u16,
-            inline_bytes: inline_bytes as u16,
-            unchanged_bytes: 0,
-            is_added: true,
+        match &mut self.record {
+            Record::Changed(bytes) => bytes,
+            Record::Stored(_) => unreachable!("it was just copied"),
         }
     }
 }
 
-/// Compacts `added` to the entries that these spans name. Afterwards the spans point into the result.
-fn in_use(added: &[u8], spans: &mut [Span]) -> Vec<u8> {
-    let mut kept = Vec::new();
-    for span in spans.iter_mut().filter(|span| span.is_added) {
-        let start = std::mem::replace(&mut span.start, kept.len() as u32);
-        kept.extend_from_slice(&added[start as usize..][..span.length.into()]);
+impl Default for Node {
+    fn default() -> Node {
+        Node {
+            shape: Shape::default(),
+            record: Record::Stored(Bytes::from_static(&[TAG, 0])),
+        }
     }
-    kept
+}
+
+impl Shape {
+    /// The shape of the node with which these bytes begin, and how many bytes it claims to have.
+    #[inline]
+    fn read(bytes: &[u8]) -> Option<(Shape, usize)> {
+        let &[first, length] = bytes.first_chunk()?;
+        let mut shape = Shape {
+            height: first.checked_sub(TAG).filter(|height| *height <= HEIGHT_MAX)?,
+            length,
+            count: length.into(),
+        };
+        let rows = bytes.get(HEADER_BYTES..shape.cells_start())?;
+        let cells_bytes = if shape.height == 0 {
+            rows.last_chunk().map_or(0, |row| u16::from_le_bytes(*row))
+        } else {
+            let row = u64::from_le_bytes(*rows.last_chunk()?);
+            shape.count = Some(row >> COUNT_SHIFT).filter(|count| (1..=COUNT_MAX).contains(count))?;
+            row as u16
+        };
+        let is_possible = usize::from(length) <= NODE_ENTRIES_MAX && usize::from(cells_bytes) <= CELLS_BYTES_MAX;
+        is_possible.then_some((shape, shape.cells_start() + usize::from(cells_bytes)))
+    }
+
+    fn row_bytes(self) -> usize {
+        if self.height == 0 {
+            LEAF_ROW_BYTES
+        } else {
+            INNER_ROW_BYTES
+        }
+    }
+
+    fn row_start(self, at: usize) -> usize {
+        HEADER_BYTES + at * self.row_bytes()
+    }
+
+    fn cells_start(self) -> usize {
+        self.row_start(self.length.into())
+    }
+
+    /// Where an entry's cell begins among the cells, by the row before its own.
+    #[inline]
+    fn cell_start(self, rows: &[u8], at: usize) -> Option<usize> {
+        if at > self.length.into() {
+            return None;
+        } else if at == 0 {
+            return Some(0);
+        }
+        let row = rows.get((at - 1) * self.row_bytes()..)?;
+        Some(u16::from_le_bytes(*row.first_chunk()?).into())
+    }
+}
+
+/// A row as one number. A leaf stores only its two lowest bytes.
+fn row_of(cell_end: usize, count: u64) -> u64 {
+    count << COUNT_SHIFT | cell_end as u64
+}
+
+/// [`Node::narrow`] for rows of one width.
+#[inline]
+fn narrow<const WIDTH: usize>(
+    rows: &[[u8; WIDTH]],
+    cells: &[u8],
+    mut open: Range<usize>,
+    order: u64,
+) -> Option<Range<usize>> {
+    while open.start < open.end {
+        let middle = (open.start + open.end) / 2;
+        // The first entry has no row before its own.
+        let previous = rows.get(middle.wrapping_sub(1));
+        let start = previous.map_or(0, |row| u16::from_le_bytes([row[0], row[1]]));
+        let (_, own) = take_front(&mut cells.get(usize::from(start)..)?)?;
+        if own < order {
+            open.start = middle + 1;
+        } else if own > order {
+            open.end = middle;
+        } else {
+            break;
+        }
+    }
+    Some(open)
+}
+
+/// A negative growth is given as its two's complement.
+fn add_to_leaf_rows(rows: &mut [u8], growth: u16) {
+    for row in rows.as_chunks_mut::<LEAF_ROW_BYTES>().0 {
+        *row = u16::from_le_bytes(*row).wrapping_add(growth).to_le_bytes();
+    }
+}
+
+/// One addition changes both numbers of a row.
+fn add_to_inner_rows(rows: &mut [u8], growth: u64) {
+    for row in rows.as_chunks_mut::<INNER_ROW_BYTES>().0 {
+        *row = u64::from_le_bytes(*row).wrapping_add(growth).to_le_bytes();
+    }
+}
+
+/// Replaces `old_bytes` from `start` on. [`Vec::splice`] would copy byte by byte.
+#[inline]
+fn overwrite(record: &mut Vec<u8>, start: usize, old_bytes: usize, new: &[u8]) {
+    let length = record.len();
+    if new.len() != old_bytes {
+        record.extend_from_slice(new.get(old_bytes..).unwrap_or_default());
+        record.copy_within(start + old_bytes..length, start + new.len());
+        record.truncate(length - old_bytes + new.len());
+    }
+    record[start..][..new.len()].copy_from_slice(new);
 }

@@ -28,9 +28,10 @@ impl Parts<'_> {
         self.last.get()
     }
 
-    pub(crate) async fn get(&self, part: u64) -> Result<Bytes> {
-        let name = self.name(self.id.get().ok_or(Error::DAMAGED)?, part);
-        self.tx.get(&name).await.ok_or(Error::DAMAGED)
+    /// The name of a part that should exist.
+    #[inline]
+    pub(crate) fn stored_name(&self, part: u64) -> Result<Name> {
+        Ok(self.name(self.id.get().ok_or(Error::DAMAGED)?, part))
     }
 
     pub(crate) fn put(&self, part: u64, record: Bytes) {
@@ -82,8 +83,8 @@ impl Parts<'_> {
         match text {
             Text::Short(bytes) => Ok(bytes.clone()),
             Text::Long { part, length } => {
-                let bytes = self.get(*part).await?;
-                (bytes.len() == *length).then_some(bytes).ok_or(Error::DAMAGED)
+                let record = self.tx.get(&self.stored_name(*part)?).await;
+                record.filter(|bytes| bytes.len() == *length).ok_or(Error::DAMAGED)
             }
         }
     }
@@ -99,7 +100,10 @@ impl Parts<'_> {
     }
 
     pub(crate) async fn is_equal(&self, text: &Text, bytes: &[u8]) -> Result<bool> {
-        Ok(text.len() == bytes.len() && self.read(text).await? == bytes)
+        Ok(match text {
+            Text::Short(own) => own == bytes,
+            Text::Long { length, .. } => *length == bytes.len() && self.read(text).await? == bytes,
+        })
     }
 
     fn name(&self, id: u64, part: u64) -> Name {

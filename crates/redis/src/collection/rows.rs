@@ -49,7 +49,7 @@ impl Tree<'_> {
         let value = self.parts().keep_any(value);
         if let Some(old) = old {
             self.parts().release(&old.value);
-            return self.replace(rank, Entry { value, ..old }).await.map(drop);
+            return self.replace(rank, Entry { value, ..old }).await;
         }
         let key = self.parts().keep_any(key);
         self.insert(

@@ -100,11 +100,9 @@ impl Collection<'_> {
         let key = match found.entry {
             Some(old) => {
                 let rank = self.rank_of(member, &old).await?;
-                self.sequence.remove(rank).await?;
-                self.members
-                    .replace(found.rank, Entry { note: order, ..old })
-                    .await?
-                    .key
+                let key = self.sequence.remove(rank).await?.key;
+                self.members.replace(found.rank, Entry { note: order, ..old }).await?;
+                key
             }
             None => {
                 let key = self.parts.keep(member)?;

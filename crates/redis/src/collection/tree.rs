@@ -1,31 +1,50 @@
 //! A counted B+tree whose nodes are records. Entries are read and changed by *rank*, their position; a search by
-//! *order* (a numeric sort key) and key gives a rank. A *part* is a numbered record that holds a node or a long text.
+//! *order* (a numeric sort key) and key gives a rank. The tree remembers the path of its last descent, so a rank in the
+//! same leaf needs no other. A *part* is a numbered record that holds a node or a long text.
 //!
-//! Nodes stay loaded until [`Tree::store`], so a command with many elements writes each node once. A node is deleted
-//! when it is empty and is never merged: the height stays logarithmic in the number of insertions (Sen and Tarjan,
-//! "Deletion without rebalancing in multiway search trees").
+//! A node is deleted when it is empty and is never merged: the height stays logarithmic in the number of insertions
+//! (Sen and Tarjan, "Deletion without rebalancing in multiway search trees").
 
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_txn::codec::Reader;
+use torc_txn::codec::put_number;
 
 use crate::collection::entry::{Entry, Text};
-use crate::collection::node::{Child, Node, Subtree};
+use crate::collection::loaded_nodes::{LoadedNodes, ROOT};
+use crate::collection::node::{Node, Subtree};
 use crate::collection::parts::Parts;
-use crate::limits::LOADED_NODES_MAX;
+use crate::limits::LEAF_BYTES;
 use crate::protocol::error::{Error, Result};
 
-/// About how many microseconds it takes to read and write a node.
-pub(crate) const NODE_WORK: usize = 5;
-
 pub(crate) struct Tree<'a> {
-    root: Node,
-    nodes: Nodes<'a>,
+    nodes: LoadedNodes<'a>,
+    sorted: Sorted,
+    /// A longer leaf is split, unless it is the root.
+    leaf_bytes_max: usize,
+    /// Where the last descent has ended. `None` once a node has come or gone.
+    leaf: Option<Leaf>,
+    /// The way from the root to `leaf`.
+    path: Vec<Step>,
+    /// The cell that is being written. It is kept only to reuse its memory.
+    cell: Vec<u8>,
     /// Whether an entry was added, changed or removed.
     pub is_changed: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Leaf {
+    index: usize,
+    first_rank: u64,
+}
+
+/// An entry of a loaded node.
+#[derive(Clone, Copy)]
+struct Step {
+    index: usize,
+    at: usize,
 }
 
 /// What a tree can be searched by.
@@ -50,6 +69,17 @@ pub(crate) enum Side {
     After,
 }
 
+impl Gap {
+    /// See [`Node::narrow`]. A gap without an order rules nothing out.
+    #[inline]
+    fn narrow(&self, node: &Node, open: Range<usize>) -> Result<Range<usize>> {
+        match self.order {
+            Some(order) => node.narrow(open, order).ok_or(Error::DAMAGED),
+            None => Ok(open),
+        }
+    }
+}
+
 impl Side {
     /// This side of the entries that have an order.
     pub(crate) fn of_order(self, order: u64) -> Gap {
@@ -69,25 +99,46 @@ impl Side {
     }
 }
 
-/// Gives the index at which to split a node with this many entries.
-type Split = fn(usize) -> usize;
+/// Where an edit splits the nodes that it leaves overfull. An insertion at either end of the tree splits off only one
+/// entry, so that a tree that grows there leaves full nodes behind.
+#[derive(Clone, Copy)]
+enum Split {
+    AfterFirst,
+    InHalf,
+    BeforeLast,
+    /// A removal adds no record, even if it meets a leaf that was written under a higher limit.
+    Never,
+}
+
+impl Split {
+    /// The entries that must move to a new node, if any.
+    #[inline]
+    fn surplus(self, node: &Node, leaf_bytes_max: usize) -> Option<Range<usize>> {
+        match self {
+            _ if !node.is_overfull(leaf_bytes_max) => None,
+            Split::AfterFirst => Some(1..node.len()),
+            Split::InHalf => Some(node.len() / 2..node.len()),
+            Split::BeforeLast => Some(node.len() - 1..node.len()),
+            Split::Never => None,
+        }
+    }
+}
 
 impl<'a> Tree<'a> {
-    pub(crate) fn new(parts: Rc<Parts<'a>>, root: Node, sorted: Sorted) -> Self {
-        let nodes = Nodes {
-            parts,
-            sorted,
-            loaded: 0,
-        };
+    pub(crate) fn new(parts: Rc<Parts<'a>>, root: Node, sorted: Sorted, leaf_bytes_max: usize) -> Self {
         Tree {
-            root,
-            nodes,
+            nodes: LoadedNodes::new(parts, root),
+            sorted,
+            leaf_bytes_max,
+            leaf: None,
+            path: Vec::new(),
+            cell: Vec::new(),
             is_changed: false,
         }
     }
 
     pub(crate) fn len(&self) -> u64 {
-        self.root.count()
+        self.nodes[ROOT].count()
     }
 
     pub(super) fn parts(&self) -> &Parts<'a> {
@@ -97,44 +148,67 @@ impl<'a> Tree<'a> {
     /// The number of entries before a gap.
     pub(crate) async fn rank(&mut self, gap: &Gap) -> Result<u64> {
         self.make_room().await;
-        let (mut node, mut rank) = (&mut self.root, 0);
+        self.forget_path();
+        let (mut index, mut first_rank) = (ROOT, 0);
         loop {
-            let before = self.nodes.count_before(node, gap).await?;
-            if node.height == 0 || before == 0 {
-                return Ok(rank + before as u64);
+            let node = &self.nodes[index];
+            let open = gap.narrow(node, 0..node.len())?;
+            let before = if open.is_empty() {
+                open.start
+            } else {
+                self.break_tie(node, open, gap).await?
+            };
+            if node.height() == 0 {
+                self.leaf = Some(Leaf { index, first_rank });
+                return Ok(first_rank + before as u64);
             }
-            rank += node.children()[..before - 1]
-                .iter()
-                .map(|child| child.count)
-                .sum::<u64>();
-            node = self.nodes.load(node, before - 1).await?;
+            let Some(at) = before.checked_sub(1) else {
+                return Ok(first_rank);
+            };
+            let (skipped, child) = node.subtree(at).ok_or(Error::DAMAGED)?;
+            self.path.push(Step { index, at });
+            first_rank += skipped;
+            index = self.nodes.load(index, child).await?;
         }
     }
 
     /// The entry at a rank, which must be below the length.
     pub(crate) async fn at(&mut self, rank: u64) -> Result<Entry> {
-        let (leaf, at) = self.leaf(rank).await?;
-        leaf.entry(at).ok_or(Error::DAMAGED)
+        let place = self.seek(rank..rank + 1).await?;
+        self.nodes[place.index].entry(place.at).ok_or(Error::DAMAGED)
     }
 
     pub(crate) async fn insert(&mut self, rank: u64, entry: Entry) -> Result<()> {
-        self.edit(rank, |leaf, at| {
-            (at <= leaf.len()).then(|| leaf.insert(at, &entry, None))
-        })
-        .await
+        let split = match rank {
+            0 => Split::AfterFirst,
+            _ if rank == self.len() => Split::BeforeLast,
+            _ => Split::InHalf,
+        };
+        let place = self.seek(rank..rank).await?;
+        self.cell.clear();
+        entry.encode(&mut self.cell);
+        let leaf = &mut self.nodes[place.index];
+        leaf.insert(place.at, &self.cell, 1).ok_or(Error::DAMAGED)?;
+        self.mend(place, 1, split).ok_or(Error::DAMAGED)
     }
 
-    /// Replaces the entry at a rank, and returns the old one. The caller deletes the parts of its long texts.
-    pub(crate) async fn replace(&mut self, rank: u64, entry: Entry) -> Result<Entry> {
-        self.edit(rank, |leaf, at| leaf.entry(at).inspect(|_| leaf.replace(at, &entry)))
-            .await
+    /// Replaces the entry at a rank. The caller deletes the parts of the old one's long texts.
+    pub(crate) async fn replace(&mut self, rank: u64, entry: Entry) -> Result<()> {
+        let place = self.seek(rank..rank + 1).await?;
+        self.cell.clear();
+        entry.encode(&mut self.cell);
+        let leaf = &mut self.nodes[place.index];
+        leaf.replace(place.at, &self.cell).ok_or(Error::DAMAGED)?;
+        self.mend(place, 0, Split::InHalf).ok_or(Error::DAMAGED)
     }
 
     /// Removes the entry at a rank, and returns it. The caller deletes the parts of its long texts.
     pub(crate) async fn remove(&mut self, rank: u64) -> Result<Entry> {
-        let entry = self
-            .edit(rank, |leaf, at| leaf.entry(at).inspect(|_| _ = leaf.remove(at)))
-            .await?;
+        let place = self.seek(rank..rank + 1).await?;
+        let leaf = &mut self.nodes[place.index];
+        let entry = leaf.entry(place.at).ok_or(Error::DAMAGED)?;
+        leaf.remove(place.at).ok_or(Error::DAMAGED)?;
+        self.mend(place, -1, Split::Never).ok_or(Error::DAMAGED)?;
         self.lower_root().await?;
         Ok(entry)
     }
@@ -145,13 +219,11 @@ impl<'a> Tree<'a> {
         assert!(ranks.start < ranks.end && ranks.end <= self.len(), "the ranks exist");
         self.make_room().await;
         for rank in [ranks.start, ranks.end - 1] {
-            self.nodes.leaf(&mut self.root, rank).await?;
+            self.descend(rank).await?;
         }
+        self.forget_path();
         let mut subtrees = Vec::new();
-        self.nodes.detach(&mut self.root, ranks, &mut subtrees);
-        if self.root.len() == 0 {
-            self.root.height = 0;
-        }
+        self.detach_from(ROOT, ranks, &mut subtrees).ok_or(Error::DAMAGED)?;
         self.is_changed = true;
         self.lower_root().await?;
         Ok(subtrees)
@@ -159,221 +231,198 @@ impl<'a> Tree<'a> {
 
     /// Writes the nodes that have changed, and appends the root to `body`, which goes into the key's main record.
     pub(crate) fn store(&mut self, body: &mut Vec<u8>) {
-        self.nodes.unload_below(&mut self.root);
-        self.root.encode(body);
-    }
-
-    /// Loads the path to a rank. Returns the leaf and the rank within it.
-    async fn leaf(&mut self, rank: u64) -> Result<(&Node, usize)> {
-        self.make_room().await;
-        self.nodes.leaf(&mut self.root, rank).await
-    }
-
-    /// While the root has only one child, that child replaces it.
-    async fn lower_root(&mut self) -> Result<()> {
-        while let [Child { part, .. }] = *self.root.children() {
-            self.root = std::mem::take(self.nodes.load(&mut self.root, 0).await?);
-            self.nodes.parts.delete(part);
-        }
-        Ok(())
-    }
-
-    async fn edit<T>(&mut self, rank: u64, change: impl FnOnce(&mut Node, usize) -> Option<T>) -> Result<T> {
-        self.leaf(rank).await?;
-        // An insertion at either end splits off only one entry, so that a tree that grows there leaves full nodes
-        // behind.
-        let split: Split = match rank {
-            0 => |_| 1,
-            _ if rank == self.len() => |length| length - 1,
-            _ => |length| length / 2,
-        };
-        let outcome = self.nodes.edit(&mut self.root, rank, split, change);
-        if self.root.is_overfull() {
-            let mut left = std::mem::take(&mut self.root);
-            let right = left.split_off(split(left.len()));
-            self.root.height = left.height + 1;
-            self.nodes.adopt(&mut self.root, 0, left);
-            self.nodes.adopt(&mut self.root, 1, right);
-        } else if self.root.len() == 0 {
-            self.root.height = 0;
-        }
-        self.is_changed = true;
-        outcome.ok_or(Error::DAMAGED)
+        self.forget_path();
+        self.nodes.unload();
+        self.nodes.encode_root(body);
     }
 
     /// Counts work, and unloads the nodes if too many are loaded. Every operation begins here, so a loop over entries
     /// can pause and its memory is bounded.
+    #[inline]
     async fn make_room(&mut self) {
-        if self.nodes.loaded > LOADED_NODES_MAX {
-            self.nodes.parts.tx.pause().await;
-            self.nodes.unload_below(&mut self.root);
-            self.nodes.loaded = 0;
+        if self.nodes.is_full() {
+            self.parts().tx.pause().await;
+            self.forget_path();
+            self.nodes.unload();
         }
-        self.nodes.parts.tx.work(1).await;
-    }
-}
-
-/// Loads, changes and stores the nodes of one tree.
-struct Nodes<'a> {
-    parts: Rc<Parts<'a>>,
-    sorted: Sorted,
-    loaded: usize,
-}
-
-impl Nodes<'_> {
-    async fn load<'n>(&mut self, parent: &'n mut Node, at: usize) -> Result<&'n mut Node> {
-        if parent.loaded(at).is_none() {
-            let Child { part, count, .. } = parent.children()[at];
-            let record = self.parts.get(part).await?;
-            self.parts.tx.work(NODE_WORK).await;
-            self.loaded += 1;
-            // A child must be one level lower than its parent, so damaged records can't form a cycle.
-            let fits = |node: &Node| node.height + 1 == parent.height && node.count() == count;
-            *parent.loaded(at) = Node::decode(&mut Reader::new(&record)).filter(fits).map(Box::new);
-        }
-        parent.loaded(at).as_deref_mut().ok_or(Error::DAMAGED)
+        self.parts().tx.work(1).await;
     }
 
-    async fn leaf<'n>(&mut self, mut node: &'n mut Node, mut rank: u64) -> Result<(&'n Node, usize)> {
-        while node.height > 0 {
-            let at;
-            (at, rank) = node.child_at(rank);
-            node = self.load(node, at).await?;
-        }
-        Ok((node, rank as usize))
+    fn forget_path(&mut self) {
+        self.leaf = None;
+        self.path.clear();
     }
 
-    fn unload_below(&self, parent: &mut Node) {
-        for at in 0..parent.children().len() {
-            let Some(mut node) = parent.loaded(at).take() else {
-                continue;
+    /// The place of one entry in its leaf or, for an empty range, a place where one can be inserted. Afterwards `path`
+    /// leads there.
+    async fn seek(&mut self, ranks: Range<u64>) -> Result<Step> {
+        self.make_room().await;
+        let has_ranks = |leaf: &Leaf| {
+            leaf.first_rank <= ranks.start && ranks.end <= leaf.first_rank + self.nodes[leaf.index].len() as u64
+        };
+        let Leaf { index, first_rank } = match self.leaf.filter(has_ranks) {
+            Some(leaf) => leaf,
+            None => self.descend(ranks.start).await?,
+        };
+        let at = (ranks.start - first_rank) as usize;
+        Ok(Step { index, at })
+    }
+
+    /// Loads the path to a rank.
+    async fn descend(&mut self, rank: u64) -> Result<Leaf> {
+        self.forget_path();
+        let (mut index, mut first_rank) = (ROOT, 0);
+        while self.nodes[index].height() > 0 {
+            let at = self.nodes[index].child_at(rank - first_rank);
+            let (skipped, child) = self.nodes[index].subtree(at).ok_or(Error::DAMAGED)?;
+            self.path.push(Step { index, at });
+            first_rank += skipped;
+            index = self.nodes.load(index, child).await?;
+        }
+        Ok(*self.leaf.insert(Leaf { index, first_rank }))
+    }
+
+    /// The number of a node's entries before a gap, when [`Gap::narrow`] has left some open.
+    async fn break_tie(&self, node: &Node, mut open: Range<usize>, gap: &Gap) -> Result<usize> {
+        while !open.is_empty() {
+            let middle = open.start.midpoint(open.end);
+            let ordering = match &gap.key {
+                None => Ordering::Equal,
+                Some(key) => match node.view(middle).ok_or(Error::DAMAGED)?.key {
+                    Text::Short(own) => own.cmp(key),
+                    Text::Long { part, length } => self.parts().read(&Text::Long { part, length }).await?.cmp(key),
+                },
             };
-            self.unload(parent.children()[at].part, &mut node);
-        }
-    }
-
-    fn unload(&self, part: u64, node: &mut Node) {
-        self.unload_below(node);
-        if node.is_changed {
-            let mut record = Vec::with_capacity(node.encoded_bytes());
-            node.encode(&mut record);
-            self.parts.put(part, record.into());
-        }
-    }
-
-    async fn count_before(&self, node: &Node, gap: &Gap) -> Result<usize> {
-        let (mut low, mut high) = (0, node.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            let own = node.order(middle).ok_or(Error::DAMAGED)?;
-            let mut ordering = gap.order.map_or(Ordering::Equal, |order| own.cmp(&order));
-            if let (Ordering::Equal, Some(key)) = (ordering, &gap.key) {
-                let entry = node.entry(middle).ok_or(Error::DAMAGED)?;
-                ordering = self.parts.read(&entry.key).await?.cmp(key);
-            }
             match (ordering, gap.side) {
-                (Ordering::Less, _) | (Ordering::Equal, Side::After) => low = middle + 1,
-                (Ordering::Greater, _) | (Ordering::Equal, Side::Before) => high = middle,
+                (Ordering::Less, _) | (Ordering::Equal, Side::After) => open.start = middle + 1,
+                (Ordering::Greater, _) | (Ordering::Equal, Side::Before) => open.end = middle,
             }
+            open = gap.narrow(node, open)?;
         }
-        Ok(low)
+        Ok(open.start)
     }
 
-    /// Changes the leaf at the end of a loaded path, and mends the nodes above it. `node` may end empty or overfull.
-    fn edit<T>(
-        &mut self,
-        node: &mut Node,
-        rank: u64,
-        split: Split,
-        change: impl FnOnce(&mut Node, usize) -> Option<T>,
-    ) -> Option<T> {
-        if node.height == 0 {
-            return change(node, rank as usize);
+    /// After the leaf at the end of `path` has grown by some elements, brings the nodes above it up to date, and splits
+    /// or deletes nodes.
+    fn mend(&mut self, edited: Step, growth: i64, split: Split) -> Option<()> {
+        self.is_changed = true;
+        let (mut child, mut has_new_first) = (edited.index, edited.at == 0);
+        for depth in (0..self.path.len()).rev() {
+            let parent = self.path[depth];
+            if self.nodes[child].len() == 0 {
+                self.leaf = None;
+                self.nodes.delete(child);
+                self.nodes[parent.index].remove(parent.at)?;
+            } else {
+                // The separator is kept exact. An old one could name a long key whose part is deleted.
+                if has_new_first {
+                    self.update_separator(parent, child)?;
+                }
+                if growth != 0 {
+                    self.nodes[parent.index].grow(parent.at, growth);
+                }
+                if let Some(surplus) = split.surplus(&self.nodes[child], self.leaf_bytes_max) {
+                    let right = self.nodes[child].cut_out(surplus)?;
+                    self.nodes[parent.index].grow(parent.at, -(right.count() as i64));
+                    self.adopt(parent.index, parent.at + 1, right)?;
+                }
+            }
+            has_new_first &= parent.at == 0;
+            child = parent.index;
         }
-        let (at, rank) = node.child_at(rank);
-        let below = node.loaded(at).as_deref_mut().expect("the path was loaded");
-        let outcome = self.edit(below, rank, split, change)?;
-        if below.len() == 0 {
-            self.parts.delete(node.remove(at)?.part);
-            return Some(outcome);
+        if let Some(surplus) = split.surplus(&self.nodes[ROOT], LEAF_BYTES) {
+            let right = self.nodes[ROOT].cut_out(surplus)?;
+            let left = std::mem::replace(&mut self.nodes[ROOT], Node::new(right.height() + 1));
+            self.adopt(ROOT, 0, left)?;
+            self.adopt(ROOT, 1, right)?;
         }
-        let right = below.is_overfull().then(|| below.split_off(split(below.len())));
-        let count = below.count();
-        // The separator is kept exact. An old one could name a long key whose part is deleted.
-        if rank == 0 {
-            let separator = self.separator(below);
-            node.replace(at, &separator);
+        Some(())
+    }
+
+    /// While the root has only one child, that child replaces it. A root without children becomes a leaf.
+    async fn lower_root(&mut self) -> Result<()> {
+        while self.nodes[ROOT].height() > 0 && self.nodes[ROOT].len() <= 1 {
+            self.forget_path();
+            self.nodes[ROOT] = if self.nodes[ROOT].len() == 0 {
+                Node::default()
+            } else {
+                let (_, child) = self.nodes[ROOT].subtree(0).ok_or(Error::DAMAGED)?;
+                let child = self.nodes.load(ROOT, child).await?;
+                self.nodes.delete(child)
+            };
         }
-        node.set_count(at, count);
-        if let Some(right) = right {
-            self.adopt(node, at + 1, right);
-        }
-        Some(outcome)
+        Ok(())
     }
 
     /// Cuts ranks out of a node whose paths to the first and the last of them are loaded. The entries that are removed
     /// entirely become a new node.
-    fn detach(&self, node: &mut Node, ranks: Range<u64>, subtrees: &mut Vec<Subtree>) {
-        let whole = if node.height == 0 {
+    fn detach_from(&mut self, index: usize, ranks: Range<u64>, subtrees: &mut Vec<Subtree>) -> Option<()> {
+        let node = &self.nodes[index];
+        let whole = if node.height() == 0 {
             ranks.start as usize..ranks.end as usize
         } else {
-            let (first, start) = node.child_at(ranks.start);
-            let (last, last_rank) = node.child_at(ranks.end - 1);
-            let first_end = if first == last {
-                last_rank + 1
+            let (first, last) = (node.child_at(ranks.start), node.child_at(ranks.end - 1));
+            // The last child goes first, because cutting a child changes the ranks of those after it.
+            let last_stays = self.detach_part_of(Step { index, at: last }, &ranks, subtrees)?;
+            let first_stays = if first < last {
+                self.detach_part_of(Step { index, at: first }, &ranks, subtrees)?
             } else {
-                node.children()[first].count
+                last_stays
             };
-            let first_stays = self.detach_part_of(node, first, start..first_end, subtrees);
-            let last_stays = first < last && self.detach_part_of(node, last, 0..last_rank + 1, subtrees);
             first + usize::from(first_stays)..last + usize::from(!last_stays)
         };
         if !whole.is_empty() {
-            let mut cut = node.cut_out(whole);
-            let (part, count) = (self.parts.next_number(), cut.count());
-            self.unload(part, &mut cut);
+            let cut = self.nodes[index].cut_out(whole)?;
+            let (count, cut) = (cut.count(), self.nodes.add(cut));
+            let part = self.nodes.part(cut);
             subtrees.push(Subtree { part, count });
         }
+        Some(())
     }
 
-    /// Cuts ranks out of a child, unless they are all that it has. True if it did.
-    fn detach_part_of(&self, parent: &mut Node, at: usize, ranks: Range<u64>, subtrees: &mut Vec<Subtree>) -> bool {
-        if ranks == (0..parent.children()[at].count) {
-            return false;
+    /// Cuts those of the parent's ranks out of a child that lie in it, unless they are all that it has. True if it did.
+    fn detach_part_of(&mut self, parent: Step, ranks: &Range<u64>, subtrees: &mut Vec<Subtree>) -> Option<bool> {
+        let (first_rank, child) = self.nodes[parent.index].subtree(parent.at)?;
+        let all = first_rank..first_rank + child.count;
+        let shared = ranks.start.max(all.start)..ranks.end.min(all.end);
+        if shared == all {
+            return Some(false);
         }
-        let child = parent.loaded(at).as_deref_mut().expect("the paths were loaded");
-        self.detach(child, ranks, subtrees);
-        let (separator, count) = (self.separator(child), child.count());
-        parent.replace(at, &separator);
-        parent.set_count(at, count);
-        true
+        let child = self.nodes.find(parent.index, child).filter(|_| !shared.is_empty())?;
+        self.detach_from(child, shared.start - all.start..shared.end - all.start, subtrees)?;
+        self.update_separator(parent, child)?;
+        self.nodes[parent.index].grow(parent.at, -((shared.end - shared.start) as i64));
+        Some(true)
     }
 
     /// Makes a new node a child.
-    fn adopt(&mut self, parent: &mut Node, at: usize, node: Node) {
-        let separator = self.separator(&node);
-        let child = Child {
-            part: self.parts.next_number(),
-            count: node.count(),
-            node: Some(Box::new(node)),
-        };
-        parent.insert(at, &separator, Some(child));
-        self.loaded += 1;
+    fn adopt(&mut self, parent: usize, at: usize, node: Node) -> Option<()> {
+        self.leaf = None;
+        let (count, child) = (node.count(), self.nodes.add(node));
+        self.encode_separator(child)?;
+        self.nodes[parent].insert(at, &self.cell, count)
     }
 
-    /// The entry that represents a node in its parent.
-    fn separator(&self, node: &Node) -> Entry {
-        let first = node
-            .entry(0)
-            .expect("a node below the root has entries, and they were checked");
+    fn update_separator(&mut self, parent: Step, child: usize) -> Option<()> {
+        self.encode_separator(child)?;
+        self.nodes[parent.index].replace(parent.at, &self.cell)
+    }
+
+    /// Fills `cell` with what represents a node in its parent.
+    fn encode_separator(&mut self, index: usize) -> Option<()> {
+        let first = self.nodes[index].view(0)?;
         let key = match self.sorted {
             Sorted::ByOrder => Text::default(),
             Sorted::ByOrderAndKey => first.key,
         };
-        Entry {
+        let separator = Entry {
             order: first.order,
             key,
             ..Entry::default()
-        }
+        };
+        self.cell.clear();
+        separator.encode(&mut self.cell);
+        put_number(&mut self.cell, self.nodes.part(index));
+        Some(())
     }
 }

@@ -13,9 +13,9 @@ use torc_txn::codec::{Reader, put_number};
 use torc_txn::mutants::{Mutant, active};
 use torc_txn::{Head, Kind, Trim};
 
+use crate::collection::loaded_nodes::NODE_WORK;
 use crate::collection::node::{Node, Subtree};
 use crate::collection::rows::packed;
-use crate::collection::tree::NODE_WORK;
 use crate::collection::{Body, Collection, Entry, Side, Text, hash_of};
 use crate::execution::tx::Tx;
 use crate::limits::{MEMBERS_PER_TRIMMED_MAX, NODE_ENTRIES_MAX};
@@ -209,19 +209,19 @@ impl Collection<'_> {
         let task = SweepTask::of(&self.sweep_tasks.at(0).await?).ok_or(Error::DAMAGED)?;
         let left = match task {
             SweepTask::Subtree(subtree) => match self.delete_root(subtree).await {
-                Some((node, entries)) => {
+                Some((children, entries)) => {
                     entries.iter().for_each(|entry| self.release(entry));
-                    Vec::from_iter(node.subtrees().map(SweepTask::Subtree))
+                    Vec::from_iter(children.into_iter().map(SweepTask::Subtree))
                 }
                 None => Vec::new(),
             },
             SweepTask::SubtreeAndMembers(subtree) => match self.delete_root(subtree).await {
-                Some((node, entries)) => {
+                Some((children, entries)) => {
                     for entry in entries {
                         self.remove_if_trimmed(&entry.key).await?;
                         self.release(&entry);
                     }
-                    Vec::from_iter(node.subtrees().map(SweepTask::SubtreeAndMembers))
+                    Vec::from_iter(children.into_iter().map(SweepTask::SubtreeAndMembers))
                 }
                 // The node is unreadable, so its members are unknown. Without a scan of all members they would become
                 // visible again once the tasks are done.
@@ -241,17 +241,16 @@ impl Collection<'_> {
         Ok(())
     }
 
-    /// Deletes the root of a subtree, and returns it with its elements. A damaged node is skipped, or it would hold up
-    /// all later trims of its key. The records below it stay until the key is deleted.
-    async fn delete_root(&self, subtree: Subtree) -> Option<(Node, Vec<Entry>)> {
+    /// Deletes the root of a subtree, and returns its children and elements. A damaged node is skipped, or it would
+    /// hold up all later trims of its key. The records below it stay until the key is deleted.
+    async fn delete_root(&self, subtree: Subtree) -> Option<(Vec<Subtree>, Vec<Entry>)> {
         let decode = |record: &Bytes| {
-            let node = Node::decode(&mut Reader::new(record)).filter(|node| node.count() == subtree.count)?;
-            let entries = node.elements()?;
-            Some((node, entries))
+            let node = Node::load(record.clone()).filter(|node| node.count() == subtree.count)?;
+            node.subtrees().zip(node.elements())
         };
         let root = self.parts.take_trimmed(subtree.part, decode).await;
         self.tx.work(TRIMMED_NODE_WORK).await;
-        if root.as_ref().is_none_or(|(node, _)| node.subtrees().next().is_none()) {
+        if root.as_ref().is_none_or(|(children, _)| children.is_empty()) {
             self.tx.note_trimmed_swept(subtree.count);
         }
         root

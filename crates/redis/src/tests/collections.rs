@@ -2,6 +2,7 @@
 //! are unloaded within a command, and members collide.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -42,6 +43,8 @@ struct Bucket {
     head: Bytes,
     /// The records that belong to no key.
     others: BTreeSet<Bytes>,
+    /// Whether nodes could ever be written in the row form.
+    has_had_row_nodes: bool,
 }
 
 impl Bucket {
@@ -53,7 +56,32 @@ impl Bucket {
         memory.run(&["del", "k"]);
         let others: BTreeSet<_> = memory.records.keys().cloned().collect();
         let head = names.find(|name| !others.contains(name)).unwrap();
-        Self { memory, head, others }
+        Self {
+            memory,
+            head,
+            others,
+            has_had_row_nodes: false,
+        }
+    }
+
+    fn set_row_nodes(&mut self, is_on: bool) {
+        self.memory.context.has_row_nodes = is_on;
+        self.has_had_row_nodes |= is_on;
+    }
+
+    /// Reads a node, which release 0.3.0 must be able to read as long as it may be a member.
+    fn node(&self, reader: &mut Reader) -> Node {
+        assert!(
+            self.has_had_row_nodes || reader.left()[0] <= 48,
+            "a node has the row form"
+        );
+        Node::decode(reader).unwrap()
+    }
+
+    /// Reads the roots that a body begins with.
+    fn roots(&self, mut body: Reader) -> Vec<Node> {
+        (0..3).for_each(|_| _ = body.number());
+        vec![self.node(&mut body), self.node(&mut body)]
     }
 
     fn reply(&mut self, line: &str) -> Reply {
@@ -105,19 +133,25 @@ impl Bucket {
         let number = |name: &Bytes| u64::from_be_bytes(*name.last_chunk().unwrap());
         let parts: BTreeMap<_, _> = records.iter().map(|(name, record)| (number(name), record)).collect();
         let mut named = BTreeSet::new();
-        let body = match &head {
-            None => Body::default(),
+        let (body, mut nodes) = match &head {
+            None => (Body::default(), Vec::new()),
             Some(head) if has_external_body(head) => {
                 named.insert(BODY_PART);
-                Body::decode_external(parts[&BODY_PART]).unwrap().1
+                let mut reader = Reader::after(parts[&BODY_PART], 1);
+                reader.number();
+                self.node(&mut reader);
+                (Body::decode_external(parts[&BODY_PART]).unwrap().1, self.roots(reader))
             }
-            Some(head) => Body::decode(&mut Reader::new(&head.body)).unwrap(),
+            Some(head) => {
+                let mut reader = Reader::new(&head.body);
+                let roots = self.roots(reader.clone());
+                (Body::decode(&mut reader).unwrap(), roots)
+            }
         };
         assert_eq!(body.sweep_tasks.len(), 0);
         if head.is_some_and(|head| head.kind == Kind::SortedSet) {
             assert_eq!(body.members.count(), body.sequence.count());
         }
-        let mut nodes = vec![body.sequence, body.members];
         while let Some(node) = nodes.pop() {
             let entries = (0..node.len()).map(|at| node.entry(at).unwrap());
             for text in entries.flat_map(|entry| [entry.key, entry.value]) {
@@ -125,9 +159,9 @@ impl Bucket {
                     named.insert(part);
                 }
             }
-            for child in node.children() {
+            for child in node.subtrees().unwrap() {
                 named.insert(child.part);
-                nodes.push(Node::decode(&mut Reader::new(parts[&child.part])).unwrap());
+                nodes.push(self.node(&mut Reader::new(parts[&child.part])));
             }
         }
         assert_eq!(Vec::from_iter(named), Vec::from_iter(records.keys().map(number)));
@@ -320,7 +354,21 @@ fn stream_step(bucket: &mut Bucket, stream: &mut Vec<[String; 3]>, (choice, a, b
     assert_eq!(bucket.run("xrange k - +"), stream.concat());
 }
 
+/// Runs the steps with either form of nodes, and with a change of the form. The way back is that of a new leader that
+/// has not yet heard of the last upgrade.
 fn follow<Model: Default>(steps: Vec<Step>, kind: Kind, take: fn(&mut Bucket, &mut Model, Step)) {
+    let length = steps.len();
+    for row_steps in [0..0, 0..length, length / 3..length - 4] {
+        follow_with(steps.clone(), row_steps, kind, take);
+    }
+}
+
+fn follow_with<Model: Default>(
+    steps: Vec<Step>,
+    row_steps: Range<usize>,
+    kind: Kind,
+    take: fn(&mut Bucket, &mut Model, Step),
+) {
     let has_trims = ![Kind::Hash, Kind::Set].contains(&kind);
     let (mut bucket, mut model) = (Bucket::new(), Model::default());
     // In some runs the last member is upgraded only half way.
@@ -331,6 +379,7 @@ fn follow<Model: Default>(steps: Vec<Step>, kind: Kind, take: fn(&mut Bucket, &m
     };
     for (number, step) in steps.into_iter().enumerate() {
         bucket.memory.context.has_split_recovery = number >= upgrade_at;
+        bucket.set_row_nodes(row_steps.contains(&number));
         let choice = step.1 + step.2;
         take(&mut bucket, &mut model, step);
         if has_trims && number >= upgrade_at {
@@ -374,35 +423,64 @@ proptest! {
     }
 
     #[test]
-    fn damaged_records_cause_no_panic(damages in vec(any::<(usize, usize, u8)>(), 20)) {
-        let mut bucket = Bucket::new();
-        let members: Vec<String> = (0..30)
-                .map(|number| if number < 3 { text(number) } else { number.to_string() })
-                .collect();
-        bucket.run(format!("zadd k {}", each(&members, |member| format!("1 {member}"))));
-        if damages[0].2 < 128 {
-            bucket.run("zremrangebyrank k 2 7");
-            bucket.run("zremrangebyrank k 9 18");
+    fn damaged_records_cause_no_panic(damages in vec(any::<(usize, usize, u8)>(), 200)) {
+        for (has_row_nodes, damages) in [(false, &damages[..20]), (true, &damages[..])] {
+            survive(damages, has_row_nodes);
         }
-        let intact = bucket.memory.records.clone();
-        let names: Vec<&Bytes> = intact.keys().filter(|name| !bucket.others.contains(*name)).collect();
-        for (which, at, byte) in damages {
-            let name = names[which % names.len()];
-            let mut record = intact[name].to_vec();
-            match byte % 4 {
-                0 => record.truncate(at % record.len()),
-                1 => record = intact[names[at % names.len()]].to_vec(),
-                _ => record[at % intact[name].len()] ^= 1 << (byte >> 5),
-            }
-            bucket.memory.records = intact.clone();
-            bucket.memory.records.insert(name.clone(), record.into());
-            bucket.memory.change_leader();
-            for line in ["zscan k 0", "zrevrank k 9", "zadd k 2 7 0 new", "zrem k 3 20", "zpopmin k 9"] {
-                bucket.reply(line);
-            }
-            bucket.memory.sweep();
-            bucket.reply("zpopmax k 99");
+    }
+}
+
+/// Each damage is the choice of a record, a place in it, and what happens there.
+fn survive(damages: &[(usize, usize, u8)], has_row_nodes: bool) {
+    let mut bucket = Bucket::new();
+    bucket.set_row_nodes(has_row_nodes);
+    let members: Vec<String> = (0..30)
+        .map(|number| if number < 3 { text(number) } else { number.to_string() })
+        .collect();
+    bucket.run(format!("zadd k {}", each(&members, |member| format!("1 {member}"))));
+    if damages[0].2 < 128 {
+        bucket.run("zremrangebyrank k 2 7");
+        bucket.run("zremrangebyrank k 9 18");
+    }
+    let intact = bucket.memory.records.clone();
+    let names: Vec<&Bytes> = intact.keys().filter(|name| !bucket.others.contains(*name)).collect();
+    for &(which, at, byte) in damages {
+        let name = names[which % names.len()];
+        let mut record = intact[name].to_vec();
+        match byte % 4 {
+            0 => record.truncate(at % record.len()),
+            1 => record = intact[names[at % names.len()]].to_vec(),
+            _ => record[at % intact[name].len()] ^= 1 << (byte >> 5),
         }
+        let record = Bytes::from(record);
+        bucket.memory.records = intact.clone();
+        bucket.memory.records.insert(name.clone(), record.clone());
+        bucket.memory.change_leader();
+        for line in [
+            "zscan k 0",
+            "zrevrank k 9",
+            "zadd k 2 7 0 new",
+            "zrem k 3 20",
+            "zpopmin k 9",
+        ] {
+            bucket.reply(line);
+        }
+        bucket.memory.sweep();
+        bucket.reply("zpopmax k 99");
+        bucket.memory.records = intact.clone();
+        bucket.memory.records.insert(name.clone(), record);
+        bucket.memory.change_leader();
+        bucket.set_row_nodes(at.is_multiple_of(2));
+        for line in [
+            "zremrangebyrank k 1 8",
+            "zadd k 1 a 1 b 1 c 1 d 1 e",
+            "zrange k 0 -1",
+            "zpopmin k 3",
+        ] {
+            bucket.reply(line);
+        }
+        bucket.memory.sweep();
+        bucket.set_row_nodes(has_row_nodes);
     }
 }
 
@@ -411,14 +489,21 @@ fn a_node_that_is_its_own_child_gives_an_error() {
     let mut bucket = Bucket::new();
     bucket.run("rpush k a b c d e");
     let is_first_leaf = |name: &Bytes| !bucket.others.contains(name) && name.ends_with(&1u64.to_be_bytes());
-    let (_, leaf) = bucket
+    let leaf = bucket
         .memory
         .records
-        .iter_mut()
-        .find(|(name, _)| is_first_leaf(name))
-        .unwrap();
-    *leaf = Bytes::from_static(&[1, 1, 0, 1, 4]);
-    assert_eq!(bucket.reply("lindex k 0"), Error::DAMAGED.into());
+        .keys()
+        .find(|name| is_first_leaf(name))
+        .unwrap()
+        .clone();
+    for record in [&[1, 1, 0, 1, 4][..], &[65, 1, 2, 0, 4, 0, 0, 0, 0, 0, 0, 1]] {
+        bucket
+            .memory
+            .records
+            .insert(leaf.clone(), Bytes::copy_from_slice(record));
+        bucket.memory.change_leader();
+        assert_eq!(bucket.reply("lindex k 0"), Error::DAMAGED.into());
+    }
 }
 
 #[test]

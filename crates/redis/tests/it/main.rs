@@ -12,6 +12,7 @@ mod key_model;
 mod keys;
 mod lines;
 mod memcached;
+mod node_forms;
 mod notifications;
 mod operations;
 mod places;

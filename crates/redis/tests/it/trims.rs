@@ -5,20 +5,20 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use torc_redis::{Memory, Reply};
-use torc_txn::codec::Reader;
 use torc_txn::feed::{Call, Mark, Watcher};
 use torc_txn::{Ending, Eviction, Job, Replies, Size};
 
 use crate::lines::{ask, pipeline, records_in, tell, transaction};
+use crate::node_forms::records_of;
 
-fn upgraded() -> Memory {
+pub fn upgraded() -> Memory {
     let mut memory = Memory::new(None);
-    memory.context.has_split_recovery = true;
+    (memory.context.has_split_recovery, memory.context.has_row_nodes) = (true, true);
     memory
 }
 
 /// Every hundredth has a record of its own.
-fn member(number: usize) -> String {
+pub fn member(number: usize) -> String {
     let width = if number.is_multiple_of(100) { 130 } else { 0 };
     format!("m{number:0width$}")
 }
@@ -494,11 +494,8 @@ fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
 /// 5000. The list `l` had 0 to 599, and kept 300 on. One piece of the sweep has run.
 #[test]
 fn the_half_swept_trims_of_0_4_are_read() {
-    let (mut memory, stored) = (upgraded(), Bytes::from_static(include_bytes!("trimmed.bin")));
-    let mut reader = Reader::new(&stored);
-    while let Some((name, record)) = reader.bytes().zip(reader.bytes()) {
-        memory.records.insert(name, record);
-    }
+    let mut memory = upgraded();
+    memory.records = records_of(include_bytes!("trimmed.bin"));
     assert_eq!(records_in(&memory, b'N'), 2);
     for _ in 0..2 {
         let members = [7, 8, 65, 600, 700, 999, 1_001].map(member).join(" ");

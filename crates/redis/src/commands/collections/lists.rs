@@ -76,8 +76,8 @@ async fn lset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     }
     let rank = rank_of(&list, &words[2])?.ok_or(Error::fixed("ERR index out of range"))?;
     let value = list.parts.keep(&words[3])?;
-    let old = list
-        .sequence
+    let old = list.sequence.at(rank).await?;
+    list.sequence
         .replace(
             rank,
             Entry {

@@ -27,6 +27,7 @@ fn filled(pattern: &str, number: usize) -> String {
 
 fn fill(command: &str, element: &str, length: usize) -> Memory {
     let mut memory = Memory::new(None);
+    memory.context.has_row_nodes = true;
     for start in (0..length).step_by(5000) {
         let elements: String = (start..start + 5000).map(|number| filled(element, number)).collect();
         assert!(run(&mut memory, &format!("{command}{elements}")).starts_with(':'));
@@ -58,7 +59,10 @@ fn measure(length: usize, path_records: usize) {
                 [memory.reads - reads_before, writes, bytes].map(|sum| (sum + ROUNDS / 2) / ROUNDS);
             println!("{line}: reads {reads}, writes {writes}, bytes {bytes}");
             // Beside the paths: the head, the stored answer and the bucket's root.
-            assert!(reads.max(writes) <= paths * path_records + 3, "{line}");
+            let records_max = paths * path_records + 3;
+            // A sorted set that was filled in order has small, full leaves, so most of these ZADDs split one.
+            let splits = usize::from(line.starts_with("zadd"));
+            assert!(reads <= records_max && writes <= records_max + splits, "{line}");
             assert!(bytes <= paths * (path_records + 1) * 1200, "{line}");
         }
     }

@@ -40,10 +40,13 @@ fn shown(reply: &Reply) -> String {
 /// The answers in the file are those that Redis 7.0.15 gave.
 #[test]
 fn commands_answer_as_redis_does() {
-    let mut memory = Memory::new(None);
-    for line in include_str!("answers.txt").lines().filter(|line| !line.is_empty()) {
-        let (command, answer) = line.split_once(" => ").unwrap();
-        assert_eq!(run(&mut memory, command), answer, "{command}");
+    for has_row_nodes in [false, true] {
+        let mut memory = Memory::new(None);
+        memory.context.has_row_nodes = has_row_nodes;
+        for line in include_str!("answers.txt").lines().filter(|line| !line.is_empty()) {
+            let (command, answer) = line.split_once(" => ").unwrap();
+            assert_eq!(run(&mut memory, command), answer, "{command}");
+        }
     }
 }
 

@@ -28,6 +28,7 @@ impl Bucket {
         let mut group = Memory::new(None);
         let slots = SlotRange::ALL;
         (group.context.split, group.context.has_split_recovery) = (Some(Split { salt: 1, slots }), true);
+        group.context.has_row_nodes = true;
         group.sweep();
         Self {
             groups: vec![group],

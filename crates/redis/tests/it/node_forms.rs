@@ -1,0 +1,96 @@
+//! The two stored forms of a tree's nodes, at their real size: the old one, and the row form of release 0.4.0.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use torc_redis::{Memory, Reply};
+use torc_txn::codec::Reader;
+
+use crate::lines::{ask, pipeline, records_in, tell};
+use crate::trims::{assert_nothing_is_left, member, upgraded, zadd};
+
+/// Reads a fixture, which has names and records, each after its length.
+pub fn records_of(fixture: &'static [u8]) -> BTreeMap<Bytes, Bytes> {
+    let fixture = Bytes::from_static(fixture);
+    let mut reader = Reader::new(&fixture);
+    std::iter::from_fn(|| reader.bytes().zip(reader.bytes())).collect()
+}
+
+/// The records of nodes, in the old form and in the row form. A long member begins with `m`, and part 0 is no node.
+fn nodes_by_form(memory: &Memory) -> (Vec<&Bytes>, Vec<&Bytes>) {
+    let parts = memory
+        .records
+        .iter()
+        .filter(|(name, _)| name[2] == b'E' && !name.ends_with(&[0; 8]));
+    let nodes = parts.map(|(_, record)| record).filter(|record| record[0] != b'm');
+    nodes.partition(|record| record[0] < 64)
+}
+
+/// Every later release must read `rows.bin`, so never change it. The sorted set `z` had members 0 to 199, and has lost
+/// 50 to 149 by a trim that is not swept. The list `l` and the hash `h` have 0 to 149, and the set `s` is one record.
+#[test]
+fn the_row_nodes_of_0_4_are_read() {
+    for has_row_nodes in [false, true] {
+        let mut memory = upgraded();
+        memory.context.has_row_nodes = has_row_nodes;
+        memory.records = records_of(include_bytes!("rows.bin"));
+        assert_eq!((nodes_by_form(&memory).0.len(), records_in(&memory, b'N')), (0, 1));
+        for _ in 0..2 {
+            tell(
+                &mut memory,
+                "ZCARD z; ZRANK z m150; ZSCORE z m49; ZSCORE z m50 -> 100 50 Double(49.0) nil
+                 LLEN l; LINDEX l 149; HLEN h; HGET h m77; SISMEMBER s b -> 150 m149 150 77 1
+                 XRANGE x - +; XPENDING x g - + 9 -> [[1-1 [f v]]] [[1-1 ann 0 1]]",
+            );
+            assert_eq!(ask(&mut memory, "LINDEX l 100"), member(100));
+            memory.sweep();
+        }
+        ask(&mut memory, "DEL l h");
+        assert_nothing_is_left(&mut memory, "z", "ZPOPMIN z 7");
+    }
+}
+
+#[test]
+fn an_old_node_gets_the_row_form_only_when_it_changes() {
+    let mut memory = Memory::new(None);
+    ask(&mut memory, &zadd("k", 0..3_000));
+    assert_eq!(nodes_by_form(&memory).1.len(), 0);
+    memory.context.has_row_nodes = true;
+    let written = memory
+        .call(&pipeline("ZRANGE k 0 -1; ZADD k 7 m7; ZREM k absent"))
+        .writes;
+    assert!(written.iter().all(|(name, _)| !b"EH".contains(&name[2])));
+    tell(&mut memory, "ZREM k m1234 -> 1");
+    // A leaf and its parent, in each tree.
+    assert_eq!(nodes_by_form(&memory).1.len(), 4);
+}
+
+/// The leaves in `trimmed.bin` have up to 64 members, which is far above today's limit.
+#[test]
+fn old_leaves_that_are_too_long_shrink_as_they_are_written() {
+    let mut memory = upgraded();
+    memory.records = records_of(include_bytes!("trimmed.bin"));
+    ask(&mut memory, "DEL l");
+    memory.sweep();
+    let is_long_leaf = |record: &&Bytes| record[0].is_multiple_of(64) && record.len() > 640;
+    assert!(nodes_by_form(&memory).0.iter().any(is_long_leaf));
+    for number in 0..1_100 {
+        ask(&mut memory, &format!("ZADD k -{number} {}", member(number)));
+    }
+    let (old, rows) = nodes_by_form(&memory);
+    assert!(old.is_empty() && !rows.iter().any(is_long_leaf));
+    let members = (0..1_100).rev().map(|number| Reply::Bulk(member(number).into()));
+    assert_eq!(memory.run(&["ZRANGE", "k", "0", "-1"]), Reply::Array(members.collect()));
+    assert_nothing_is_left(&mut memory, "k", "ZPOPMIN k 7");
+}
+
+#[test]
+fn dumps_and_exports_are_the_same_from_either_form() {
+    let [old, rows] = [false, true].map(|has_row_nodes| {
+        let mut memory = Memory::new(None);
+        memory.context.has_row_nodes = has_row_nodes;
+        ask(&mut memory, &zadd("k", 0..300));
+        [memory.run(&["DUMP", "k"]), memory.run(&["TORC.EXPORT", "10"])]
+    });
+    assert_eq!(old, rows);
+}
