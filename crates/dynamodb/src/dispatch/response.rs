@@ -50,14 +50,13 @@ impl Response {
     fn read(outcome: &Bytes) -> Option<Self> {
         let mut from = Reader::new(outcome);
         let status = from.number().filter(|status| (200..600).contains(status))? as u16;
-        let (mut rest, mut body) = (from.rest(), Vec::with_capacity(2 * outcome.len()));
-        while let Some(at) = rest.iter().position(|byte| *byte == ITEM_FOLLOWS) {
-            let mut from = Reader::new(&rest);
-            body.extend_from_slice(&from.take(at + 1)?[..at]);
+        let mut body = Vec::with_capacity(2 * outcome.len());
+        while let Some(at) = memchr::memchr(ITEM_FOLLOWS, from.left()) {
+            body.extend_from_slice(&from.left()[..at]);
+            from = Reader::after(outcome, outcome.len() - from.left().len() + at + 1);
             write_item(&StoredItem(from.bytes()?), &mut body)?;
-            rest = from.rest();
         }
-        body.extend_from_slice(&rest);
+        body.extend_from_slice(from.left());
         Some(Self { status, body })
     }
 }

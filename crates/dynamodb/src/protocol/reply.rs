@@ -20,6 +20,11 @@ pub(crate) struct Reply(Vec<u8>);
 /// A value that can be written as a member of a reply.
 pub(crate) trait Member {
     fn write(&self, out: &mut Vec<u8>);
+
+    /// How many bytes to reserve for the value.
+    fn bytes_hint(&self) -> usize {
+        16
+    }
 }
 
 /// Makes a member of anything that serde can write.
@@ -47,6 +52,7 @@ impl Reply {
     }
 
     pub(crate) fn with(mut self, name: &str, value: impl Member) -> Self {
+        self.0.reserve(name.len() + 4 + value.bytes_hint());
         self.0.extend((!self.0.is_empty()).then_some(b','));
         name.write(&mut self.0);
         self.0.push(b':');
@@ -94,6 +100,29 @@ impl<T: Member + ?Sized> Member for &T {
     fn write(&self, out: &mut Vec<u8>) {
         T::write(self, out);
     }
+
+    fn bytes_hint(&self) -> usize {
+        T::bytes_hint(self)
+    }
+}
+
+impl Member for str {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_text(self.as_bytes(), out).expect("a string is UTF-8");
+    }
+}
+
+/// Appends a JSON string; `None` if the text is not UTF-8.
+pub(crate) fn write_text(text: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    let is_plain = |byte: u8| (b' '..0x80).contains(&byte) & (byte != b'"') & (byte != b'\\');
+    // Without a branch for each byte, the compiler checks many at once.
+    if !text.iter().fold(true, |all, byte| all & is_plain(*byte)) {
+        return serde_json::to_writer(out, str::from_utf8(text).ok()?).ok();
+    }
+    out.push(b'"');
+    out.extend_from_slice(text);
+    out.push(b'"');
+    Some(())
 }
 
 impl<T: Serialize> Member for Plain<T> {
@@ -112,9 +141,26 @@ macro_rules! plain_members {
     )*};
 }
 
-plain_members!(str, String, bool, u64, usize, f64, serde_json::Value);
+plain_members!(String, bool, u64, usize, f64, serde_json::Value);
 
 /// Converts milliseconds since 1970 to the API's timestamp, which is in seconds.
 pub(crate) fn date(ms: u64) -> f64 {
     ms as f64 / 1_000.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::write_text;
+
+    #[test]
+    fn a_text_is_written_as_serde_writes_it_unless_it_is_not_utf8() {
+        let singles = (0..=u8::MAX).map(|byte| vec![byte]);
+        for middle in singles.chain(["", "€", "é\n"].map(Vec::from)) {
+            for padding in [&b""[..], &[b'a'; 40]] {
+                let (text, mut out) = ([padding, &middle, padding].concat(), Vec::new());
+                let expected = str::from_utf8(&text).ok().map(|text| serde_json::to_vec(text).unwrap());
+                assert_eq!(write_text(&text, &mut out).map(|()| out), expected, "{text:?}");
+            }
+        }
+    }
 }

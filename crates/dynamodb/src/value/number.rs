@@ -109,6 +109,28 @@ impl Number {
         1 + pairs as usize + usize::from(self.is_negative)
     }
 
+    /// Appends plain digits, without an exponent or needless zeros.
+    pub(super) fn push_as_text(&self, out: &mut Vec<u8>) {
+        if self.is_negative {
+            out.push(b'-');
+        }
+        let (places, count) = (usize::from(self.exponent.unsigned_abs()), self.count() as usize);
+        let is_below_one = self.exponent < 0 && count <= places;
+        if is_below_one {
+            out.resize(out.len() + 1 + places - count, b'0');
+        }
+        let written = match u64::try_from(self.digits) {
+            Ok(digits) => serde_json::to_writer(&mut *out, &digits),
+            Err(_) => serde_json::to_writer(&mut *out, &self.digits),
+        };
+        written.expect("a vector takes all bytes");
+        if self.exponent < 0 {
+            out.insert(out.len() - places, b'.');
+        } else {
+            out.resize(out.len() + places, b'0');
+        }
+    }
+
     /// ```text
     /// 1, 2 or 3 for below, at or above zero | magnitude + 130 | each pair of digits + 1 | 00
     /// ```
@@ -189,16 +211,10 @@ impl PartialOrd for Number {
     }
 }
 
-/// Plain digits, without an exponent or needless zeros.
 impl fmt::Display for Number {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (sign, digits) = (if self.is_negative { "-" } else { "" }, self.digits);
-        let places = usize::from(self.exponent.unsigned_abs());
-        if self.exponent >= 0 {
-            return write!(out, "{sign}{digits}{:0<places$}", "");
-        }
-        let text = format!("{digits:0>width$}", width = places + 1);
-        let (whole, fraction) = text.split_at(text.len() - places);
-        write!(out, "{sign}{whole}.{fraction}")
+        let mut text = Vec::new();
+        self.push_as_text(&mut text);
+        out.write_str(&String::from_utf8_lossy(&text))
     }
 }

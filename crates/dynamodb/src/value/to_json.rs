@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use torc_txn::codec::{Reader, put_bytes};
 
 use crate::limits::NESTING_MAX;
-use crate::protocol::reply::{ITEM_FOLLOWS, Member};
+use crate::protocol::reply::{ITEM_FOLLOWS, Member, write_text};
 use crate::value::Item;
 use crate::value::stored::{self, StoredItem};
 
@@ -67,11 +67,14 @@ fn all(
 }
 
 fn text(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
-    serde_json::to_writer(out, stored::text(from)?).ok()
+    write_text(from.slice()?, out)
 }
 
 fn number(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
-    write!(out, "\"{}\"", stored::decimal(from)?).ok()
+    out.push(b'"');
+    stored::decimal(from)?.push_as_text(out);
+    out.push(b'"');
+    Some(())
 }
 
 fn binary(from: &mut Reader<'_>, out: &mut Vec<u8>) -> Option<()> {
@@ -82,6 +85,10 @@ impl Member for StoredItem {
     fn write(&self, out: &mut Vec<u8>) {
         out.push(ITEM_FOLLOWS);
         put_bytes(out, &self.0);
+    }
+
+    fn bytes_hint(&self) -> usize {
+        4 + self.0.len()
     }
 }
 
