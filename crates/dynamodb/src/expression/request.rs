@@ -10,6 +10,9 @@ impl Expressions {
     /// Refuses a mix of expressions and legacy parameters, and placeholders without an expression. AWS checks this
     /// before the item or the key, so callers call it early; `read` calls it too.
     pub(crate) fn check_styles(request: &Json<'_>, kind: RequestKind) -> Result<()> {
+        if !mentions_any(request, kind) {
+            return Ok(());
+        }
         let present = |members: &'static [&str]| members.iter().copied().filter(|member| request.has(member));
         let expressions: Vec<_> = present(kind.expression_members()).collect();
         // `KeyConditions` may be combined with any expression but `KeyConditionExpression`.
@@ -29,6 +32,14 @@ impl Expressions {
     }
 
     pub(crate) fn read(request: &Json<'_>, kind: RequestKind) -> Result<Self> {
+        // A Query without any parameter is an error.
+        if kind != RequestKind::Query && !mentions_any(request, kind) {
+            return Ok(Self::default());
+        }
+        Self::read_all(request, kind)
+    }
+
+    fn read_all(request: &Json<'_>, kind: RequestKind) -> Result<Self> {
         Self::check_styles(request, kind)?;
         let mut all = legacy::read(request, kind)?;
         if kind == RequestKind::Query && !request.has("KeyConditions") && !request.has(KEY_CONDITION) {
@@ -58,5 +69,37 @@ impl Expressions {
             all.key_condition = Some(legacy::key_condition(request)?);
         }
         Ok(all)
+    }
+}
+
+/// True if the request has an expression, a legacy parameter or placeholders, even as null.
+fn mentions_any(request: &Json<'_>, kind: RequestKind) -> bool {
+    let (expressions, legacy) = (kind.expression_members(), kind.legacy_members());
+    let is_parameter = |name| name == NAMES || name == VALUES || expressions.contains(&name) || legacy.contains(&name);
+    let members = request.as_object().unwrap_or_default();
+    members.iter().any(|(name, _)| is_parameter(&**name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Expressions, Json, RequestKind};
+
+    #[test]
+    fn no_parameter_that_has_an_effect_is_passed_over() {
+        use RequestKind::{Get, Query, Scan, Update, Write};
+        let kinds = [Get, Write, Update, Query, Scan];
+        let lists = kinds
+            .iter()
+            .flat_map(|kind| [kind.expression_members(), kind.legacy_members()]);
+        for name in lists.flatten().chain(&[super::NAMES, super::VALUES, "TableName"]) {
+            for value in ["null", r#""a""#, r#"["a"]"#, r#"{"a":{"Value":{"S":"b"}}}"#] {
+                let body = format!(r#"{{"{name}":{value}}}"#);
+                let request = Json::parse(body.as_bytes()).unwrap().json;
+                for kind in kinds {
+                    let expected = Expressions::read_all(&request, kind);
+                    assert_eq!(Expressions::read(&request, kind), expected, "{kind:?} {body}");
+                }
+            }
+        }
     }
 }

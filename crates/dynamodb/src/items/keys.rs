@@ -28,6 +28,9 @@ pub(super) fn bounded(key: Item) -> Item {
     if key.len() > 2 || key.values().any(|value| value.scalar().is_none()) {
         return Item::new();
     }
+    if key.values().all(|value| value.size() <= PARTITION_KEY_BYTES_MAX) {
+        return key;
+    }
     let cut = |value| match value {
         Value::S(text) if text.len() > PARTITION_KEY_BYTES_MAX => Value::S("x".repeat(PARTITION_KEY_BYTES_MAX + 1)),
         Value::B(bytes) if bytes.len() > PARTITION_KEY_BYTES_MAX => Value::B(vec![0; PARTITION_KEY_BYTES_MAX + 1]),

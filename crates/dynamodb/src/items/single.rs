@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
-use crate::expression::{Expressions, RequestKind};
+use crate::expression::{Expressions, RequestKind, Update};
 use crate::items::action::{Write, WriteAction, Written, attributes};
 use crate::items::capacity::ConsumedCapacity;
 use crate::items::table_name::TableName;
@@ -16,7 +16,7 @@ use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::names::HashPrefix;
-use crate::value::StoredItem;
+use crate::value::{StoredItem, stored_from_json};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SingleWrite {
@@ -84,20 +84,22 @@ impl Verb {
             RequestKind::Write
         };
         Expressions::check_styles(request, kind)?;
-        let item = attributes(request, if self == Self::Put { "Item" } else { "Key" })?;
+        let item = || stored_from_json(request.get("Item").unwrap_or(&Json::Null));
+        let key = || attributes(request, "Key").map(keys::bounded);
+        let mut action = match self {
+            Self::Put if matches!(request.get("torc:restore"), Some(Json::Bool(true))) => WriteAction::Restore(item()?),
+            Self::Put => WriteAction::Put(item()?),
+            Self::Update => WriteAction::Update(key()?, Update::default()),
+            Self::Delete => WriteAction::Delete(key()?),
+            Self::Check => WriteAction::Check(key()?),
+        };
         if self != Self::Update && !matches!(returns, ReturnValues::None | ReturnValues::AllOld) {
             return Err(messages::only_old_values());
         }
         let Expressions { condition, update, .. } = Expressions::read(request, kind)?;
-        let action = match self {
-            Self::Put if matches!(request.get("torc:restore"), Some(Json::Bool(true))) => {
-                WriteAction::Restore(StoredItem::new(&item))
-            }
-            Self::Put => WriteAction::Put(StoredItem::new(&item)),
-            Self::Update => WriteAction::Update(keys::bounded(item), update.unwrap_or_default()),
-            Self::Delete => WriteAction::Delete(keys::bounded(item)),
-            Self::Check => WriteAction::Check(keys::bounded(item)),
-        };
+        if let (WriteAction::Update(_, own), Some(update)) = (&mut action, update) {
+            *own = update;
+        }
         Ok(Write {
             table,
             action,

@@ -170,13 +170,29 @@ impl<'a> DeserializeSeed<'a> for Builder<'_> {
 }
 
 /// Reads the name of a member, which does not count as a value.
-struct Key<'t>(Builder<'t>);
+struct Key;
 
-impl<'a> DeserializeSeed<'a> for Key<'_> {
-    type Value = Json<'a>;
+impl<'a> DeserializeSeed<'a> for Key {
+    type Value = Cow<'a, str>;
 
-    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Json<'a>, D::Error> {
-        from.deserialize_str(self.0)
+    fn deserialize<D: Deserializer<'a>>(self, from: D) -> Result<Cow<'a, str>, D::Error> {
+        from.deserialize_str(self)
+    }
+}
+
+impl<'a> Visitor<'a> for Key {
+    type Value = Cow<'a, str>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("a name")
+    }
+
+    fn visit_borrowed_str<E: Error>(self, name: &'a str) -> Result<Cow<'a, str>, E> {
+        Ok(name.into())
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<Cow<'a, str>, E> {
+        Ok(name.to_owned().into())
     }
 }
 
@@ -224,10 +240,18 @@ impl<'a> Visitor<'a> for Builder<'_> {
     }
 
     fn visit_map<A: MapAccess<'a>>(self, mut from: A) -> Result<Json<'a>, A::Error> {
+        let Some(first) = from.next_entry_seed(Key, self)? else {
+            return Ok(Json::Object(Vec::new()));
+        };
         // Most objects are attribute values, with one member.
-        let mut members = Vec::with_capacity(1);
-        while let Some((Json::Text(name), value)) = from.next_entry_seed(Key(self), self)? {
-            members.push((name, value));
+        let Some(second) = from.next_entry_seed(Key, self)? else {
+            return Ok(Json::Object(vec![first]));
+        };
+        let mut members = Vec::with_capacity(4);
+        members.push(first);
+        members.push(second);
+        while let Some(member) = from.next_entry_seed(Key, self)? {
+            members.push(member);
         }
         Ok(Json::Object(members))
     }

@@ -9,7 +9,8 @@ use crate::limits::{ATTRIBUTE_NAME_BYTES_MAX, NESTING_MAX};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::json::Json;
 use crate::value::messages::{self, Wording, not_base64};
-use crate::value::{Item, Number, Set, Value};
+use crate::value::sorted::sorted;
+use crate::value::{Item, Number, Set, StoredItem, Value};
 
 const TYPES: [&str; 10] = ["S", "N", "B", "BOOL", "NULL", "L", "M", "SS", "NS", "BS"];
 
@@ -19,14 +20,31 @@ pub(crate) fn item_from_json(json: &Json<'_>) -> Result<Item> {
 }
 
 pub(crate) fn item_from_json_in(json: &Json<'_>, wording: Wording) -> Result<Item> {
+    attributes(json, wording, String::from).map(Item::from)
+}
+
+/// Reads an item that is only needed in its stored form, and so copies no name.
+pub(crate) fn stored_from_json(json: &Json<'_>) -> Result<StoredItem> {
+    let members = sorted(attributes(json, Wording::Newer, |name| name)?, |(name, _)| name);
+    Ok(StoredItem::of_members(
+        members.iter().map(|(name, value)| (*name, value)),
+    ))
+}
+
+/// The attributes of an item, in the order of the request.
+fn attributes<'a, Name>(
+    json: &'a Json<'_>,
+    wording: Wording,
+    keep: impl Fn(&'a str) -> Name,
+) -> Result<Vec<(Name, Value)>> {
     let entries = json.as_object().unwrap_or_default();
     entries.iter().try_for_each(|(name, _)| check_name(name))?;
     let mut reader = Reader {
         wording,
         bad_name: None,
     };
-    let item = reader.members(json, 1)?;
-    reader.bad_name.map_or(Ok(item), Err)
+    let members = each(entries, |(name, json)| Ok((keep(name), reader.value(json, 1)?)))?;
+    reader.bad_name.map_or(Ok(members), Err)
 }
 
 impl Value {
@@ -137,7 +155,7 @@ impl Reader {
 }
 
 /// Maps a slice to a vector. Unlike `collect`, it allocates no spare capacity.
-fn each<Given, T>(all: &[Given], mut read: impl FnMut(&Given) -> Result<T>) -> Result<Vec<T>> {
+fn each<'a, Given, T>(all: &'a [Given], mut read: impl FnMut(&'a Given) -> Result<T>) -> Result<Vec<T>> {
     let mut results = Vec::with_capacity(all.len());
     for given in all {
         results.push(read(given)?);

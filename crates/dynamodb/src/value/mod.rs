@@ -13,7 +13,7 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use from_json::{item_from_json, item_from_json_in};
+pub(crate) use from_json::{item_from_json, item_from_json_in, stored_from_json};
 pub(crate) use number::Number;
 pub(crate) use sorted::{Item, Set};
 pub(crate) use stored::StoredItem;

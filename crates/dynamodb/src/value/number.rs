@@ -39,6 +39,9 @@ impl Number {
 
     /// Parses an optional sign, digits with or without a point, and an optional exponent.
     pub(crate) fn parse(text: &str) -> Result<Self> {
+        if let Ok(whole) = text.parse::<u64>() {
+            return Self::new(false, whole.into(), 0);
+        }
         let (is_negative, unsigned) = split_sign(text);
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

@@ -14,7 +14,7 @@ pub(crate) struct Item(pub(super) Vec<(String, Value)>);
 pub(crate) struct Set<T>(pub(super) Vec<T>);
 
 /// Sorts members by key. Of members with equal keys, only the last is kept.
-fn sorted<T, Key: Ord>(mut members: Vec<T>, key: impl Fn(&T) -> &Key) -> Vec<T> {
+pub(super) fn sorted<T, Key: Ord>(mut members: Vec<T>, key: impl Fn(&T) -> &Key) -> Vec<T> {
     if !members.is_sorted_by(|one, other| key(one) < key(other)) {
         members.reverse();
         members.sort_by(|one, other| key(one).cmp(key(other)));

@@ -41,16 +41,21 @@ pub(crate) struct StoredItem(pub Bytes);
 
 impl StoredItem {
     pub(crate) fn new(item: &Item) -> Self {
-        Self::part_of(item, |_| true)
+        Self::of_members(item.iter().map(|(name, value)| (name.as_str(), value)))
     }
 
     /// Encodes only the attributes for which `is_wanted` is true.
     pub(crate) fn part_of(item: &Item, is_wanted: impl Fn(&str) -> bool) -> Self {
         let members = Vec::from_iter(item.iter().filter(|(name, _)| is_wanted(name)));
-        let size: usize = members.iter().map(|(name, value)| name.len() + value.size()).sum();
+        Self::of_members(members.iter().map(|&(name, value)| (name.as_str(), value)))
+    }
+
+    /// Encodes attributes that are sorted by name, each name once.
+    pub(super) fn of_members<'a>(members: impl ExactSizeIterator<Item = (&'a str, &'a Value)> + Clone) -> Self {
+        let size: usize = members.clone().map(|(name, value)| name.len() + value.size()).sum();
         let mut out = Vec::with_capacity(size + 8 * members.len() + 8);
         put_number(&mut out, size as u64);
-        put_all(&mut out, members.into_iter(), put_member);
+        put_all(&mut out, members, put_member);
         Self(out.into())
     }
 
@@ -85,8 +90,8 @@ impl StoredItem {
     }
 }
 
-fn put_member(out: &mut Vec<u8>, (name, value): (&String, &Value)) {
-    put_bytes(out, name.as_bytes());
+fn put_member(out: &mut Vec<u8>, (name, value): (impl AsRef<[u8]>, &Value)) {
+    put_bytes(out, name.as_ref());
     put_value(out, value);
 }
 
@@ -117,7 +122,7 @@ fn put_value(out: &mut Vec<u8>, value: &Value) {
     }
 }
 
-fn put_all<T>(out: &mut Vec<u8>, elements: impl ExactSizeIterator<Item = T>, put: fn(&mut Vec<u8>, T)) {
+fn put_all<T>(out: &mut Vec<u8>, elements: impl ExactSizeIterator<Item = T>, put: impl Fn(&mut Vec<u8>, T)) {
     put_number(out, elements.len() as u64);
     elements.for_each(|element| put(out, element));
 }
@@ -203,7 +208,7 @@ impl<'a> Deserialize<'a> for StoredItem {
 /// Values in jobs use the stored encoding too, because its decoder bounds the depth of nesting.
 impl Serialize for Value {
     fn serialize<To: Serializer>(&self, to: To) -> std::result::Result<To::Ok, To::Error> {
-        let mut out = Vec::new();
+        let mut out = Vec::with_capacity(64);
         put_value(&mut out, self);
         to.serialize_bytes(&out)
     }

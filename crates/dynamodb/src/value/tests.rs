@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::value::messages::{self, Wording};
-use crate::value::{Item, Number, StoredItem, Value, item_from_json_in, item_size, write_item};
+use crate::value::{Item, Number, StoredItem, Value, item_from_json_in, item_size, stored_from_json, write_item};
 
 fn read_in(json: &[u8], wording: Wording) -> Result<Item> {
     item_from_json_in(&Json::parse(json)?.json, wording)
@@ -94,6 +94,19 @@ proptest! {
         if let Ok(number) = ours {
             prop_assert_eq!(number.to_string(), exact.normalized().to_plain_string());
         }
+    }
+
+    #[test]
+    fn a_whole_number_is_read_alike_with_and_without_an_exponent(text in "[-+]?0{0,2}[0-9]{1,21}0{0,2}") {
+        prop_assert_eq!(Number::parse(&text), Number::parse(&format!("{text}e0")));
+    }
+
+    #[test]
+    fn json_is_stored_as_the_item_that_it_holds(members in vec(("[a-d]{0,2}", "[SNM]", "[0-9x]"), 0..6)) {
+        let members = Vec::from_iter(members.iter().map(|(name, of, text)| format!(r#""{name}":{{"{of}":"{text}"}}"#)));
+        let body = format!("{{{}}}", members.join(","));
+        let expected = read_in(body.as_bytes(), Wording::Newer).map(|item| StoredItem::new(&item));
+        prop_assert_eq!(stored_from_json(&Json::parse(body.as_bytes()).unwrap().json), expected);
     }
 
     #[test]
