@@ -29,7 +29,9 @@ pub(crate) const ATTEMPT: u8 = b'A';
 pub(super) const TOKEN: u8 = b'T';
 
 pub(crate) fn record_name(hash_prefix: HashPrefix, kind: u8, id: [u8; 16]) -> Name {
-    names::at(SYSTEM, REPLIES, hash_prefix, &[&[kind][..], &id].concat())
+    let mut rest = [kind; 17];
+    rest[1..].copy_from_slice(&id);
+    names::at(SYSTEM, REPLIES, hash_prefix, &rest)
 }
 
 /// Reads a record without its leading timestamp; `None` if it is absent or has expired.
@@ -44,7 +46,7 @@ fn expiry_ms(record: &mut Reader<'_>) -> u64 {
 }
 
 pub(crate) fn store(bucket: &Bucket, name: Name, encode: impl FnOnce(&mut Vec<u8>)) {
-    let mut record = Vec::new();
+    let mut record = Vec::with_capacity(16);
     put_number(&mut record, bucket.tx.time_ms_at(Slot::of(&name).0));
     encode(&mut record);
     bucket.tx.put(name, record.into());

@@ -119,7 +119,11 @@ pub(crate) fn space(number: TableNumber, space: u8) -> [u8; 3] {
 }
 
 pub(crate) fn at(number: TableNumber, of: u8, hash_prefix: HashPrefix, rest: &[u8]) -> Name {
-    [&space(number, of)[..], &hash_prefix.0, rest].concat().into()
+    let mut name = Vec::with_capacity(8 + rest.len());
+    name.extend_from_slice(&space(number, of));
+    name.extend_from_slice(&hash_prefix.0);
+    name.extend_from_slice(rest);
+    name.into()
 }
 
 pub(crate) fn schema(table: &str) -> Name {

@@ -14,7 +14,10 @@ use torc_txn::Name;
 use crate::protocol::fingerprint::fingerprint;
 use crate::protocol::reply::Reply;
 use crate::storage::names::{self, Hash, TableNumber};
-use crate::value::{Item, Scalar, Value};
+use crate::value::{Item, Scalar};
+
+/// The bytes reserved for a record's name, which suffice if its sort key is short.
+const NAME_BYTES_USUAL: usize = 64;
 
 /// A table's schema. It is stored as JSON, so that later releases can add fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,8 +100,12 @@ impl Keys {
     /// of another type.
     fn name_in(&self, space: [u8; 3], salt: u64, item: &Item) -> Option<Vec<u8>> {
         let value = |key: &KeyAttribute| item.get(&key.name).filter(|value| value.scalar() == Some(key.scalar));
-        let partition: Vec<&Value> = self.partition.iter().map(value).collect::<Option<_>>()?;
-        let mut name = [&space[..], &Hash::of(salt, partition).0].concat();
+        if !self.partition.iter().all(|key| value(key).is_some()) {
+            return None;
+        }
+        let mut name = Vec::with_capacity(NAME_BYTES_USUAL);
+        name.extend_from_slice(&space);
+        name.extend_from_slice(&Hash::of(salt, self.partition.iter().filter_map(value)).0);
         for key in &self.sort {
             value(key)?.push_as_key(&mut name);
         }

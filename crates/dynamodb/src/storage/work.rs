@@ -44,9 +44,13 @@ impl Bucket {
 
     /// Decodes only the attributes that are keys of the table or of an index.
     pub(crate) async fn decode_keys(&self, table: &Table, stored: &StoredItem) -> Result<Item> {
-        let names = Vec::from_iter(table.key_attributes().map(|key| key.name.as_str()));
-        let item = stored.decode_only(|name| names.contains(&name))?;
-        let passing_ns = stored.0.len() * (PASSED_BYTE_NS + names.len() / 8);
+        let item = if table.indexes.is_empty() {
+            stored.decode_only(|name| table.keys.has(name))?
+        } else {
+            let names = Vec::from_iter(table.key_attributes().map(|key| key.name.as_str()));
+            stored.decode_only(|name| names.contains(&name))?
+        };
+        let passing_ns = stored.0.len() * (PASSED_BYTE_NS + table.key_attributes().count() / 8);
         self.spend(passing_ns + item_weight(&item, BUILT_VALUE_NS)).await;
         Ok(item)
     }

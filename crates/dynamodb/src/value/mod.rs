@@ -146,12 +146,13 @@ impl Value {
             Self::B(bytes) => bytes,
             _ => &[],
         };
-        for &byte in bytes {
-            out.push(byte);
-            if byte == 0 {
-                out.push(0xff);
-            }
+        let mut rest = bytes;
+        while let Some(zero) = memchr::memchr(0, rest) {
+            out.extend_from_slice(&rest[..=zero]);
+            out.push(0xff);
+            rest = &rest[zero + 1..];
         }
+        out.extend_from_slice(rest);
     }
 }
 

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::value::Value;
 
+/// The most attributes among which a name is sought one by one.
+const SCANNED_MAX: usize = 4;
+
 /// Attributes, sorted by name. Primary keys and map values have this type too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<(String, Value)>")]
@@ -38,6 +41,10 @@ impl Item {
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {
+        // Tests for equality are faster than those for order, since most end at the lengths.
+        if self.0.len() <= SCANNED_MAX {
+            return self.0.iter().find(|(own, _)| own == name).map(|(_, value)| value);
+        }
         let position = self.0.binary_search_by(|(own, _)| own.as_str().cmp(name)).ok()?;
         Some(&self.0[position].1)
     }

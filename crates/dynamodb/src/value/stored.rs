@@ -72,7 +72,8 @@ impl StoredItem {
     /// Decodes only the wanted attributes. The others are skipped, and not checked in full.
     pub(crate) fn decode_only(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Item> {
         self.read(|from| {
-            let mut members = Vec::new();
+            // Most callers want a partition key and a sort key.
+            let mut members = Vec::with_capacity(2);
             for _ in 0..from.number()? {
                 match text(from)? {
                     name if is_wanted(name) => members.push((name.into(), value(from, 1)?)),

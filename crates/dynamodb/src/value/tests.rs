@@ -158,6 +158,13 @@ proptest! {
     }
 
     #[test]
+    fn a_name_is_found_among_few_attributes_and_among_many(names in vec("[a-h]", 0..12), sought in "[a-h]") {
+        let members = names.into_iter().map(|name| (name.clone(), Value::S(name)));
+        let (item, tree) = (Item::from_iter(members.clone()), BTreeMap::from_iter(members));
+        prop_assert_eq!(item.get(&sought), tree.get(&sought));
+    }
+
+    #[test]
     fn an_item_has_the_last_value_of_each_name_in_order(members in vec(("[a-d]", any::<bool>()), 0..8)) {
         let members = members.into_iter().map(|(name, value)| (name, Value::Bool(value)));
         let (item, tree) = (Item::from_iter(members.clone()), BTreeMap::from_iter(members));
