@@ -12,7 +12,7 @@ use crate::items::keys::{self, ValueOrigin};
 use crate::items::messages;
 use crate::items::table_name::TableName;
 use crate::items::usage::ReturnUsage;
-use crate::items::write::{Image, ItemChange, needs_old_attributes};
+use crate::items::write::{Image, ItemChange, item_to_put, needs_attributes};
 use crate::limits::ITEM_BYTES_MAX;
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::{Error, Result};
@@ -206,20 +206,23 @@ impl Write {
         let old = bucket.tx.get(name).await.map(StoredItem);
         let is_update = matches!(self.action, WriteAction::Update(..));
         let before = match &old {
-            Some(old) if is_update || self.condition.is_some() || needs_old_attributes(table) => {
-                bucket.decode(old).await?
-            }
+            Some(old) if is_update || self.condition.is_some() || needs_attributes(table) => bucket.decode(old).await?,
             _ => Item::new(),
         };
         self.test(bucket, &old, &before).await?;
         let (after, origin) = match &self.action {
-            WriteAction::Put(item) | WriteAction::Insert(item) => (Some(bucket.decode(item).await?), ValueOrigin::Item),
-            WriteAction::Restore(item) => (Some(bucket.decode(item).await?), ValueOrigin::Backup),
-            WriteAction::Update(_, update) if old.is_some() => (Some(update.apply(&before)?), ValueOrigin::Update),
-            WriteAction::Update(key, update) => (
-                Some(update.apply(key)?).filter(|_| !update.only_removes()),
-                ValueOrigin::Update,
-            ),
+            WriteAction::Put(item) | WriteAction::Insert(item) => {
+                (Some(item_to_put(bucket, table, item).await?), ValueOrigin::Item)
+            }
+            WriteAction::Restore(item) => (Some(item_to_put(bucket, table, item).await?), ValueOrigin::Backup),
+            WriteAction::Update(key, update) => {
+                let after = update.apply(if old.is_some() { &before } else { key })?;
+                if old.is_none() && update.only_removes() {
+                    (None, ValueOrigin::Update)
+                } else {
+                    (Some((bucket.encode(&after).await, after)), ValueOrigin::Update)
+                }
+            }
             WriteAction::Delete(_) => (None, ValueOrigin::Update),
             WriteAction::Check(_) => {
                 consumed.add(None, write_units(old.as_ref().map_or(0, StoredItem::size)));
@@ -227,12 +230,7 @@ impl Write {
                 return Ok(Written { old, new, updated });
             }
         };
-        // Even a put's item is encoded again, since a faulty peer may have sent it with a false size or with unsorted
-        // attributes.
-        let new = match &after {
-            Some(after) => Some(bucket.encode(after).await),
-            None => None,
-        };
+        let (new, after) = after.unzip();
         let (old_image, new_image) = (Image::of(&old, Some(&before)), Image::of(&new, after.as_ref()));
         let change = ItemChange::new(bucket, table, name, old_image, new_image, origin).await?;
         change.apply(bucket, consumed).await;

@@ -15,7 +15,7 @@ use crate::items::keys::{self, ValueOrigin};
 use crate::items::messages;
 use crate::items::table_name::TableName;
 use crate::items::usage::{ReturnUsage, Usage};
-use crate::items::write::{Image, ItemChange, needs_old_attributes};
+use crate::items::write::{Image, ItemChange, item_to_put, needs_attributes};
 use crate::limits::{BATCH_WRITES_MAX, JOB_MARGIN_BYTES};
 use crate::protocol::caller::{Access, Need};
 use crate::protocol::error::Result;
@@ -148,14 +148,14 @@ impl BatchWrite {
             }
             let old = bucket.tx.get(&write.name).await.map(StoredItem);
             let before = match &old {
-                Some(old) if needs_old_attributes(&write.table) => bucket.decode(old).await?,
+                Some(old) if needs_attributes(&write.table) => bucket.decode(old).await?,
                 _ => Item::new(),
             };
-            let attributes = bucket.decode(attributes).await?;
-            let new = if *is_put {
-                Some(bucket.encode(&attributes).await)
+            let (new, attributes) = if *is_put {
+                let (new, attributes) = item_to_put(bucket, &write.table, attributes).await?;
+                (Some(new), attributes)
             } else {
-                None
+                (None, bucket.decode(attributes).await?)
             };
             let (old, new) = (Image::of(&old, Some(&before)), Image::of(&new, Some(&attributes)));
             let change = ItemChange::new(bucket, &write.table, &write.name, old, new, ValueOrigin::Item).await?;

@@ -28,7 +28,7 @@ const KEYS_BYTES_MAX: usize = 4 << 10;
 #[derive(Clone, Copy)]
 pub(super) struct Image<'a> {
     pub stored: &'a StoredItem,
-    /// The decoded item. For an old item this may be empty, unless [`needs_old_attributes`] is true.
+    /// The decoded item. This may be empty, unless [`needs_attributes`] is true.
     pub attributes: &'a Item,
 }
 
@@ -74,7 +74,18 @@ pub(crate) async fn delete(
     Ok(())
 }
 
-pub(super) fn needs_old_attributes(table: &Table) -> bool {
+/// The item that a put stores, and its attributes, which may be empty unless [`needs_attributes`] is true. A faulty
+/// peer may have sent the item with a false size or with unsorted attributes; it is then encoded again.
+pub(super) async fn item_to_put(bucket: &Bucket, table: &Table, given: &StoredItem) -> Result<(StoredItem, Item)> {
+    if !needs_attributes(table) && bucket.is_canonical(given).await {
+        return Ok((given.clone(), Item::new()));
+    }
+    let attributes = bucket.decode(given).await?;
+    Ok((bucket.encode(&attributes).await, attributes))
+}
+
+/// True if any record derives from the attributes of the table's items.
+pub(super) fn needs_attributes(table: &Table) -> bool {
     !table.indexes.is_empty() || table.ttl_attributes().next().is_some() || table.stream_topic().is_some()
 }
 

@@ -55,6 +55,18 @@ impl Bucket {
         Ok(item)
     }
 
+    /// True if decoding and encoding the item would change nothing. It then counts the work of both, so that a
+    /// request is refused for its work alike by a leader that does them.
+    pub(crate) async fn is_canonical(&self, stored: &StoredItem) -> bool {
+        let Some(weight) = stored.weight_if_canonical(BUILT_VALUE_NS) else {
+            return false;
+        };
+        // Two steps, since the job may pause after each.
+        self.spend(weight).await;
+        self.spend(weight).await;
+        true
+    }
+
     /// Encodes an item that the job has built, and counts the work of building it too.
     pub(crate) async fn encode(&self, item: &Item) -> StoredItem {
         self.spend(item_weight(item, BUILT_VALUE_NS)).await;

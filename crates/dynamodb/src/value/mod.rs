@@ -1,5 +1,6 @@
 //! Attribute values and items. Two values are equal if DynamoDB takes them for equal: 1.0 is 1, and sets have no order.
 
+mod canonical;
 mod from_json;
 pub(crate) mod messages;
 mod number;

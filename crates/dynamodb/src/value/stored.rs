@@ -30,7 +30,7 @@ pub(super) const M: u8 = b'M';
 pub(super) const SS: u8 = b's';
 pub(super) const NS: u8 = b'n';
 pub(super) const BS: u8 = b'b';
-const EXPONENT_BIAS: i64 = 256;
+pub(super) const EXPONENT_BIAS: i64 = 256;
 /// The most elements to reserve room for in advance, since a damaged count may be huge.
 const RESERVED_MAX: u64 = 256;
 

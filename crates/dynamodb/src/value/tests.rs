@@ -11,7 +11,9 @@ use serde_json::json;
 use crate::protocol::error::Result;
 use crate::protocol::json::Json;
 use crate::value::messages::{self, Wording};
-use crate::value::{Item, Number, StoredItem, Value, item_from_json_in, item_size, stored_from_json, write_item};
+use crate::value::{
+    Item, Number, StoredItem, Value, item_from_json_in, item_size, item_weight, stored_from_json, write_item,
+};
 
 fn read_in(json: &[u8], wording: Wording) -> Result<Item> {
     item_from_json_in(&Json::parse(json)?.json, wording)
@@ -84,6 +86,26 @@ fn item() -> impl Strategy<Value = Item> {
     vec(("(?s).{1,3}", value), 0..4).prop_map(Item::from)
 }
 
+#[track_caller]
+fn assert_canonical_is_known(bytes: Vec<u8>) {
+    let stored = StoredItem(bytes.into());
+    let unchanged = stored.decode().ok().filter(|item| StoredItem::new(item) == stored);
+    let weight = unchanged.map(|item| item_weight(&item, 128));
+    assert_eq!(stored.weight_if_canonical(128), weight, "{stored:?}");
+}
+
+#[test]
+fn repeated_names_empty_sets_and_deep_nesting_are_not_canonical() {
+    assert_canonical_is_known(b"\x04\x02\x01aT\x01aT".to_vec());
+    assert_canonical_is_known(b"\x03\x01\x01as\x02\x01b\x01b".to_vec());
+    assert_canonical_is_known(b"\x01\x01\x01as\x00".to_vec());
+    let mut value = Value::Null;
+    for _ in 0..=crate::limits::NESTING_MAX {
+        assert_canonical_is_known(StoredItem::new(&Item::from([("a".into(), value.clone())])).0.to_vec());
+        value = Value::L(vec![value]);
+    }
+}
+
 proptest! {
     #[test]
     fn a_number_is_read_exactly_or_refused(text in number_text()) {
@@ -147,6 +169,18 @@ proptest! {
         prop_assert_eq!(postcard::from_bytes::<Item>(&job).unwrap(), item);
         let cut = StoredItem(stored.0.slice(..stored.0.len() - 1));
         prop_assert!(cut.decode().is_err() && as_json(&cut).is_none());
+    }
+
+    #[test]
+    fn an_item_is_canonical_exactly_if_encoding_it_again_changes_nothing(item in item(), byte in any::<u8>()) {
+        let sound = StoredItem::new(&item).0.to_vec();
+        assert_canonical_is_known([&sound[..], &[byte]].concat());
+        for (at, own) in sound.iter().copied().enumerate() {
+            let (less, more, padded) = ([own.wrapping_sub(1)], [own.wrapping_add(1)], [own | 0x80, 0]);
+            for edit in [&[own][..], &[], &[0], &[byte], &less, &more, &padded] {
+                assert_canonical_is_known([&sound[..at], edit, &sound[at + 1..]].concat());
+            }
+        }
     }
 
     #[test]
