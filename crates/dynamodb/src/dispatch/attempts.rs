@@ -9,7 +9,7 @@ use crate::command::Command;
 use crate::dispatch::job::Request;
 use crate::dispatch::response::StatusReply;
 use crate::idempotency::records::{ATTEMPT, load, record_name, store};
-use crate::items::{self, Applied, Unprocessed};
+use crate::items::{self, Applied, CheckedWrite, Unprocessed};
 use crate::mutants::{Mutant, active};
 use crate::protocol::caller::Attempt;
 use crate::protocol::error::{ErrorKind, Result};
@@ -31,7 +31,15 @@ struct AttemptOutcome {
 
 /// Runs a write and stores its reply. If another attempt of it has ended before, returns that attempt's reply instead.
 pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -> StatusReply {
-    let name = name_of(bucket, request, attempt).await;
+    let checked = match request {
+        Request::Items(items::Request::Write(single)) => single.checked(bucket).await,
+        _ => None,
+    };
+    let name = match &checked {
+        Some(write) => record_name(write.hash_prefix(), ATTEMPT, attempt.id),
+        // Without the box, every job's future would have room for this one.
+        None => Box::pin(name_of(bucket, request, attempt)).await,
+    };
     let is_retry = attempt.number > 1;
     // Even the first attempt must check for a stored reply, since it may arrive after its retry.
     let record = if is_retry || !active(Mutant::FirstAttemptUnchecked) {
@@ -45,7 +53,7 @@ pub(crate) async fn once(bucket: &Bucket, request: &Request, attempt: Attempt) -
         // There is no record, or it has this attempt's own number. No SDK sends a number twice, so in that case the
         // request is a new write, from a cloned process that draws the same random ids.
         _ => {
-            let result = bucket.tx.operation(run(bucket, request)).await;
+            let result = bucket.tx.operation(run(bucket, request, checked.as_ref())).await;
             let is_stored = match &result {
                 Ok(_) => true,
                 // SDKs retry these errors, and the retry must run.
@@ -88,14 +96,14 @@ pub(crate) async fn name_of(bucket: &Bucket, request: &Request, attempt: Attempt
     record_name(hash_prefix, ATTEMPT, attempt.id)
 }
 
-async fn run(bucket: &Bucket, request: &Request) -> Result<Applied> {
-    match request {
-        Request::Items(items::Request::BatchWrite(batch)) => Box::pin(batch.apply(bucket)).await,
-        _ => Ok(Applied {
-            reply: request.run(bucket).await?,
-            unprocessed: Unprocessed::default(),
-        }),
-    }
+async fn run(bucket: &Bucket, request: &Request, checked: Option<&CheckedWrite<'_>>) -> Result<Applied> {
+    let reply = match (checked, request) {
+        (Some(write), _) => Box::pin(write.apply(bucket)).await?,
+        (None, Request::Items(items::Request::BatchWrite(batch))) => return Box::pin(batch.apply(bucket)).await,
+        (None, _) => request.run(bucket).await?,
+    };
+    let unprocessed = Unprocessed::default();
+    Ok(Applied { reply, unprocessed })
 }
 
 impl AttemptOutcome {

@@ -177,11 +177,16 @@ impl Write {
 
     /// Makes all checks that don't need the stored item, and returns the name of the item's record.
     pub(crate) async fn check(&self, bucket: &Bucket, table: &Table) -> Result<Name> {
-        let given = self.action.keys(bucket, table).await?;
+        self.check_keys(bucket, table, &*self.action.keys(bucket, table).await?)
+            .await
+    }
+
+    /// Like [`Self::check`], for a caller that has [`WriteAction::keys`] already.
+    pub(super) async fn check_keys(&self, bucket: &Bucket, table: &Table, given: &Item) -> Result<Name> {
         let name = match &self.action {
-            WriteAction::Put(_) | WriteAction::Insert(_) => keys::name_of_new_item(table, &given)?,
-            WriteAction::Restore(_) => keys::name_of_item(table, &given)?,
-            _ => keys::name_of_key(table, &given)?,
+            WriteAction::Put(_) | WriteAction::Insert(_) => keys::name_of_new_item(table, given)?,
+            WriteAction::Restore(_) => keys::name_of_item(table, given)?,
+            _ => keys::name_of_key(table, given)?,
         };
         if let WriteAction::Update(_, update) = &self.action {
             // Charge the estimated CPU time of `check_update` to the request, which may yield here.

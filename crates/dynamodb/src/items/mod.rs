@@ -16,6 +16,7 @@ pub(crate) mod write;
 pub(crate) use action::{Failure, Updated, Write, WriteAction, Written};
 pub(crate) use batch_write::{Applied, Unprocessed};
 pub(crate) use get::{Fetched, Read, fetch};
+pub(crate) use single::CheckedWrite;
 pub(crate) use table_name::TableName;
 pub(crate) use usage::{ReturnUsage, Usage};
 

@@ -1,6 +1,9 @@
 //! PutItem, UpdateItem and DeleteItem.
 
+use std::rc::Rc;
+
 use serde::{Deserialize, Serialize};
+use torc_txn::Name;
 use torc_txn::groups::AccessPlan;
 
 use crate::command::{Command, Mode};
@@ -16,6 +19,7 @@ use crate::protocol::json::Json;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::names::HashPrefix;
+use crate::storage::schema::Table;
 use crate::value::{StoredItem, stored_from_json};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -23,6 +27,14 @@ pub(crate) struct SingleWrite {
     write: Write,
     returns: ReturnValues,
     wanted: ReturnUsage,
+}
+
+/// A write that has passed all checks that don't need the stored item.
+pub(crate) struct CheckedWrite<'a> {
+    single: &'a SingleWrite,
+    table: Rc<Table>,
+    /// The name of the item's record.
+    name: Name,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +122,22 @@ impl Verb {
 }
 
 impl SingleWrite {
+    /// Does what [`Command::hash_prefix`] and the checks of [`Command::run`] do, but decodes and hashes the key once.
+    /// `None` if the write is invalid; `run` then says why.
+    pub(crate) async fn checked(&self, bucket: &Bucket) -> Option<CheckedWrite<'_>> {
+        let table = bucket.table(&self.write.table.name).await.ok()?;
+        let before_ns = bucket.spent_ns.get();
+        let given = self.write.action.keys(bucket, &table).await.ok()?;
+        // The key counts twice, so that a request is refused for its work alike by a leader that decodes it twice.
+        bucket.spend(bucket.spent_ns.get() - before_ns).await;
+        let name = self.write.check_keys(bucket, &table, &given).await.ok()?;
+        Some(CheckedWrite {
+            single: self,
+            table,
+            name,
+        })
+    }
+
     fn returned(&self, Written { old, new, updated }: Written) -> Option<StoredItem> {
         let touched = match (self.returns, &self.write.action, updated) {
             (ReturnValues::AllOld, ..) => return old,
@@ -140,12 +168,30 @@ impl Command for SingleWrite {
     }
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
-        let (write, mut consumed) = (&self.write, ConsumedCapacity::default());
-        let written = write.perform(bucket, &mut consumed).await?;
-        let table = bucket.table(&write.table.name).await?;
-        let metrics = write.metrics(bucket, &table, self.wanted).await?;
-        let capacity = consumed.reply(write.table.as_given(), self.wanted.capacity);
-        Ok((Reply::new().with_some("Attributes", self.returned(written)))
+        let table = bucket.table(&self.write.table.name).await?;
+        let name = self.write.check(bucket, &table).await?;
+        CheckedWrite {
+            single: self,
+            table,
+            name,
+        }
+        .apply(bucket)
+        .await
+    }
+}
+
+impl CheckedWrite<'_> {
+    pub(crate) fn hash_prefix(&self) -> HashPrefix {
+        HashPrefix::of(&self.name).expect("an item's name holds its hash")
+    }
+
+    pub(crate) async fn apply(&self, bucket: &Bucket) -> Result<Reply> {
+        let Self { single, table, name } = self;
+        let (write, mut consumed) = (&single.write, ConsumedCapacity::default());
+        let written = write.apply(bucket, table, name, &mut consumed).await?;
+        let metrics = write.metrics(bucket, table, single.wanted).await?;
+        let capacity = consumed.reply(write.table.as_given(), single.wanted.capacity);
+        Ok((Reply::new().with_some("Attributes", single.returned(written)))
             .with_some("ConsumedCapacity", capacity)
             .with_some("ItemCollectionMetrics", metrics))
     }

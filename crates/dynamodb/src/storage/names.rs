@@ -90,6 +90,12 @@ impl Hash {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HashPrefix(pub [u8; 5]);
 
+impl HashPrefix {
+    pub(crate) fn of(name: &[u8]) -> Option<Self> {
+        name.get(3..)?.first_chunk().copied().map(Self)
+    }
+}
+
 /// The top 14 bits of a hash prefix. Each group of a split bucket owns a range of slots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Slot(pub u16);

@@ -231,3 +231,34 @@ fn the_sweep_goes_on_at_once_only_to_keep_up_with_the_writers() {
     db.bucket.0.sweep();
     assert!(stored(&db).len() < 4_000);
 }
+
+#[test]
+fn a_single_write_does_the_same_with_an_attempt_and_stores_its_reply_where_a_batch_does() {
+    let put = |item: Value| json!({"TableName": "plain", "Item": item});
+    let of_key = |key: Value| json!({"TableName": "plain", "Key": key});
+    let writes = [
+        ("PutItem", put(key("a"))),
+        ("PutItem", put(json!({"other": {"S": "a"}}))),
+        ("PutItem", with(put(key("a")), json!({"TableName": "absent"}))),
+        ("PutItem", with(put(key("a")), json!({"ReturnValues": "ALL_OLD"}))),
+        ("UpdateItem", with(increment("a"), json!({"ReturnValues": "ALL_NEW"}))),
+        ("DeleteItem", of_key(key(""))),
+        ("DeleteItem", of_key(key("a"))),
+    ];
+    let (mut plain, mut tried, mut statuses) = (db(), db(), Vec::new());
+    for (id, (operation, request)) in (0..).zip(writes) {
+        let response = tried.send(operation, &request, &attempt(id, 1));
+        assert_eq!(response, plain.send(operation, &request, &CALLER), "{request}");
+        let replies = stored(&tried);
+        let others = tried.records().into_iter().filter(|record| !replies.contains(record));
+        assert!(others.eq(plain.records()), "{request}");
+        statuses.push(response.0);
+    }
+    assert_eq!(statuses, [200, 400, 400, 200, 200, 400, 200]);
+
+    let (mut single, mut batched, request) = (db(), db(), put(key("a")));
+    let batch = json!({"RequestItems": {"plain": [{"PutRequest": {"Item": key("a")}}]}});
+    single.send("PutItem", &request, &attempt(1, 1));
+    batched.send("BatchWriteItem", &batch, &attempt(1, 1));
+    assert_eq!(stored(&single)[0].0, stored(&batched)[0].0);
+}
