@@ -10,12 +10,13 @@ use crate::mutants::{Mutant, active};
 use crate::protocol::caller::{Attempt, Need, TableNames};
 use crate::tables::{self, Inventory, Restore};
 
+// Large variants are boxed, since a request is moved several times on its way. A box is encoded as its content.
 commands! {
     Request {
-        Tables(tables::Request),
+        Tables(Box<tables::Request>),
         Items(crate::items::Request),
-        QueryScan(crate::query_scan::Request),
-        PartiQl(crate::partiql::Request),
+        QueryScan(Box<crate::query_scan::Request>),
+        PartiQl(Box<crate::partiql::Request>),
         Streams(crate::streams::Request),
         Sweep(crate::sweep::Request),
     }
@@ -75,12 +76,13 @@ impl Call {
 /// index is named `ddb.Orders/by-date` and has the mode `index`.
 pub fn inventory(visible: Option<&[TableNames]>) -> Call {
     let visible = visible.map(Vec::from);
-    Call::new(Request::Tables(tables::Request::Inventory(Inventory { visible })), None)
+    let request = tables::Request::Inventory(Inventory { visible });
+    Call::new(Request::Tables(Box::new(request)), None)
 }
 
 impl Restore {
     /// The job that performs this step. [`Response::of`](crate::Response::of) reads its reply.
     pub fn job(self) -> Job {
-        Call::new(Request::Tables(tables::Request::Restore(self)), None).job
+        Call::new(Request::Tables(Box::new(tables::Request::Restore(self))), None).job
     }
 }

@@ -98,10 +98,10 @@ impl Compiler {
     fn compile(self, json: &Json<'_>, caller: &Caller<'_>) -> Result<Compiled> {
         let request = match self {
             Self::Stub(answer) => return answer(json, caller).map(Compiled::Reply),
-            Self::Tables(compile) => Request::Tables(compile(json, caller)?),
+            Self::Tables(compile) => Request::Tables(Box::new(compile(json, caller)?)),
             Self::Items(compile) => Request::Items(compile(json, caller)?),
-            Self::QueryScan(compile) => Request::QueryScan(compile(json, caller)?),
-            Self::PartiQl(compile) => Request::PartiQl(compile(json, caller)?),
+            Self::QueryScan(compile) => Request::QueryScan(Box::new(compile(json, caller)?)),
+            Self::PartiQl(compile) => Request::PartiQl(Box::new(compile(json, caller)?)),
             Self::Streams(compile) => Request::Streams(compile(json, caller)?),
         };
         Ok(Compiled::Request(request))
