@@ -65,6 +65,14 @@ impl Operation {
         found.ok_or_else(|| unsupported::error(target))
     }
 
+    /// True for the operations that read items and never write. They ignore [`Caller::attempt`].
+    pub fn only_reads_items(self) -> bool {
+        matches!(
+            self.name,
+            "GetItem" | "BatchGetItem" | "TransactGetItems" | "Query" | "Scan"
+        )
+    }
+
     pub fn plan(self, body: &[u8], caller: &Caller<'_>) -> Result<RequestPlan> {
         let Parsed { json, is_cut, values } = Json::parse(body)?;
         validation::check(self.name, &json)?;

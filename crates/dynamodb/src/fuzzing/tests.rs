@@ -65,6 +65,15 @@ fn every_operation_has_samples_and_they_succeed() {
     }
 }
 
+#[test]
+fn an_operation_that_only_reads_items_makes_no_job_that_may_write() {
+    for (index, job) in &SAMPLES.jobs {
+        let name = &SAMPLES.requests[*index].operation;
+        let only_reads = Operation::all().any(|operation| operation.name == name && operation.only_reads_items());
+        assert!(!(only_reads && job.may_write()), "{name}");
+    }
+}
+
 /// Compares entries with a golden file, which has each title on a line and the escaped bytes below it.
 #[track_caller]
 fn assert_golden<'a>(golden: &str, entries: impl Iterator<Item = (String, &'a [u8])>) {

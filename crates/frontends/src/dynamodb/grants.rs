@@ -6,7 +6,7 @@ use torc_dynamodb::{Access, Error, ErrorKind, Need, TableNames};
 
 #[must_use]
 pub fn bucket_of(table: &str) -> String {
-    format!("{TABLE_PREFIX}{table}")
+    [TABLE_PREFIX, table].concat()
 }
 
 /// Checks a request's grants before any table is looked up, so a forbidden table answers the same whether it exists or

@@ -11,6 +11,12 @@ use torc_dynamodb::Response;
 
 type Headers = Vec<(HeaderName, HeaderValue)>;
 
+// A name given as text would be parsed at each use.
+static TARGET: HeaderName = HeaderName::from_static("x-amz-target");
+static REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
+static CRC32: HeaderName = HeaderName::from_static("x-amz-crc32");
+static JSON: HeaderValue = HeaderValue::from_static("application/x-amz-json-1.0");
+
 const ID_DIGITS: &[u8; 32] = b"0123456789ABCDEFGHIJKLMNOPQRSTUV";
 /// The length of a request id, the same as at AWS.
 const ID_BYTES: usize = 52;
@@ -38,7 +44,7 @@ pub fn asked(method: &Method, path: &str, headers: &HeaderMap) -> Asked {
 /// The header that names the operation; empty if there is none.
 #[must_use]
 pub fn target(headers: &HeaderMap) -> &str {
-    (headers.get("x-amz-target")).map_or("", |value| value.to_str().unwrap_or_default())
+    (headers.get(&TARGET)).map_or("", |value| value.to_str().unwrap_or_default())
 }
 
 /// The headers that every response has.
@@ -52,19 +58,22 @@ pub fn response_headers(body: &[u8], mut random: impl FnMut() -> u64) -> Headers
     }
     let id = HeaderValue::from_bytes(&id).expect("letters and digits");
     let crc = checksum(CrcAlgorithm::Crc32IsoHdlc, body);
+    let crc = HeaderValue::from_str(itoa::Buffer::new().format(crc)).expect("digits");
     vec![
-        (CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.0")),
-        (HeaderName::from_static("x-amzn-requestid"), id),
-        (HeaderName::from_static("x-amz-crc32"), crc.into()),
+        (CONTENT_TYPE, JSON.clone()),
+        (REQUEST_ID.clone(), id),
+        (CRC32.clone(), crc),
     ]
 }
 
 /// True if the request comes from a web page of one of these origins.
 #[must_use]
 pub fn is_named(request: &HeaderMap, origins: &[String]) -> bool {
-    request.get(ORIGIN).is_some_and(|origin| {
-        (origins.iter()).any(|named| named == "*" || named.as_bytes().eq_ignore_ascii_case(origin.as_bytes()))
-    })
+    let is_sender = |named: &String| {
+        let origin = request.get(ORIGIN);
+        origin.is_some_and(|origin| named == "*" || named.as_bytes().eq_ignore_ascii_case(origin.as_bytes()))
+    };
+    origins.iter().any(is_sender)
 }
 
 /// Lets the web page that sent the request, if one did, read the response.

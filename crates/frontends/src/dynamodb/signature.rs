@@ -42,18 +42,33 @@ impl<'a> Claim<'a> {
     pub fn of(headers: &'a HeaderMap) -> Self {
         let header = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
         let credential = header.and_then(|header| parameter(header, "Credential"));
-        let mut parts = credential.unwrap_or_default().split('/');
+        let (access_key, scope) = cut_at_slash(credential.unwrap_or_default());
+        let (_day, scope) = cut_at_slash(scope);
+        let (region, _) = cut_at_slash(scope);
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         let is_region = |text: &&str| (1..=REGION_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_plain);
         Self {
-            access_key: parts.next().unwrap_or_default(),
-            region: parts.nth(1).filter(is_region).unwrap_or(DEFAULT_REGION),
+            access_key,
+            region: Some(region).filter(is_region).unwrap_or(DEFAULT_REGION),
         }
     }
 }
 
+/// The text before the first slash, and that after it, which is empty if there is none.
+fn cut_at_slash(text: &str) -> (&str, &str) {
+    memchr::memchr(b'/', text.as_bytes()).map_or((text, ""), |at| (&text[..at], &text[at + 1..]))
+}
+
+/// The value of the first `name=value` among the header's words, which commas and spaces separate.
 fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
-    (header.split([',', ' '])).find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+    let mut rest = header;
+    loop {
+        let end = memchr::memchr2(b',', b' ', rest.as_bytes()).unwrap_or(rest.len());
+        if let Some(value) = rest[..end].strip_prefix(name).and_then(|after| after.strip_prefix('=')) {
+            return Some(value);
+        }
+        rest = rest.get(end + 1..)?;
+    }
 }
 
 impl<'a> Signature<'a> {

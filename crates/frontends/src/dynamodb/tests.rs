@@ -38,6 +38,7 @@ fn each_sdk_counts_its_attempts_in_its_own_way() {
         "ttl=20260101T000000Z; attempt=2; max=10",
         "ttl=20260101T000000Z;attempt=2;max=4",
         "attempt=2",
+        "attempts=1; attempt; \tattempt = 2 ; attempt=3",
     ] {
         assert_eq!(number("amz-sdk-request", second), Some(2), "{second}");
     }
@@ -64,6 +65,28 @@ fn a_claim_has_a_region_that_fits_into_an_arn() {
     assert_eq!(region(SIGNED), "eu-west-1");
     assert_eq!(region(&SIGNED.replace("eu-west-1", "a:b")), "us-east-1");
     assert_eq!(region("Bearer key"), "us-east-1");
+}
+
+#[test]
+fn a_claim_is_read_from_the_first_credential_however_the_header_is_formed() {
+    for (header, access_key, region) in [
+        ("", "", "us-east-1"),
+        ("Credential=ID", "ID", "us-east-1"),
+        ("Credential=ID/day", "ID", "us-east-1"),
+        ("Credential=ID/day/", "ID", "us-east-1"),
+        ("Credential=//here", "", "here"),
+        ("a,, Credential=ID/day/here,Credential=B/day/there", "ID", "here"),
+        ("Credential=ID /day/here", "ID", "us-east-1"),
+        (
+            "xCredential=A Credentials=B Credential Credential=ID/day/here/ ",
+            "ID",
+            "here",
+        ),
+        ("Credential=ID/day/here é", "", "us-east-1"),
+    ] {
+        let all = headers(&[("authorization", header), ("authorization", SIGNED)]);
+        assert_eq!(Claim::of(&all), Claim { access_key, region }, "{header}");
+    }
 }
 
 #[test]

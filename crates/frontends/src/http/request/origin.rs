@@ -5,9 +5,12 @@
 use std::net::IpAddr;
 
 use http::header::{HOST, ORIGIN};
-use http::{HeaderMap, Method};
+use http::{HeaderMap, HeaderName, Method};
 
 use crate::http::reply::problem::{Code, Problem};
+
+static FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+static FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Domain suffixes that nobody can register publicly.
 const PRIVATE_ENDS: [&str; 3] = ["localhost", "local", "internal"];
@@ -16,7 +19,7 @@ const PRIVATE_ENDS: [&str; 3] = ["localhost", "local", "internal"];
 /// host names if it serves only its own machine. It must then be addressed by a name that leads to no other machine.
 #[must_use]
 pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[String]>) -> Option<Problem> {
-    let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
+    let text = |name: &HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let host = headers.get(HOST).map_or("", |value| value.to_str().unwrap_or("?"));
     if let Some(own_names) = own_names
         && !is_private(name_of(host), own_names)
@@ -28,10 +31,10 @@ pub fn refuse_foreign(method: &Method, headers: &HeaderMap, own_names: Option<&[
              the setting `http_hosts`, or have it send 'Host: localhost'"
         )));
     }
-    let is_foreign = match text("sec-fetch-site") {
+    let is_foreign = match text(&FETCH_SITE) {
         Some("same-origin" | "none") => false,
         // A navigation is allowed: the page that has the link does not see the response.
-        Some(_) => !(text("sec-fetch-mode") == Some("navigate") && matches!(*method, Method::GET | Method::HEAD)),
+        Some(_) => !(text(&FETCH_MODE) == Some("navigate") && matches!(*method, Method::GET | Method::HEAD)),
         None => headers
             .get(ORIGIN)
             .is_some_and(|origin| !is_of(origin.as_bytes(), host)),
@@ -53,17 +56,17 @@ fn is_of(origin: &[u8], host: &str) -> bool {
 fn name_of(host: &str) -> &str {
     let end = match host.strip_prefix('[') {
         Some(address) => return address.split(']').next().unwrap_or_default(),
-        None => host.rfind(':').unwrap_or(host.len()),
+        None => host.bytes().rposition(|byte| byte == b':').unwrap_or(host.len()),
     };
     host[..end].trim_end_matches('.')
 }
 
 /// True for addresses, names without a dot and names that nobody but this network can have.
 fn is_private(name: &str, own_names: &[String]) -> bool {
-    let last = name.rsplit_once('.').map(|parts| parts.1);
+    let last = name.bytes().rposition(|byte| byte == b'.').map(|dot| &name[dot + 1..]);
     last.is_none_or(|last| PRIVATE_ENDS.iter().any(|end| last.eq_ignore_ascii_case(end)))
-        || own_names.iter().any(|own| name.eq_ignore_ascii_case(name_of(own)))
         || name.parse::<IpAddr>().is_ok()
+        || own_names.iter().any(|own| name.eq_ignore_ascii_case(name_of(own)))
 }
 
 #[cfg(test)]

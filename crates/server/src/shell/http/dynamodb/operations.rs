@@ -109,7 +109,8 @@ async fn plan(
 ) -> Result<RequestPlan> {
     let body = unpack(shard, client, request.headers, body).await?;
     let (settings, Claim { access_key, region }) = (&shard.shared.config.dynamodb, request.claim);
-    let attempt = Try::of(request.headers).filter(|_| settings.retry_once);
+    let needs_attempt = settings.retry_once && !operation.only_reads_items();
+    let attempt = needs_attempt.then(|| Try::of(request.headers)).flatten();
     let visible = frontend::visible(&request.who.rights);
     let caller = Caller {
         access_key,
@@ -160,13 +161,13 @@ async fn perform(
         AuditedAction::new(request.who, client.address(), action)
     });
     let may_write = call.job.may_write();
-    let is_retry = may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
+    let is_retry = || may_write && Try::of(request.headers).is_some_and(|it| it.number > 1);
     client.holds(call.job.as_bytes().len());
     let is_split = || (shard.ring().catalog().bucket(TABLES_BUCKET_ID)).is_some_and(|bucket| bucket.groups > 0);
     let timeout_ms = (manages && may_write && is_split()).then_some(TABLE_CHANGE_MS);
     let response = match outcome(shard, client, call, timeout_ms).await {
         Ok(Outcome::Replies(replies, _)) => operation.respond(&replies),
-        Ok(Outcome::Failed(failure)) => frontend::failed(&failure, is_retry).into(),
+        Ok(Outcome::Failed(failure)) => frontend::failed(&failure, is_retry()).into(),
         Ok(_) => unreachable!("a call ends with replies or a failure"),
         Err(error) => error.into(),
     };
