@@ -127,10 +127,10 @@ async fn answer(
     // The stream has not set this state if the request's first bytes came while the client still read the previous
     // answer.
     client.enter(State::Sending);
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let mut response = match protocol {
         // Boxed, or every connection of the HTTP port would keep the memory for it.
-        Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &head, body)).await,
+        Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &mut head, body)).await,
         Protocol::Http | Protocol::Resp | Protocol::Memcached => answer_api(shard, client, &head, body).await,
     };
     if let Some(wanted) = response.extensions_mut().remove::<Watch>() {

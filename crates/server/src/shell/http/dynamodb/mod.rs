@@ -17,7 +17,7 @@ use torc_frontends::dynamodb as frontend;
 use torc_frontends::dynamodb::signature::Claim;
 use torc_frontends::dynamodb::{Asked, Refused};
 use torc_frontends::http::{HttpReply, refuse_foreign};
-use torc_host::http_response::respond;
+use torc_host::http_response::{respond, respond_in};
 
 use crate::shell::clients::{Client, State};
 use crate::shell::http::body::{Unread, Why, read, refuse};
@@ -46,10 +46,11 @@ impl Answer {
     }
 }
 
+/// Answers a request. The response may take over the map of the request's headers, and leave an empty one.
 pub(super) async fn answer(
     shard: &Shard,
     client: &Rc<Client>,
-    head: &Parts,
+    head: &mut Parts,
     body: Incoming,
 ) -> http::Response<Full<Bytes>> {
     let (shared, headers) = (&shard.shared, &head.headers);
@@ -77,7 +78,7 @@ pub(super) async fn answer(
         }
     }
     match ending {
-        None => respond(reply),
+        None => respond_in(std::mem::take(&mut head.headers), reply),
         Some(Ending::Unread { rest, is_begun }) => refuse(head, reply, rest, is_begun),
         Some(Ending::Read) => {
             (reply.headers).push((header::CONNECTION, header::HeaderValue::from_static("close")));
