@@ -20,9 +20,14 @@ pub struct Leader {
 impl Leader {
     /// Waits until all nodes name the same leader and have a whole copy.
     pub fn settled(server: &Server, bucket: &'static str) -> anyhow::Result<Self> {
+        Self::settled_at(&server.http, bucket)
+    }
+
+    /// Like [`Self::settled`], for the nodes `n1` to `n3` with these HTTP addresses.
+    pub fn settled_at(addresses: &[String], bucket: &'static str) -> anyhow::Result<Self> {
         let started = Instant::now();
         loop {
-            let groups = [0, 1, 2].map(|node| group(server, node, bucket).unwrap_or_default());
+            let groups = [0, 1, 2].map(|node| group(&addresses[node], bucket).unwrap_or_default());
             let is_settled = |group: &Value| {
                 group["state"] == "serving" && group["copy"]["whole"] == true && group["leader"] == groups[0]["leader"]
             };
@@ -41,10 +46,10 @@ impl Leader {
     /// Checks that the leader is dead and that another node has taken over, and starts it again.
     pub fn revive(&self, server: &mut Server) -> anyhow::Result<()> {
         ensure!(
-            group(server, self.node, self.bucket).is_none(),
+            group(&server.http[self.node], self.bucket).is_none(),
             "the leader is still alive"
         );
-        let other = group(server, (self.node + 1) % 3, self.bucket);
+        let other = group(&server.http[(self.node + 1) % 3], self.bucket);
         let term = other.and_then(|group| group["copy"]["term"].as_u64());
         ensure!(term > Some(self.term), "no other node has taken over");
         server.start_node(self.node)?;
@@ -53,8 +58,8 @@ impl Leader {
 }
 
 /// What a node says of the bucket's group, if it answers.
-fn group(server: &Server, node: usize, bucket: &str) -> Option<Value> {
-    let url = format!("http://{}/v1/status", server.http[node]);
+fn group(address: &str, bucket: &str) -> Option<Value> {
+    let url = format!("http://{address}/v1/status");
     let status = Client::new().json("GET", &url, None).ok()?;
     let mut groups = status["groups"].as_array()?.iter();
     groups.find(|group| group["bucket"] == bucket).cloned()
