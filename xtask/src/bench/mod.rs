@@ -18,47 +18,23 @@ mod workload;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
-use clap::ValueEnum;
+use anyhow::{Context, ensure};
+use clap::{Parser, ValueEnum};
 
 use self::context::{Bench, KEYS};
 use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
-use self::parts::{dynamodb, etcd, level, security, single, size, upkeep, ycsb};
+use self::parts::{counts, dynamodb, etcd, level, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
+const FOLDER: &str = "target/bench";
+
 /// Builds, measures, prints, and writes `bench.json`, `bench.md` and `single.svg` into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
-    let found = |program: &PathBuf| program.canonicalize().with_context(|| program.display().to_string());
-    let before = options.before.as_ref().map(found).transpose()?;
-    let program = match &options.program {
-        Some(program) => found(program)?,
-        None => server::build_as_shipped(root)?,
-    };
-
-    let folder = root.join("target/bench");
-    let data = options.dir.clone().unwrap_or_else(|| folder.join("data"));
-    std::fs::create_dir_all(&data).with_context(|| format!("cannot make {}", data.display()))?;
-    let pace = options.common_pace();
-    let generator = Generator {
-        program: program.clone(),
-        seconds: pace.seconds,
-        keys: KEYS,
-        value_bytes: 100,
-        directory: data.clone(),
-    };
-    let bench = Bench {
-        root: root.to_owned(),
-        options: options.clone(),
-        program,
-        before,
-        data,
-        generator,
-        pairs: pace.rounds,
-    };
-
+    let bench = prepare(root, options)?;
+    let (folder, pace) = (root.join(FOLDER), options.common_pace());
     let mut results = Results {
         self_check: options.self_check,
         pairs: pace.rounds,
@@ -86,6 +62,60 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     measured
 }
 
+/// The step `counts` of `cargo xtask ci`. It leaves the results of the last benchmark as they are.
+pub fn counts_step(root: &Path) -> anyhow::Result<String> {
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+    let line = Line::try_parse_from("bench --only counts --against --ceilings check".split(' '))?;
+    let (mut result, mut table) = (None, String::new());
+    let checked = counts::measure(&prepare(root, &line.options)?, &mut result);
+    if let Some(counts) = result {
+        counts.append(&mut table);
+    }
+    println!("{table}");
+    checked.map(|()| String::new())
+}
+
+/// Finds or builds the programs, and makes the folder for data.
+fn prepare(root: &Path, options: &Options) -> anyhow::Result<Bench> {
+    if options.wants(Part::Counts) {
+        counts::provide_tools()?;
+    } else {
+        ensure!(options.counts.ceilings.is_none(), "--ceilings needs --only counts");
+    }
+    let found = |program: &PathBuf| program.canonicalize().with_context(|| program.display().to_string());
+    let before = options.before.as_ref().map(found).transpose()?;
+    let program = match &options.program {
+        Some(program) => found(program)?,
+        // The ceilings are for this profile, which builds much sooner.
+        None if options.wants(Part::Counts) => server::build(root)?,
+        None => server::build_as_shipped(root)?,
+    };
+
+    let data = options.dir.clone().unwrap_or_else(|| root.join(FOLDER).join("data"));
+    std::fs::create_dir_all(&data).with_context(|| format!("cannot make {}", data.display()))?;
+    let pace = options.common_pace();
+    let generator = Generator {
+        program: program.clone(),
+        seconds: pace.seconds,
+        keys: KEYS,
+        value_bytes: 100,
+        directory: data.clone(),
+    };
+    Ok(Bench {
+        root: root.to_owned(),
+        options: options.clone(),
+        program,
+        before,
+        data,
+        generator,
+        pairs: pace.rounds,
+    })
+}
+
 fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
     let (root, options) = (&bench.root, &bench.options);
     let disks = &mut results.disks;
@@ -100,6 +130,7 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
             Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),
             Part::Dynamodb => dynamodb::measure(root, bench, options.table_items, disks, &mut results.dynamodb)?,
             Part::Size => size::measure(bench, disks, &mut results.size)?,
+            Part::Counts => counts::measure(bench, &mut results.counts)?,
         }
     }
     Ok(())

@@ -1,5 +1,6 @@
 //! The command line of `cargo xtask bench`.
 
+use std::fmt;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum, value_parser};
@@ -30,13 +31,13 @@ pub struct Options {
     /// One part alone.
     #[arg(long, value_enum)]
     only: Option<Part>,
-    /// Measure this `torc` instead of one that is built now with the profile `dist`.
+    /// Measure this `torc` instead of one that is built now with the profile `dist`, or `release` for counts.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
     /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security.
     #[arg(long, value_name = "FILE")]
     pub(super) before: Option<PathBuf>,
-    /// The other stores in single and ycsb; with no name, none [default: all, or none with --before].
+    /// The other stores in single, ycsb and counts; with no name, none [default: all, or none with --before].
     #[arg(long, value_enum, value_delimiter = ',', num_args = 0..)]
     against: Option<Vec<Rival>>,
     /// The rows of single [default: all].
@@ -54,7 +55,7 @@ pub struct Options {
     /// Commands that a connection sends at once in single and ycsb.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,
-    /// Multiplies the keys and elements of single, etcd, ycsb and upkeep.
+    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep and counts.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
     scale: f64,
     /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches].
@@ -74,6 +75,8 @@ pub struct Options {
     /// For how long disk and memory must stay level in that part, after their rise.
     #[arg(long, value_name = "MINUTES", default_value_t = 30.0, value_parser = positive)]
     pub(super) level_minutes: f64,
+    #[command(flatten)]
+    pub(super) counts: CountsOptions,
 }
 
 /// What is measured.
@@ -99,6 +102,8 @@ pub(super) enum Part {
     Dynamodb,
     /// One node with a hundred million keys, and a cluster with twenty million. Only `--only` runs it.
     Size,
+    /// Instructions, cache misses, allocations and logged bytes, under callgrind. Only `--only` runs it.
+    Counts,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -181,11 +186,69 @@ pub struct SizeOptions {
     pub node_memory: u64,
 }
 
+/// Options of the part `counts`.
+#[derive(Debug, Clone, Args)]
+pub struct CountsOptions {
+    /// The cases of counts [default: all].
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub cases: Vec<Case>,
+    /// Simulate no caches in counts, which is quicker.
+    #[arg(long)]
+    pub no_misses: bool,
+    /// Keep the profiles of counts there for callgrind_annotate, as CASE.OPERATIONS.SERVER.THREAD.NUMBER.
+    #[arg(long, value_name = "DIR")]
+    pub profiles: Option<PathBuf>,
+    /// What counts does with xtask/count-ceilings.txt [default: nothing].
+    #[arg(long, value_enum, value_name = "USE", requires = "only", conflicts_with_all = ["scale", "self_check"])]
+    pub ceilings: Option<CeilingsUse>,
+}
+
+/// An operation that is counted. `strong` is a consistent bucket, and `three` a cluster of three nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Case {
+    Get,
+    Set,
+    Hset,
+    HsetMany,
+    StrongGet,
+    StrongSet,
+    StrongIncr,
+    StrongHset,
+    StrongZadd,
+    Getitem,
+    Putitem,
+    ThreeGet,
+    ThreeSet,
+    ThreeStrongSet,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum CeilingsUse {
+    /// Fail if a count is above its ceiling, or under half of it.
+    Check,
+    /// Write new ceilings for the cases that are counted.
+    Record,
+}
+
+impl Case {
+    pub fn writes(self) -> bool {
+        !matches!(self, Self::Get | Self::StrongGet | Self::Getitem | Self::ThreeGet)
+    }
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no case is hidden").get_name())
+    }
+}
+
 impl Options {
     pub(super) fn wants(&self, part: Part) -> bool {
         // The other parts have nothing of Redis's to be checked against.
         let is_possible = !self.self_check || part == Part::Single;
-        is_possible && self.only.map_or(part != Part::Size, |only| only == part)
+        let is_usual = !matches!(part, Part::Size | Part::Counts);
+        is_possible && self.only.map_or(is_usual, |only| only == part)
     }
 
     /// A part's `usual` pace, unless another is asked for.

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::measuring::load::Disk;
-use super::parts::{dynamodb, etcd, level, security, single, size, upkeep, ycsb};
+use super::parts::{counts, dynamodb, etcd, level, security, single, size, upkeep, ycsb};
 
 /// All that was measured, as written to the JSON file.
 #[derive(Debug, Default, Serialize)]
@@ -40,6 +40,8 @@ pub struct Results {
     pub dynamodb: Option<dynamodb::Port>,
     /// Far more keys than memory holds.
     pub size: Option<size::Size>,
+    /// Instructions, cache misses, allocations and logged bytes.
+    pub counts: Option<counts::Counts>,
 }
 
 /// All tables, with what they stand on.
@@ -89,6 +91,9 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(size) = &results.size {
         size.append(&mut text);
+    }
+    if let Some(counts) = &results.counts {
+        counts.append(&mut text);
     }
     text
 }

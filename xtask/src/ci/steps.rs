@@ -91,6 +91,11 @@ pub const PLAN: &[Round] = &[
         ],
         is_long: true,
     },
+    // Valgrind runs one thread of a server at a time, so beside a busy lane one of low priority would stall the rest.
+    Round {
+        lanes: &[&[product_step("counts", &[], crate::bench::counts_step)]],
+        is_long: true,
+    },
     // Each of these ends every process that is left after it, so nothing can run beside them.
     Round {
         lanes: &[&[

@@ -70,7 +70,8 @@ impl Template {
         }
     }
 
-    fn with(&mut self, key: u64) -> &[u8] {
+    /// The next request, for this key.
+    pub fn with(&mut self, key: u64) -> &[u8] {
         for &at in &self.keys_at {
             write_digits(&mut self.bytes[at..at + KEY.len()], key);
         }

@@ -3,7 +3,7 @@
 //!
 //! Torc syncs every write, and dynalite keeps its tables in memory. Each part has fresh servers.
 
-mod load;
+pub mod load;
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -24,8 +24,10 @@ use load::{KEY, Target, Template};
 const CONNECTIONS: usize = 64;
 /// The items of a partition: one BatchWriteItem writes them, and one Query reads them.
 const PARTITION_ITEMS: u64 = 25;
+/// The table that `get` and `put` name.
+pub const SMALL_TABLE: &str = "small";
 /// Partitions of the small table.
-const PARTITIONS: u64 = 1_000;
+pub const PARTITIONS: u64 = 1_000;
 const TEXT_BYTES: usize = 100;
 const TABLES: u64 = 1_000;
 const MEMORY_MAX_MIB: u64 = 256;
@@ -228,7 +230,7 @@ fn fill(server: &Server, name: &str, partitions: u64) -> anyhow::Result<Measurem
     target(server, CONNECTIONS / 4).run(&mut batch, 0..partitions)
 }
 
-fn table(name: &str) -> Value {
+pub fn table(name: &str) -> Value {
     json!({
         "TableName": name,
         "BillingMode": "PAY_PER_REQUEST",
@@ -245,19 +247,19 @@ fn key() -> Value {
 }
 
 /// The text begins with the key's number, and is otherwise the same in all partitions.
-fn item(place: u64) -> Value {
+pub fn item(place: u64) -> Value {
     let mut draw = crate::base::draw::Draw::new(place, 0);
     let letters = String::from_iter((KEY.len()..TEXT_BYTES).map(|_| char::from(b'a' + draw.below(26) as u8)));
     json!({"pk": {"S": KEY}, "sk": {"N": place.to_string()}, "n": {"N": "0"}, "text": {"S": format!("{KEY}{letters}")}})
 }
 
-fn get() -> Template {
-    let request = json!({"TableName": "small", "Key": key(), "ConsistentRead": true});
+pub fn get() -> Template {
+    let request = json!({"TableName": SMALL_TABLE, "Key": key(), "ConsistentRead": true});
     Template::dynamodb("GetItem", &request, TEXT_BYTES)
 }
 
 fn put() -> Template {
-    Template::dynamodb("PutItem", &json!({"TableName": "small", "Item": item(0)}), 0)
+    Template::dynamodb("PutItem", &json!({"TableName": SMALL_TABLE, "Item": item(0)}), 0)
 }
 
 fn update() -> Template {

@@ -1,0 +1,276 @@
+//! The load of each case: what a server holds beforehand, and the requests that are counted. Both are the same in
+//! every run.
+
+use anyhow::{bail, ensure};
+use serde_json::json;
+use torc_testkit::http::Http;
+use torc_testkit::resp::{self, Reply};
+use torc_testkit::wire;
+
+use super::callgrind::WAIT_TIME_MAX;
+use crate::base::draw::Draw;
+use crate::bench::context::KEYS;
+use crate::bench::entrants::Mode;
+use crate::bench::options::Case;
+use crate::bench::parts::dynamodb::{self, load::Template};
+
+const VALUE_BYTES: usize = 100;
+/// Values are cut from a text of this length.
+const TEXT_BYTES: usize = 64 * 1_024;
+const SCORES: u64 = 100_000;
+/// The keys that one batch of a fill writes. A batch has to fit into the socket of a stopped server.
+const FILL_KEYS: usize = 250;
+const FILL_ITEMS: usize = 10;
+
+/// What a server is filled with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Data {
+    Strings,
+    Counters,
+    OneHash,
+    ManyHashes,
+    OneSortedSet,
+    /// A table in Torc, and strings in Valkey.
+    Items,
+}
+
+/// Cases with the same setup share their servers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Setup {
+    pub nodes: u16,
+    pub mode: Mode,
+    pub data: Data,
+}
+
+impl Setup {
+    pub fn of(case: Case) -> Self {
+        let (nodes, mode, data) = match case {
+            Case::Get | Case::Set => (1, Mode::Available, Data::Strings),
+            Case::Hset => (1, Mode::Available, Data::OneHash),
+            Case::HsetMany => (1, Mode::Available, Data::ManyHashes),
+            Case::StrongGet | Case::StrongSet => (1, Mode::Consistent, Data::Strings),
+            Case::StrongIncr => (1, Mode::Consistent, Data::Counters),
+            Case::StrongHset => (1, Mode::Consistent, Data::OneHash),
+            Case::StrongZadd => (1, Mode::Consistent, Data::OneSortedSet),
+            Case::Getitem | Case::Putitem => (1, Mode::Consistent, Data::Items),
+            Case::ThreeGet | Case::ThreeSet => (3, Mode::Available, Data::Strings),
+            Case::ThreeStrongSet => (3, Mode::Consistent, Data::Strings),
+        };
+        Self { nodes, mode, data }
+    }
+}
+
+impl Data {
+    /// The keys, elements or items, before `--scale`.
+    pub fn keys(self) -> u64 {
+        match self {
+            Self::Items => dynamodb::PARTITIONS,
+            // Each takes a command of its own to fill.
+            Self::ManyHashes => KEYS / 10,
+            _ => KEYS,
+        }
+    }
+
+    /// The requests that a connection sends at once. DynamoDB's clients don't pipeline.
+    pub fn pipeline(self) -> usize {
+        if self == Self::Items { 1 } else { 16 }
+    }
+
+    /// The rounds that are counted: fewer where an operation takes long, more where a round has few.
+    pub fn rounds(self) -> usize {
+        match self {
+            Self::Strings | Self::Counters => 10,
+            Self::OneHash | Self::ManyHashes | Self::OneSortedSet => 5,
+            Self::Items => 20,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protocol {
+    Resp { database: u8 },
+    Dynamodb,
+}
+
+/// Requests that are sent together.
+#[derive(Default)]
+pub struct Batch {
+    bytes: Vec<u8>,
+    requests: usize,
+    /// Each reply has to bring a value.
+    only_reads: bool,
+}
+
+/// The source of one server's requests.
+pub struct Load {
+    data: Data,
+    keys: u64,
+    protocol: Protocol,
+    draw: Draw,
+    text: String,
+    get_item: Template,
+}
+
+impl Load {
+    /// Loads with different `stream`s draw different keys.
+    pub fn new(data: Data, keys: u64, protocol: Protocol, stream: u64) -> Self {
+        let mut draw = Draw::new(1, stream);
+        let text = String::from_iter((0..TEXT_BYTES).map(|_| char::from(b'a' + draw.below(26) as u8)));
+        Self {
+            data,
+            keys,
+            protocol,
+            draw,
+            text,
+            get_item: dynamodb::get(),
+        }
+    }
+
+    /// Batches that write each key once, in a random order.
+    pub fn fill(mut self) -> Vec<Batch> {
+        let mut numbers = Vec::from_iter(0..self.keys);
+        for at in 1..numbers.len() {
+            numbers.swap(at, self.draw.below(at as u64 + 1) as usize);
+        }
+        let is_table = self.protocol == Protocol::Dynamodb;
+        let mut batches = Vec::new();
+        for numbers in numbers.chunks(if is_table { FILL_ITEMS } else { FILL_KEYS }) {
+            let mut batch = Batch::default();
+            if is_table || self.data == Data::ManyHashes {
+                numbers.iter().for_each(|&number| self.write(number, &mut batch));
+            } else {
+                self.write_many(numbers, &mut batch);
+            }
+            batches.push(batch);
+        }
+        batches
+    }
+
+    /// What one connection sends in a round.
+    pub fn pipeline(&mut self, case: Case) -> Batch {
+        let mut batch = Batch {
+            only_reads: !case.writes(),
+            ..Batch::default()
+        };
+        for _ in 0..self.data.pipeline() {
+            let number = self.draw.below(self.keys);
+            if case.writes() {
+                self.write(number, &mut batch);
+            } else if self.protocol == Protocol::Dynamodb {
+                batch.add(self.get_item.with(number));
+            } else {
+                batch.add_command(&["GET", &self.name(number)]);
+            }
+        }
+        batch
+    }
+
+    fn write(&mut self, number: u64, batch: &mut Batch) {
+        let name = self.name(number);
+        match self.data {
+            Data::Items if self.protocol == Protocol::Dynamodb => batch.add(self.put_item().with(number)),
+            Data::Strings | Data::Items => batch.add_command(&["SET", &name, &self.value()]),
+            Data::Counters => batch.add_command(&["INCR", &name]),
+            Data::ManyHashes => batch.add_command(&["HSET", &name, "f", &self.value()]),
+            Data::OneHash | Data::OneSortedSet => self.write_many(&[number], batch),
+        }
+    }
+
+    /// Each has another text, because Torc does not write an item that is unchanged.
+    fn put_item(&mut self) -> Template {
+        let mut item = dynamodb::item(0);
+        item["text"]["S"] = self.value().into();
+        Template::dynamodb("PutItem", &json!({"TableName": dynamodb::SMALL_TABLE, "Item": item}), 0)
+    }
+
+    /// One command that writes all of these.
+    fn write_many(&mut self, numbers: &[u64], batch: &mut Batch) {
+        let start: &[&str] = match self.data {
+            Data::OneHash => &["HSET", "myhash"],
+            Data::OneSortedSet => &["ZADD", "myzset"],
+            _ => &["MSET"],
+        };
+        let mut words = Vec::from_iter(start.iter().map(|&word| word.to_owned()));
+        for &number in numbers {
+            words.extend(match self.data {
+                Data::OneSortedSet => [self.draw.below(SCORES).to_string(), self.name(number)],
+                Data::Counters => [self.name(number), "1".to_owned()],
+                _ => [self.name(number), self.value()],
+            });
+        }
+        batch.add_command(&words);
+    }
+
+    fn name(&self, number: u64) -> String {
+        let prefix = match self.data {
+            Data::Strings => "key",
+            Data::Counters => "counter",
+            Data::OneHash | Data::OneSortedSet => "element",
+            Data::ManyHashes => "hash",
+            Data::Items => "item",
+        };
+        format!("{prefix}:{number:012}")
+    }
+
+    fn value(&mut self) -> String {
+        let start = self.draw.below((TEXT_BYTES - VALUE_BYTES) as u64) as usize;
+        self.text[start..start + VALUE_BYTES].to_owned()
+    }
+}
+
+impl Batch {
+    fn add(&mut self, request: &[u8]) {
+        self.bytes.extend_from_slice(request);
+        self.requests += 1;
+    }
+
+    fn add_command(&mut self, words: &[impl AsRef<[u8]>]) {
+        resp::encode(words, &mut self.bytes);
+        self.requests += 1;
+    }
+}
+
+/// A connection that sends a batch first, and reads its replies later.
+pub enum Caller {
+    Resp(resp::Client),
+    Dynamodb(Http),
+}
+
+impl Caller {
+    pub fn connect(address: &str, protocol: Protocol) -> anyhow::Result<Self> {
+        let wire = Box::new(wire::socket(address, WAIT_TIME_MAX)?);
+        let Protocol::Resp { database } = protocol else {
+            return Ok(Self::Dynamodb(Http::over(wire)));
+        };
+        let mut client = resp::Client::over(wire);
+        let reply = client.ask(&["SELECT", &database.to_string()])?;
+        ensure!(reply == Reply::ok(), "SELECT was answered with `{}`", reply.text());
+        Ok(Self::Resp(client))
+    }
+
+    pub fn send(&mut self, batch: &Batch) -> anyhow::Result<()> {
+        match self {
+            Self::Resp(client) => Ok(client.send_raw(&batch.bytes)?),
+            Self::Dynamodb(http) => Ok(http.write(&batch.bytes)?),
+        }
+    }
+
+    /// Fails at a refusal or a missing key, which would be counted as a cheap operation.
+    pub fn receive(&mut self, batch: &Batch) -> anyhow::Result<()> {
+        for _ in 0..batch.requests {
+            match self {
+                Self::Resp(client) => {
+                    if let reply @ (Reply::Error(_) | Reply::Nil) = client.reply()? {
+                        bail!("a command was answered with `{}`", reply.text());
+                    }
+                }
+                Self::Dynamodb(http) => {
+                    let answer = http.answer(false)?;
+                    let is_right = answer.status == 200 && (!batch.only_reads || answer.body.len() > VALUE_BYTES);
+                    ensure!(is_right, "a request was answered with `{}`", answer.text());
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,378 @@
+//! What is counted: one Valkey, or one or three nodes of Torc, on one held clock.
+//!
+//! Load comes in rounds. The servers are stopped while a round is sent, and several nodes then run in turn. So each
+//! finds the same requests and messages waiting in every run, whatever else the machine does.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use serde_json::json;
+use torc_testkit::process;
+
+use super::callgrind::{Callgrind, WAIT_TIME_MAX};
+use super::clock::Clock;
+use super::figures::Figures;
+use super::load::{Batch, Caller, Data, Load, Protocol, Setup};
+use super::logs::{Format, LogEnd};
+use crate::base::retry::retry_for;
+use crate::bench::context::Bench;
+use crate::bench::entrants::Mode;
+use crate::bench::measuring::connection::Connection;
+use crate::bench::options::Case;
+use crate::bench::parts::dynamodb;
+use crate::bench::rival::Rival;
+use crate::client::Client;
+use crate::leader::Leader;
+use crate::server::{self, Durability};
+
+const CONNECTIONS: usize = 25;
+/// About what a round takes without callgrind.
+const ROUND_TIME: Duration = Duration::from_millis(2);
+/// A consistent bucket applies its last entries this long after their replies, at the latest.
+const APPLY_TIME: Duration = Duration::from_millis(60);
+/// So many steps of `APPLY_TIME` pass after a fill, in which leaders move to their preferred nodes.
+const SETTLING_STEPS: usize = 50;
+/// The consistent bucket of a new cluster.
+const CONSISTENT_BUCKET: &str = "strong";
+
+// A node's ports, from its base port.
+const PEER_PORT: u16 = 1;
+const HTTP_PORT: u16 = 2;
+const RESP_PORT: u16 = 3;
+const DYNAMODB_PORT: u16 = 4;
+
+pub struct Subject<'a> {
+    bench: &'a Bench,
+    setup: Setup,
+    protocol: Protocol,
+    log_format: Format,
+    clock: Clock,
+    /// The first one gets the requests.
+    nodes: Vec<Node>,
+}
+
+struct Node {
+    name: String,
+    base_port: u16,
+    process: Callgrind,
+}
+
+impl<'a> Subject<'a> {
+    /// Starts and fills the nodes.
+    pub fn torc(bench: &'a Bench, setup: Setup) -> anyhow::Result<Self> {
+        let protocol = match (setup.data, setup.mode.database()) {
+            (Data::Items, _) => Protocol::Dynamodb,
+            (_, database) => Protocol::Resp { database },
+        };
+        let folder = std::path::absolute(bench.fresh("counts")?)?;
+        let mut subject = Self::without_nodes(bench, setup, protocol, Format::Wal, &folder)?;
+        let first_port = server::free_base_port()?;
+        let base_ports = Vec::from_iter((0..setup.nodes).map(|index| first_port + 10 * index));
+        let mut settings = String::from("shards = 1\n");
+        if setup.nodes > 1 {
+            let peers = Vec::from_iter(base_ports.iter().map(|base_port| address(base_port + PEER_PORT)));
+            settings += &format!("join = {peers:?}");
+        }
+        for (number, base_port) in (1..).zip(base_ports) {
+            let node = Node::torc(bench, &folder, format!("n{number}"), base_port, &settings)?;
+            subject.nodes.push(node);
+        }
+        let prepared = subject.prepare_torc();
+        prepared.with_context(|| format!("Torc, whose logs are in {}", folder.display()))?;
+        Ok(subject)
+    }
+
+    /// Starts and fills it.
+    pub fn valkey(bench: &'a Bench, setup: Setup) -> anyhow::Result<Self> {
+        let folder = std::path::absolute(bench.fresh("counts")?)?;
+        let mut subject = Self::without_nodes(bench, setup, Protocol::Resp { database: 0 }, Format::Aof, &folder)?;
+        subject.nodes.push(Node::valkey(bench, &folder)?);
+        let prepared = subject.nodes[0].await_answer(0).and_then(|()| subject.fill());
+        prepared.with_context(|| format!("Valkey, whose log is in {}", folder.display()))?;
+        Ok(subject)
+    }
+
+    fn without_nodes(
+        bench: &'a Bench,
+        setup: Setup,
+        protocol: Protocol,
+        log_format: Format,
+        folder: &Path,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            bench,
+            setup,
+            protocol,
+            log_format,
+            clock: Clock::new(folder)?,
+            nodes: Vec::new(),
+        })
+    }
+
+    fn prepare_torc(&mut self) -> anyhow::Result<()> {
+        let client = Client::new();
+        for node in &mut self.nodes {
+            node.await_answer(Mode::Consistent.database())?;
+        }
+        for node in &self.nodes {
+            let url = format!("http://{}", node.address(HTTP_PORT));
+            retry_for(WAIT_TIME_MAX, || client.json("GET", &format!("{url}/readyz"), None))?;
+            // These walk through all records, partly on the node's own thread.
+            for work in ["anti_entropy", "scrub", "reaping"] {
+                let (url, order) = (format!("{url}/v1/admin/{work}"), json!({"paused": true}));
+                retry_for(WAIT_TIME_MAX, || client.json("POST", &url, Some(&order)))?;
+            }
+        }
+        if self.protocol == Protocol::Dynamodb {
+            create_table(&client, &self.nodes[0].address(DYNAMODB_PORT))?;
+        }
+        // No group could finish its founding on a held clock.
+        self.leader()?;
+        self.fill()
+    }
+
+    /// The place in `nodes` of the consistent bucket's leader, once all of them agree on it.
+    fn leader(&self) -> anyhow::Result<usize> {
+        if self.nodes.len() == 1 {
+            return Ok(0);
+        }
+        let addresses = Vec::from_iter(self.nodes.iter().map(|node| node.address(HTTP_PORT)));
+        let name = format!("n{}", Leader::settled_at(&addresses, CONSISTENT_BUCKET)?.node + 1);
+        let place = self.nodes.iter().position(|node| node.name == name);
+        place.context("the leader is none of the nodes")
+    }
+
+    fn fill(&mut self) -> anyhow::Result<()> {
+        let mut callers = [self.connect()?];
+        for batch in self.load(0).fill() {
+            self.send(&mut callers, std::slice::from_ref(&batch))?;
+            self.resume()?;
+            callers[0].receive(&batch)?;
+        }
+        self.pass_time(SETTLING_STEPS)?;
+        if self.setup.mode == Mode::Consistent {
+            let leader = self.leader()?;
+            self.nodes.swap(0, leader);
+        }
+        self.order("instrumentation on")
+    }
+
+    /// The figures of each node. The first is the coordinator or the leader.
+    pub fn count(&mut self, case: Case) -> anyhow::Result<Vec<Figures>> {
+        let mut load = self.load(1 + u64::from(case.writes()));
+        let mut callers = (0..CONNECTIONS)
+            .map(|_| self.connect())
+            .collect::<Result<Vec<_>, _>>()?;
+        let mut logged = self.attempt(case, &mut load, &mut callers)?;
+        if logged.is_none() {
+            logged = self.attempt(case, &mut load, &mut callers)?;
+        }
+        let logged = logged.context("the count does not fit into one segment of the log")?;
+
+        let operations = self.setup.data.rounds() * CONNECTIONS * self.setup.data.pipeline();
+        let mut figures = Vec::new();
+        for (node, logged_bytes) in self.nodes.iter().zip(logged) {
+            figures.push(self.figures(node, case, operations, logged_bytes)?);
+        }
+        let has_kept_leader = self.setup.mode == Mode::Available || self.leader()? == 0;
+        ensure!(has_kept_leader, "the leader has changed during the count");
+        Ok(figures)
+    }
+
+    /// Runs the counted rounds, and gives the bytes that each node has logged. `None` if a segment of the WAL ended
+    /// meanwhile, which spoils the count: its flush empties the simulated cache, and Raft entries are logged again.
+    fn attempt(&mut self, case: Case, load: &mut Load, callers: &mut [Caller]) -> anyhow::Result<Option<Vec<u64>>> {
+        // The first round makes the connections' buffers, and warms the simulated caches.
+        self.run(case, load, callers, 1)?;
+        let before = self.log_ends()?;
+        self.order("zero")?;
+        self.run(case, load, callers, self.setup.data.rounds())?;
+        let ends = self.log_ends()?.into_iter().zip(&before);
+        Ok(ends.map(|(after, before)| after.bytes_since(before)).collect())
+    }
+
+    fn log_ends(&self) -> anyhow::Result<Vec<LogEnd>> {
+        let nodes = self.nodes.iter();
+        nodes.map(|node| LogEnd::find(&node.data(), self.log_format)).collect()
+    }
+
+    fn figures(&self, node: &Node, case: Case, operations: usize, logged_bytes: u64) -> anyhow::Result<Figures> {
+        let options = &self.bench.options.counts;
+        let (mut instructions, mut data_misses, mut allocations) = (0, 0, 0);
+        for dump in node.process.dump()? {
+            instructions += dump.profile.instructions;
+            data_misses += dump.profile.data_misses;
+            allocations += dump.profile.allocations;
+            if let Some(folder) = &options.profiles
+                && dump.profile.instructions > 0
+            {
+                let name = format!("{case}.{operations}.{}.{}", node.name, dump.thread);
+                std::fs::copy(&dump.file, folder.join(name))?;
+            }
+        }
+        let each = |count: u64| count as f64 / operations as f64;
+        Ok(Figures {
+            instructions: each(instructions),
+            data_misses: (!options.no_misses).then_some(each(data_misses)),
+            allocations: each(allocations),
+            logged_bytes: each(logged_bytes),
+        })
+    }
+
+    fn run(&mut self, case: Case, load: &mut Load, callers: &mut [Caller], rounds: usize) -> anyhow::Result<()> {
+        for _ in 0..rounds {
+            let batches = Vec::from_iter(callers.iter().map(|_| load.pipeline(case)));
+            self.send(callers, &batches)?;
+            self.serve(callers, &batches)?;
+        }
+        if self.setup.mode == Mode::Consistent && self.log_format == Format::Wal {
+            // The last entries are applied after their replies. Followers first have to learn of their commit, from a
+            // heartbeat that comes every 250 ms.
+            self.pass_time(if self.nodes.len() == 1 { 2 } else { 7 })?;
+        }
+        Ok(())
+    }
+
+    /// Begins a round, and leaves the nodes stopped.
+    fn send(&mut self, callers: &mut [Caller], batches: &[Batch]) -> anyhow::Result<()> {
+        self.stop_and_step(ROUND_TIME)?;
+        let mut pairs = callers.iter_mut().zip(batches);
+        pairs.try_for_each(|(caller, batch)| caller.send(batch))
+    }
+
+    /// Lets the stopped nodes run until all replies have come and nothing is left to do.
+    fn serve(&self, callers: &mut [Caller], batches: &[Batch]) -> anyhow::Result<()> {
+        std::thread::scope(|scope| {
+            let mut pairs = callers.iter_mut().zip(batches);
+            let replies = scope.spawn(move || pairs.try_for_each(|(caller, batch)| caller.receive(batch)));
+            let turns = self.take_turns(|| replies.is_finished());
+            // Also after a failed turn, or the reader would wait for a stopped node.
+            self.resume()?;
+            turns.and(replies.join().expect("reading replies does not panic"))
+        })?;
+        self.await_rest()
+    }
+
+    /// Runs one node at a time, each until it is at rest. A single node needs no turns.
+    fn take_turns(&self, is_done: impl Fn() -> bool) -> anyhow::Result<()> {
+        while self.nodes.len() > 1 && !is_done() {
+            for node in &self.nodes {
+                node.process.resume()?;
+                node.process.await_rest()?;
+                node.process.stop()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn pass_time(&mut self, steps: usize) -> anyhow::Result<()> {
+        for _ in 0..steps {
+            self.stop_and_step(APPLY_TIME)?;
+            // The signal interrupts a node's wait for its sockets, so it sees the new time at once.
+            self.resume()?;
+            self.await_rest()?;
+        }
+        Ok(())
+    }
+
+    fn stop_and_step(&mut self, time: Duration) -> anyhow::Result<()> {
+        self.nodes.iter().try_for_each(|node| node.process.stop())?;
+        self.clock.step(time)
+    }
+
+    fn resume(&self) -> anyhow::Result<()> {
+        self.nodes.iter().try_for_each(|node| node.process.resume())
+    }
+
+    /// A node that is at rest may be woken by a later one, so there is a pass for each.
+    fn await_rest(&self) -> anyhow::Result<()> {
+        let mut passes = self.nodes.iter().cycle().take(self.nodes.len().pow(2));
+        passes.try_for_each(|node| node.process.await_rest())
+    }
+
+    fn order(&self, words: &str) -> anyhow::Result<()> {
+        let mut nodes = self.nodes.iter();
+        nodes.try_for_each(|node| node.process.order(words).map(drop))
+    }
+
+    fn load(&self, stream: u64) -> Load {
+        let data = self.setup.data;
+        Load::new(data, self.bench.options.scaled(data.keys()), self.protocol, stream)
+    }
+
+    fn connect(&self) -> anyhow::Result<Caller> {
+        let port = match self.protocol {
+            Protocol::Resp { .. } => RESP_PORT,
+            Protocol::Dynamodb => DYNAMODB_PORT,
+        };
+        Caller::connect(&self.nodes[0].address(port), self.protocol)
+    }
+}
+
+impl Node {
+    fn torc(bench: &Bench, parent: &Path, name: String, base_port: u16, settings: &str) -> anyhow::Result<Self> {
+        let folder = server::emptied(parent.join(&name))?;
+        let config = folder.join("torc.toml");
+        std::fs::write(&config, server::torc_config(&folder.join(&name), base_port, settings))?;
+        let command = Callgrind::command(&folder, &bench.program, !bench.options.counts.no_misses);
+        let process = Callgrind::start(&mut process::serve(command, &config)?, folder)?;
+        Ok(Self {
+            name,
+            base_port,
+            process,
+        })
+    }
+
+    fn valkey(bench: &Bench, parent: &Path) -> anyhow::Result<Self> {
+        let (name, base_port) = ("valkey".to_owned(), server::free_base_port()?);
+        let folder = server::emptied(parent.join(&name))?;
+        let data = server::emptied(folder.join(&name))?;
+        let program = Rival::Valkey.program(&bench.root)?;
+        let mut command = Callgrind::command(&folder, &program, !bench.options.counts.no_misses);
+        command.args(["--bind", "127.0.0.1", "--port", &(base_port + RESP_PORT).to_string()]);
+        command.arg("--dir").arg(data);
+        command.args(Rival::Valkey.settings(Durability::Always));
+        // No rewrite of the log, and no entries in the slow log, for which every command is slow enough here.
+        command.args("--auto-aof-rewrite-percentage 0 --slowlog-log-slower-than 3600000000 --hz 1".split(' '));
+        let process = Callgrind::start(server::logged(&mut command, &folder.join("valkey.log"))?, folder)?;
+        Ok(Self {
+            name,
+            base_port,
+            process,
+        })
+    }
+
+    fn data(&self) -> PathBuf {
+        self.process.folder.join(&self.name)
+    }
+
+    fn address(&self, port: u16) -> String {
+        address(self.base_port + port)
+    }
+
+    fn await_answer(&mut self, database: u8) -> anyhow::Result<()> {
+        let (address, started) = (self.address(RESP_PORT), Instant::now());
+        while let Err(error) = Connection::open(&address, database).and_then(|mut open| open.ask(&["EXISTS", "key"])) {
+            ensure!(!self.process.has_ended(), "{} has ended", self.name);
+            ensure!(started.elapsed() < WAIT_TIME_MAX, "{}: {error:#}", self.name);
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(())
+    }
+}
+
+fn address(port: u16) -> String {
+    format!("127.0.0.1:{port}")
+}
+
+fn create_table(client: &Client, address: &str) -> anyhow::Result<()> {
+    retry_for(WAIT_TIME_MAX, || {
+        // An attempt that has timed out may have made the table.
+        let created = client.dynamodb(address, "CreateTable", &dynamodb::table(dynamodb::SMALL_TABLE));
+        let described = client.dynamodb(address, "DescribeTable", &json!({"TableName": dynamodb::SMALL_TABLE}));
+        let is_active = described.is_ok_and(|answer| answer["Table"]["TableStatus"] == "ACTIVE");
+        ensure!(is_active, "the table is not active: {created:?}");
+        Ok(())
+    })
+}
