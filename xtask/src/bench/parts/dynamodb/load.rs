@@ -18,8 +18,8 @@ use crate::client::DYNAMODB_HEADERS;
 
 /// A template's placeholder for the number of a key.
 pub const KEY: &str = "@@@@@@@@@@@@";
-/// A template's placeholder for the end of an invocation id.
-const ID: &str = "############";
+/// A template's placeholder for the request's own number, with which its invocation id ends.
+pub const ID: &str = "############";
 const ANSWER_TIME_MAX: Timespec = Timespec { tv_sec: 60, tv_nsec: 0 };
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
@@ -28,7 +28,7 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024;
 pub struct Template {
     bytes: Vec<u8>,
     keys_at: Vec<usize>,
-    id_at: Option<usize>,
+    ids_at: Vec<usize>,
     next_id: u64,
     /// A shorter body is not the right answer.
     body_bytes_min: usize,
@@ -63,7 +63,7 @@ impl Template {
     fn new(text: String, body_bytes_min: usize) -> Self {
         Self {
             keys_at: text.match_indices(KEY).map(|(at, _)| at).collect(),
-            id_at: text.find(ID),
+            ids_at: text.match_indices(ID).map(|(at, _)| at).collect(),
             bytes: text.into_bytes(),
             next_id: 0,
             body_bytes_min,
@@ -75,8 +75,8 @@ impl Template {
         for &at in &self.keys_at {
             write_digits(&mut self.bytes[at..at + KEY.len()], key);
         }
-        if let Some(at) = self.id_at {
-            self.next_id += 1;
+        self.next_id += 1;
+        for &at in &self.ids_at {
             write_digits(&mut self.bytes[at..at + ID.len()], self.next_id);
         }
         &self.bytes

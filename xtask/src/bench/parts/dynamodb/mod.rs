@@ -19,7 +19,7 @@ use crate::children::cpu_us;
 use crate::client::Client;
 use crate::dynamodb::Tools;
 use crate::server::{Durability, Kind, Server};
-use load::{KEY, Target, Template};
+use load::{ID, KEY, Target, Template};
 
 const CONNECTIONS: usize = 64;
 /// The items of a partition: one BatchWriteItem writes them, and one Query reads them.
@@ -258,8 +258,12 @@ pub fn get() -> Template {
     Template::dynamodb("GetItem", &request, TEXT_BYTES)
 }
 
+/// Each request changes its item, because Torc does not write an item that is unchanged.
 fn put() -> Template {
-    Template::dynamodb("PutItem", &json!({"TableName": SMALL_TABLE, "Item": item(0)}), 0)
+    let mut item = item(0);
+    let letters = &item["text"]["S"].as_str().unwrap_or_default()[KEY.len()..];
+    item["text"]["S"] = format!("{ID}{letters}").into();
+    Template::dynamodb("PutItem", &json!({"TableName": SMALL_TABLE, "Item": item}), 0)
 }
 
 fn update() -> Template {
