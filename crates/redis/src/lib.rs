@@ -27,6 +27,7 @@ mod tests;
 
 pub use backup::piece::Piece;
 pub use commands::table::{commands, find, wait_of};
+pub use execution::command_index::CommandIndex;
 pub use execution::flags;
 pub use execution::key_positions::{are_movable, key_positions};
 pub use execution::spec::{Need, Spec};

@@ -10,6 +10,7 @@ use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::routing::Routing;
 use torc_core::cluster::{self, Cluster, Member};
+use torc_core::consistent::records;
 use torc_core::model::bucket::{Bucket, Catalog};
 use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
@@ -223,6 +224,7 @@ impl FaultFreeCluster {
         let disk = &mut self.disks[index];
         match op {
             StoreOp::Get { key, .. } => StoreReply::Record(disk.get(&key).cloned()),
+            StoreOp::Apply(apply) => self.store(index, records::commit_of(&apply)),
             StoreOp::Commit { writes, .. } => {
                 for write in writes {
                     match write.record {

@@ -9,6 +9,7 @@
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::fs::Access;
 
@@ -17,15 +18,20 @@ use crate::api::options::StoreOptions;
 use crate::disk::files::open;
 use crate::wal::format::Salt;
 
-/// The version of the on-disk format that this release writes. It also rises when the cluster group's rules change,
-/// since a start replays that group's log.
-pub const FORMAT: u32 = 7;
+/// The newest version of the on-disk format that this release reads and writes. A start replays the cluster group's
+/// log, so new rules of that group need a new format too, to which a directory must rise before it logs by them.
+pub const FORMAT: u32 = 8;
+/// The format without apply markers. A directory begins with it, and keeps it as long as its node may have to go back
+/// to a release that knows no later one.
+const FIRST_FORMAT: u32 = 7;
 /// The folder in which format 1 kept its data, with another storage engine.
 const OLD_ENGINE: &str = "engine";
 const IDENTITY: &str = "identity";
 const BEGINNING: &str = "torc-store\nformat ";
 /// The identity file's name while a store is being created. A start that finds it creates the store again.
 const UNFINISHED: &str = "identity.new";
+/// The name of a changed identity file until it replaces the old one.
+const RAISED: &str = "identity.raised";
 const STORE: &str = "store";
 
 pub(crate) fn log_dir(dir: &Path) -> PathBuf {
@@ -63,7 +69,7 @@ impl Directory {
         let dir = options.dir.clone();
         std::fs::create_dir_all(&dir).map_err(OpenError::io(&dir))?;
         // Refuse another release's directory before taking the lock, which would write to a file in it.
-        if format_of(&dir).is_some_and(|format| format != FORMAT) {
+        if format_of(&dir).is_some_and(|format| !(FIRST_FORMAT..=FORMAT).contains(&format)) {
             salt_if_ours(options)?;
         }
         let _lock = lock(&dir)?;
@@ -90,11 +96,64 @@ impl Directory {
         Ok(())
     }
 
+    pub(crate) fn format(&self) -> io::Result<Format> {
+        // A process that was killed may have replaced the identity file without making that durable.
+        File::open(&self.dir)?.sync_all()?;
+        Ok(Format::new(&self.dir, format_of(&self.dir).unwrap_or(FIRST_FORMAT)))
+    }
+
     /// Undoes [`Self::complete`]: the next start creates a new store, for any cluster and node.
     pub(crate) fn disown(&self) -> io::Result<()> {
         std::fs::rename(self.dir.join(IDENTITY), self.dir.join(UNFINISHED))?;
         File::open(&self.dir)?.sync_all()
     }
+}
+
+/// The format of an open directory. The node's thread asks for the newest, and the log's writer raises it.
+#[derive(Debug)]
+pub(crate) struct Format {
+    dir: PathBuf,
+    is_wanted: AtomicBool,
+    is_raised: AtomicBool,
+}
+
+impl Format {
+    pub(crate) fn new(dir: &Path, found: u32) -> Self {
+        Self {
+            dir: dir.to_owned(),
+            is_wanted: AtomicBool::new(false),
+            is_raised: AtomicBool::new(found == FORMAT),
+        }
+    }
+
+    /// Asks for [`FORMAT`]. True once the identity file durably names it, so that older releases refuse the directory.
+    pub(crate) fn ask_for_newest(&self) -> bool {
+        self.is_wanted.store(true, Ordering::Relaxed);
+        self.is_raised.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_due(&self) -> bool {
+        self.is_wanted.load(Ordering::Relaxed) && !self.is_raised.load(Ordering::Acquire)
+    }
+
+    /// Replaces the identity file atomically.
+    pub(crate) fn raise(&self) -> io::Result<()> {
+        let text = std::fs::read_to_string(self.dir.join(IDENTITY))?;
+        let rest = without_sum(&text).and_then(|whole| whole.strip_prefix(BEGINNING)?.split_once('\n'));
+        let (_, rest) = rest.ok_or_else(|| io::Error::other("the identity file is damaged"))?;
+        write_identity(&self.dir.join(RAISED), FORMAT, rest)?;
+        std::fs::rename(self.dir.join(RAISED), self.dir.join(IDENTITY))?;
+        File::open(&self.dir)?.sync_all()?;
+        self.is_raised.store(true, Ordering::Release);
+        Ok(())
+    }
+}
+
+/// `rest` is the lines between the format and the checksum.
+fn write_identity(path: &Path, format: u32, rest: &str) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    file.write_all(with_sum(&format!("{BEGINNING}{format}\n{rest}")).as_bytes())?;
+    file.sync_all()
 }
 
 /// Removes what an interrupted start has left, and writes a new identity file under its temporary name.
@@ -104,9 +163,11 @@ fn create_identity(options: &StoreOptions) -> io::Result<Salt> {
         std::fs::remove_dir_all(dir.join(STORE))?;
     }
     let salt = getrandom::u64()?;
-    let mut file = File::create(dir.join(UNFINISHED))?;
-    file.write_all(with_sum(&format!("{BEGINNING}{FORMAT}\n{cluster}\n{node}\n{salt:016x}")).as_bytes())?;
-    file.sync_all()?;
+    write_identity(
+        &dir.join(UNFINISHED),
+        FIRST_FORMAT,
+        &format!("{cluster}\n{node}\n{salt:016x}"),
+    )?;
     File::open(dir)?.sync_all().map(|()| salt)
 }
 
@@ -195,6 +256,12 @@ fn with_sum(text: &str) -> String {
     format!("{text}\n{:08x}\n", crc_fast::crc32_iscsi(text.as_bytes()))
 }
 
+/// The inverse of [`with_sum`]; `None` if the checksum does not match.
+fn without_sum(text: &str) -> Option<&str> {
+    let (whole, _) = text.trim_end().rsplit_once('\n')?;
+    (with_sum(whole) == text).then_some(whole)
+}
+
 fn compare(found: &[u8], options: &StoreOptions) -> Result<Salt, OpenError> {
     let dir = &options.dir;
     let damaged = |what: &str| OpenError::damaged(dir.join(IDENTITY), what);
@@ -206,15 +273,14 @@ fn compare(found: &[u8], options: &StoreOptions) -> Result<Salt, OpenError> {
     if found == 1 {
         return Err(OpenError::Unmigrated(dir.into()));
     }
-    if found < FORMAT {
+    if found < FIRST_FORMAT {
         return Err(OpenError::UnreleasedFormat(dir.into(), found));
     }
     if found > FORMAT {
         let why = format!("has format {found}, and this version of Torc reads formats up to {FORMAT}");
         return Err(OpenError::NotOurs(dir.into(), why + ": install a newer one"));
     }
-    let has_sum = |(whole, _)| with_sum(whole) == text;
-    if !text.trim_end().rsplit_once('\n').is_some_and(has_sum) {
+    if without_sum(text).is_none() {
         return Err(damaged("its checksum does not match"));
     }
     for (kind, expected) in [("cluster", &options.cluster), ("node", &options.node)] {

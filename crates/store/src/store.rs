@@ -9,11 +9,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{Builder, JoinHandle};
 
 use torc_core::base::id::Token;
+use torc_core::consistent::records;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply, Write,
+    Apply, AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
+    TableUsage, Write,
 };
 
 use crate::api::completions::Completions;
@@ -47,6 +49,8 @@ const INLINE_SCAN_RECORDS: u32 = 64;
 
 /// A long commit prefetches the cached records of this many writes at a time.
 const PREFETCHED_WRITES: usize = 32;
+/// One of so many parts of the caches' budget is never given to the leaders' record tables.
+const CACHE_PARTS: u64 = 16;
 /// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
 
@@ -65,6 +69,10 @@ pub struct Store {
     scrubber: Arc<Mutex<Scrubber>>,
     raft_logs: RaftLogs,
     cache: RecordCache,
+    /// What the record tables of the node's leaders held when the core last said so.
+    leader_tables: TableUsage,
+    /// The budget of `cache` and those tables together.
+    caches_bytes_max: u64,
     loads: Loads,
     /// Owns the record to which `at_hand` last returned a reference, since the cache may drop or refuse that record.
     lent: Option<Arc<Record>>,
@@ -98,7 +106,8 @@ impl Store {
             return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
         }
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
-        let shared = Arc::new(Shared::new(found.log, tables, completions));
+        let format = directory.format().map_err(OpenError::io(dir))?;
+        let shared = Arc::new(Shared::new(format, found.log, tables, completions));
         let ((flusher, full_segments), mut raft_logs) = (channel(), RaftLogs::new(found.raft_items));
         lock(&shared.unflushed).flusher = Some(flusher);
         for segment in found.segments {
@@ -113,6 +122,8 @@ impl Store {
             scrubber: Arc::default(),
             raft_logs,
             cache: RecordCache::new(budget.record_cache),
+            leader_tables: TableUsage::default(),
+            caches_bytes_max: budget.record_cache,
             loads: Loads::default(),
             lent: None,
             inline: InlineLoads::default(),
@@ -139,8 +150,9 @@ impl Store {
         full_segments: Receiver<Arc<IndexedSegment>>,
     ) -> io::Result<()> {
         let (to_merger, flushed) = channel();
+        let memtable_bytes_max = self.budget.names;
         self.spawn("torc-flusher", move |shared| {
-            flush::flush(shared, &full_segments, &to_merger)
+            flush::flush(shared, memtable_bytes_max, &full_segments, &to_merger)
         })?;
         self.spawn("torc-merger", move |shared| compaction::merge(shared, &flushed))?;
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
@@ -232,6 +244,10 @@ impl Store {
                 durability,
                 is_cold,
             } => self.commit(token, &writes, durability, is_cold),
+            StoreOp::Apply(apply) => {
+                self.apply(token, &apply);
+                None
+            }
             StoreOp::PutMeta(meta) => {
                 let fact = metadata::stored(&meta);
                 // The clock's high-water mark needs no sync of its own: it becomes durable with the next commit that
@@ -295,9 +311,9 @@ impl Store {
         StoreStats {
             disk_bytes: self.shared.tables.disk_bytes() + log_bytes,
             log_bytes,
-            cache_bytes: self.cache.bytes(),
-            cache_entries: self.cache.len() as u64,
-            cache_hits: self.cache_hits,
+            cache_bytes: self.cache.bytes() + self.leader_tables.bytes,
+            cache_entries: self.cache.len() as u64 + self.leader_tables.records,
+            cache_hits: self.cache_hits + self.leader_tables.hits,
             cache_misses: self.cache_misses,
             names_bytes,
             records_written: self.records_written,
@@ -358,12 +374,24 @@ impl Store {
             // others.
             match write.record.as_deref().filter(|_| !is_cold) {
                 Some(record) => self.cache.put(&write.key, record),
-                None => self.cache.forget(&write.key),
+                None => drop(self.cache.take(&write.key)),
             }
             self.loads.written(&write.key);
             self.records_written += 1;
         }
         None
+    }
+
+    /// Queues committed entries for the log, and drops what is cached of their records. A leader has those in its
+    /// record table, and a follower seldom reads them.
+    fn apply(&mut self, token: Token, apply: &Apply) {
+        self.raft_logs.apply(token, apply, &self.shared);
+        for change in apply.entries.iter().flat_map(|(_, data)| records::changes_in(data)) {
+            let key = records::key_of(apply.bucket, change.name);
+            self.cache.take(&key);
+            self.loads.written(&key);
+            self.records_written += 1;
+        }
     }
 
     fn write_memory<'a>(&mut self, writes: impl Iterator<Item = &'a Write>) {
@@ -383,7 +411,14 @@ impl Store {
             self.budget.record_cache,
             self.memory.bytes + self.shared.tables.pinned_bytes(),
         );
-        self.cache.set_bytes_max(share.saturating_sub(bytes).max(share / 16));
+        self.caches_bytes_max = share.saturating_sub(bytes).max(share / 16);
+        self.cache.set_bytes_max(self.cache_bytes_max());
+    }
+
+    /// The record cache gets what the leaders' record tables leave.
+    fn cache_bytes_max(&self) -> u64 {
+        let whole = self.caches_bytes_max;
+        whole.saturating_sub(self.leader_tables.bytes).max(whole / CACHE_PARTS)
     }
 
     /// Scans a range. A client's scan of a few records under one key is done inline, and any other goes to a reader
@@ -498,6 +533,35 @@ impl AtHand for Store {
         self.cache.look_ahead(keys.iter());
         let uncached = keys.iter().filter(|key| !self.cache.has(key));
         self.inline.read_ahead(&self.shared, uncached);
+    }
+
+    fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        if self.shared.is_out_of_service() || self.loads.is_under_way(key) {
+            return None;
+        }
+        if let Some(entry) = self.cache.take(key) {
+            self.cache_hits += 1;
+            return Some(entry);
+        }
+        let record = self.inline.load(&self.shared, key)?;
+        self.cache_misses += 1;
+        Some(record)
+    }
+
+    fn forget(&mut self, key: &RecordKey) {
+        self.cache.take(key);
+    }
+
+    /// Each side may take what the other leaves, and half of the budget in any case. The tables always leave the cache
+    /// some room, or it could never show that it wants more.
+    fn share_cache(&mut self, tables: TableUsage) -> u64 {
+        if std::mem::replace(&mut self.leader_tables, tables).bytes != tables.bytes {
+            self.cache.set_bytes_max(self.cache_bytes_max());
+        }
+        let whole = self.caches_bytes_max;
+        whole
+            .saturating_sub(self.cache.bytes() + whole / CACHE_PARTS)
+            .max(whole / 2)
     }
 }
 

@@ -50,6 +50,8 @@ pub use model::step::{Done, Ending, Given, Step};
 pub use model::{codec, limits, names, slots};
 pub use state::background::backlog::{SweepBacklog, TimeIndex};
 pub use state::changed_keys::ChangeCursor;
+pub use state::table::Table;
+pub use state::table::cache::{TableCache, TableUsage};
 pub use tx::Tx;
 pub use tx::heads::Heads;
 pub use tx::steady_calendar::SteadyDate;

@@ -42,6 +42,10 @@ pub const UPKEEP: u64 = 1 << 11;
 /// In consistent buckets, the tree nodes of collections are stored in the row form, which is searched in place.
 pub const ROW_NODES: u64 = 1 << 12;
 
+/// No member goes back to a release before 0.4.0, so each store may raise its format to 8, in which a Raft entry is the
+/// only logged copy of its records.
+pub const APPLY_MARKERS: u64 = 1 << 13;
+
 /// The features of this release.
 pub const ALL: u64 = DATABASES
     | LARGE_JOBS
@@ -55,4 +59,5 @@ pub const ALL: u64 = DATABASES
     | SPLITS
     | SPLIT_RECOVERY
     | UPKEEP
-    | ROW_NODES;
+    | ROW_NODES
+    | APPLY_MARKERS;

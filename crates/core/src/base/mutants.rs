@@ -317,7 +317,7 @@ pub enum Mutant {
     /// A read is answered before what it shows is committed.
     UncommittedShown,
     /// A leader forgets what it has written before the store shows it.
-    OverlayForgottenEarly,
+    UnpinnedEarly,
     /// A long wait ends with its first call.
     WaitEndsEarly,
     /// A follower never sets the group's time back.
@@ -677,7 +677,7 @@ impl Mutant {
         Self::ReadUnconfirmed,
         Self::EarlierHeartbeatConfirms,
         Self::UncommittedShown,
-        Self::OverlayForgottenEarly,
+        Self::UnpinnedEarly,
         Self::WaitEndsEarly,
         Self::HighestClockWins,
         Self::LogTimeIgnored,

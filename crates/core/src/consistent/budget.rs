@@ -95,8 +95,8 @@ impl Held {
         }
     }
 
-    /// The total. A leader holds the records of its uncommitted entries twice: in the log and in the overlay through
-    /// which its jobs read them.
+    /// The total. A leader holds the records of its uncommitted entries twice: in the log, and pinned in its record
+    /// table.
     pub(crate) fn bytes(self) -> u64 {
         self.log + self.undecided + self.pages + self.queued + self.waiters
     }

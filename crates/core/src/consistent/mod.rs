@@ -2,7 +2,7 @@
 //! state machine and replicates the records that result, so followers apply records, not commands.
 //!
 //! ```text
-//! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ overlay ──────▶ each member:  Raft log ──▶ records
+//! any node:  calls ──────▶ leader:  queue ──▶ service ──▶ record table ──▶ each member:  Raft log ──▶ records
 //! ```
 //!
 //! A *call* asks a group to run a *job*, a batch of commands. Calls gather until the next `Input::Tick`, due at once.

@@ -10,35 +10,33 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_txn::Name;
+use torc_txn::codec::put_bytes;
+use torc_txn::names::is_name;
+use torc_txn::{Name, Table};
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::base::id::{BucketId, Token};
 use crate::base::limits::PULL_BYTES_MAX;
 use crate::base::packed::Packed;
 use crate::model::bucket::{Durability, StorageClass};
-use crate::model::causality::{LwwRecord, Payload, Record, Value};
+use crate::model::causality::{Payload, Record};
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
+use crate::model::storage::{Apply, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply, Write};
 use crate::site::Site;
 
 /// The store's keys need a partition key. All records get the same, so that it does not affect their order.
 const PARTITION_KEY: &[u8] = b"r";
-const NAME_BYTES: std::ops::RangeInclusive<usize> = 8..=4_096;
 const CLASS: StorageClass = StorageClass::Disk;
 
-/// True if a record can have this name.
-pub fn is_name(name: &[u8]) -> bool {
-    NAME_BYTES.contains(&name.len())
-}
-
 /// The store's key for a record's name, or for the bound of a range, which may be shorter than a name.
+#[inline]
 pub fn key_of(bucket: BucketId, name: &[u8]) -> RecordKey {
     RecordKey::new(bucket, front_of(name), PARTITION_KEY, name.get(8..).unwrap_or_default())
 }
 
 /// The first eight bytes of a name as a number, with zeros for those that it lacks.
-pub(crate) fn front_of(name: &[u8]) -> u64 {
+#[inline]
+fn front_of(name: &[u8]) -> u64 {
     u64::from_be_bytes(match name.first_chunk() {
         Some(front) => *front,
         None => std::array::from_fn(|at| name.get(at).copied().unwrap_or(0)),
@@ -83,12 +81,6 @@ pub fn named(page: &ScanPage, direction: Direction) -> torc_txn::Page {
 /// Asks the store for a record.
 pub fn get(key: RecordKey, site: &mut Site) -> Token {
     site.ask_store(StoreOp::Get { key, class: CLASS })
-}
-
-/// The value of a record, `Some(None)` if there is no such record, or `None` if the store would have to wait for the
-/// disk.
-pub(crate) fn at_hand(key: &RecordKey, storage: &mut dyn AtHand) -> Option<Option<Bytes>> {
-    Some(storage.at_hand(key, CLASS)?.map(|record| value_of(record)))
 }
 
 /// Asks the store for a page between two of its keys. This is background work, so the scans of jobs don't wait behind
@@ -140,49 +132,75 @@ pub(crate) fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<Scan
 }
 
 /// Asks the store to change records. They need no sync of their own: the next change of the log makes them durable.
-/// Followers pass `is_cold`, since records are mostly read at the leader.
-pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, is_cold: bool, site: &mut Site) -> Token {
-    let record = |data| {
-        Arc::new(Record::Lww(LwwRecord {
-            payload: Payload::Value(Value::plain(data)),
-            ..LwwRecord::default()
-        }))
-    };
-    let write = |(key, value): (RecordKey, Option<Bytes>)| Write {
-        key,
-        record: value.map(record),
-        class: CLASS,
-    };
-    site.ask_store(StoreOp::Commit {
-        writes: changes.into_iter().map(write).collect(),
-        durability: Durability::Buffered,
-        is_cold,
-    })
+pub fn commit(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>, site: &mut Site) -> Token {
+    site.ask_store(commit_with(changes))
 }
 
-/// Encodes changes as the data of a log entry. A value of `None` removes its record.
-pub(crate) fn to_entry<'a>(changes: impl Iterator<Item = (&'a Name, &'a Option<Bytes>)> + Clone) -> Bytes {
-    let length = |(name, value): (&Name, &Option<Bytes>)| name.len() + value.as_ref().map_or(0, Bytes::len) + 7;
-    let mut out = Vec::with_capacity(changes.clone().map(length).sum());
-    for (name, value) in changes {
-        name.pack(&mut out);
-        value.pack(&mut out);
+/// The commit that has the same effect as applying entries, for a store without a log of its own.
+pub fn commit_of(apply: &Apply) -> StoreOp {
+    commit_with(apply.entries.iter().flat_map(|(_, data)| {
+        changes_in(data).map(|change| (key_of(apply.bucket, change.name), change.value.map(|at| data.slice(at))))
+    }))
+}
+
+fn commit_with(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>) -> StoreOp {
+    let write = |(key, value): (RecordKey, Option<Bytes>)| Write {
+        key,
+        record: value.map(|value| Arc::new(Record::plain(value))),
+        class: CLASS,
+    };
+    StoreOp::Commit {
+        writes: changes.into_iter().map(write).collect(),
+        durability: Durability::Buffered,
+        is_cold: true,
+    }
+}
+
+/// The data of a leader's next log entry.
+pub(crate) fn to_entry(table: &Table) -> Bytes {
+    let mut out = Vec::with_capacity(table.open_bytes() + table.open_bytes() / 8);
+    table.visit_open(|name, value| {
+        put_bytes(&mut out, name);
+        out.push(value.is_some().into());
+        value.inspect(|value| put_bytes(&mut out, value));
+    });
+    // The log counts an entry by its length, and records that were written several times have left room.
+    if out.capacity() > out.len() + out.len() / 4 {
+        out = out.clone();
     }
     out.into()
 }
 
-/// Visits each change of an entry, up to the first one that is malformed.
+/// What an entry does to one record.
+pub struct Change<'a> {
+    pub name: &'a [u8],
+    /// Where in the entry's data the new value lies; `None` removes the record.
+    pub value: Option<std::ops::Range<usize>>,
+}
+
+/// The changes in the data of an entry, up to the first one that is malformed. No leader writes such an entry, and all
+/// members would read the same part of it.
+#[inline]
+pub fn changes_in(data: &[u8]) -> impl Iterator<Item = Change<'_>> {
+    let mut cursor = Cursor::new(data);
+    std::iter::from_fn(move || read_change(data, &mut cursor).ok()).fuse()
+}
+
+/// Visits each change of an entry, and fails at the first one that is malformed.
 pub fn read_entry<'a>(data: &'a Bytes, mut visit: impl FnMut(&'a [u8], Option<Bytes>)) -> Result<(), Malformed> {
     let mut cursor = Cursor::new(data);
     while cursor.left() > 0 {
-        let name = &data[cursor.range()?];
-        let value = bool::unpack(&mut cursor)?.then(|| cursor.range()).transpose()?;
-        if !is_name(name) {
-            return Err(Malformed);
-        }
+        let Change { name, value } = read_change(data, &mut cursor)?;
         visit(name, value.map(|value| data.slice(value)));
     }
     Ok(())
+}
+
+#[inline]
+fn read_change<'a>(data: &'a [u8], cursor: &mut Cursor<'a>) -> Result<Change<'a>, Malformed> {
+    let name = &data[cursor.range()?];
+    let value = bool::unpack(cursor)?.then(|| cursor.range()).transpose()?;
+    is_name(name).then_some(Change { name, value }).ok_or(Malformed)
 }
 
 #[cfg(test)]
@@ -198,9 +216,9 @@ mod tests {
             key_of(BucketId(3), b"12345678ab").as_bytes(),
             b"\0\0\0\x0312345678r\0\x01ab"
         );
-        let changes =
-            std::collections::BTreeMap::from([("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
-        assert_eq!(to_entry(changes.iter())[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
+        let mut table = Table::new(&torc_txn::TableCache::default(), 0);
+        table.write(&[("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
+        assert_eq!(to_entry(&table)[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
     }
 
     proptest! {
@@ -213,7 +231,7 @@ mod tests {
 
         #[test]
         fn any_entry_gives_only_names(data in vec(0_u8..12, 0..60)) {
-            let _ = read_entry(&data.into(), |name, _| assert!(is_name(name)));
+            prop_assert!(changes_in(&data).all(|change| is_name(change.name)));
         }
     }
 }

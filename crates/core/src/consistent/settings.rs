@@ -1,6 +1,6 @@
 //! What the node's configuration and condition mean for all of its groups.
 
-use torc_txn::Languages;
+use torc_txn::{Languages, TableCache};
 
 use crate::consistent::budget::Budget;
 
@@ -14,6 +14,8 @@ pub struct Settings {
     /// The command languages that this node can run.
     pub languages: Languages,
     pub budget: Budget,
+    /// The memory of the leaders' record tables.
+    pub tables: TableCache,
     /// A split bucket's group is split above this size, and much sooner while its bucket has few groups.
     pub group_bytes_max: u64,
     /// The node is about to stop.

@@ -43,9 +43,18 @@ impl Clone for RecordKey {
 impl RecordKey {
     /// Builds the name; `hash` is the placement hash.
     #[must_use]
+    #[inline]
     pub fn new(bucket: BucketId, hash: u64, partition_key: &[u8], sort_key: &[u8]) -> Self {
         let zeros = partition_key.iter().filter(|&&byte| byte == 0).count();
         let length = FIXED_BYTES + partition_key.len() + zeros + END.len() + sort_key.len();
+        if zeros == 0 && length <= IN_PLACE_BYTES {
+            let (mut bytes, end) = ([0; IN_PLACE_BYTES], FIXED_BYTES + partition_key.len());
+            bytes[..FIXED_BYTES].copy_from_slice(&first_name(bucket, hash));
+            bytes[FIXED_BYTES..end].copy_from_slice(partition_key);
+            bytes[end..end + END.len()].copy_from_slice(&END);
+            bytes[end + END.len()..length].copy_from_slice(sort_key);
+            return Self(SmallVec::from_buf_and_len(bytes, length));
+        }
         let mut bytes = SmallVec::with_capacity(length);
         bytes.extend_from_slice(&first_name(bucket, hash));
         if zeros == 0 {
@@ -78,6 +87,7 @@ impl RecordKey {
 
     /// The whole name.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }

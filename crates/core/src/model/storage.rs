@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-pub use torc_txn::Direction;
+pub use torc_txn::{Direction, TableUsage};
 
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};
 use crate::base::limits::RAFT_APPEND_BYTES_MAX;
@@ -78,6 +78,8 @@ pub enum StoreOp {
         /// Nobody is expected to read these records here, so a cache need not keep them.
         is_cold: bool,
     },
+    /// Write the records of committed entries, like a `Buffered` commit whose records are cold.
+    Apply(Apply),
     /// Persist a small piece of node metadata (answered once durable, except [`Meta::ClockMark`]).
     PutMeta(Meta),
     /// Change the log of a group, all of it or nothing (answered once durable).
@@ -112,6 +114,18 @@ impl StoreOp {
         };
         *durability == Durability::Synced && writes.iter().any(|write| write.class == StorageClass::Disk)
     }
+}
+
+/// Committed entries of a bucket's group, whose records are to be written.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Apply {
+    pub group: GroupId,
+    pub bucket: BucketId,
+    /// The index and the data of each entry, in order. [`crate::consistent::records`] reads the data.
+    pub entries: Vec<(u64, Bytes)>,
+    /// No release before 0.4.0 will open the store again, so it may refer to the entries in its log instead of
+    /// writing their records a second time.
+    pub may_refer: bool,
 }
 
 /// The Raft log that this node keeps as a member of a group. It is opaque to the store.
@@ -310,7 +324,7 @@ pub enum StoreReply {
     Record(Option<Arc<Record>>),
     /// The reply to `Scan`, `Summarize` and `HashRange`.
     Page(ScanPage),
-    /// The reply to `Commit`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
+    /// The reply to `Commit`, `Apply`, `PutMeta`, `ChangeLog` and `Discard`: applied or durable, as was asked.
     Done,
     /// The reply to `ReadLog`: the entries, up to the first one that is gone.
     Entries(Vec<Bytes>),
@@ -411,6 +425,21 @@ pub trait AtHand {
 
     /// These records will be asked for next. Only speed may depend on it.
     fn look_ahead(&self, _keys: &[RecordKey]) {}
+
+    /// Like [`Self::at_hand`], for a record on disk that the caller caches itself.
+    fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        self.at_hand(key, StorageClass::Disk)
+            .map(Option::<&Arc<Record>>::cloned)
+    }
+
+    /// The caller caches this record itself, so the store need not.
+    fn forget(&mut self, _key: &RecordKey) {}
+
+    /// The record tables of this node's leaders share a budget with the store's cache. Told what they hold, this
+    /// returns how many bytes they may.
+    fn share_cache(&mut self, _tables: TableUsage) -> u64 {
+        0
+    }
 }
 
 /// What a node writes when it stops cleanly, so that its next boot can go on numbering writes under the same ids

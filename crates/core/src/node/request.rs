@@ -39,6 +39,7 @@ impl Node {
     /// A step with `Input::Tick`, in which the jobs of consistent buckets run.
     pub fn tick(&mut self, now: Now, storage: &mut impl AtHand, out: &mut Outbox) {
         self.enter(now, out);
+        self.consistent.share_cache(storage);
         self.on_tick(Some(storage));
         self.leave(Some(storage), out);
     }

@@ -8,6 +8,7 @@ use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::routing::Routing;
 use torc_core::cluster::{self, Member, Snapshot};
+use torc_core::consistent::records;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{ClientContext, Value, codec};
 use torc_core::model::command::{Command, Options, Request};
@@ -443,7 +444,8 @@ impl Cluster {
 
     fn sleeps_over(&self, id: NodeId, op: &StoreOp) -> bool {
         let is_slow = self.slow_to_load.contains(&id) && matches!(op, StoreOp::Get { .. });
-        let is_stalled = self.stalled.contains(&id) && matches!(op, StoreOp::Commit { .. } | StoreOp::ChangeLog(_));
+        let is_stalled = self.stalled.contains(&id)
+            && matches!(op, StoreOp::Commit { .. } | StoreOp::Apply(_) | StoreOp::ChangeLog(_));
         is_slow || is_stalled || (self.asleep.contains(&id) && !matches!(op, StoreOp::ChangeLog(_)))
     }
 
@@ -510,6 +512,7 @@ impl Cluster {
             StoreOp::Commit { .. } | StoreOp::ChangeLog(_) if self.failing.contains(&id) => {
                 StoreReply::Failed(StoreError::OutOfService)
             }
+            StoreOp::Apply(apply) => self.store(id, records::commit_of(&apply)),
             StoreOp::Commit { writes, .. } => {
                 for write in writes {
                     if let Some(record) = &write.record {

@@ -154,43 +154,43 @@ mod tests {
     }
 
     proptest! {
-            #[test]
-            fn a_long_number_is_read_like_any_other(mut bytes in any::<[u8; 12]>(), continued in 0..12usize) {
-                bytes[..continued].iter_mut().for_each(|byte| *byte |= 0x80);
-                for length in 0..=bytes.len() {
-                    let (mut fast, mut plain) = (&bytes[..length], &bytes[..length]);
-                    assert_eq!(
-                        take_long_number(&mut fast).map(|number| (number, fast.len())),
-                        take_number(&mut plain).map(|number| (number, plain.len()))
-                    );
-                }
-            }
-
-            #[test]
-            fn no_damage_makes_a_search_or_an_edit_panic(
-                which in 0..4usize,
-                damages in vec(any::<(usize, u8)>(), 1..4),
-                edits in vec((0..5u8, 0..4usize), 0..8),
-            ) {
-                let mut record = [LEAF, INNER].as_flattened()[which].to_vec();
-                for (at, byte) in damages {
-                    let at = at % record.len();
-                    record[at] = if byte < 128 { byte % 16 } else { byte };
-                }
-                let Some(mut node) = load(&record) else { return Ok(()) };
-                for (edit, at) in edits {
-                    let _ = (node.entry(at), node.subtrees(), node.narrow(0..node.len(), 6), encode(&node));
-                    if node.height() > 0 {
-        node.subtree(node.child_at(at as u64));
-    }
-                    let _ = match edit {
-                        0 => node.insert(at, &[0, 1], 1),
-                        1 => node.replace(at, &[0, 1]),
-                        2 => node.remove(at),
-                        3 if node.height() > 0 => node.subtree(at).map(|_| node.grow(at, -1)),
-                        _ => node.cut_out(at..node.len()).map(drop),
-                    };
-                }
+        #[test]
+        fn a_long_number_is_read_like_any_other(mut bytes in any::<[u8; 12]>(), continued in 0..12usize) {
+            bytes[..continued].iter_mut().for_each(|byte| *byte |= 0x80);
+            for length in 0..=bytes.len() {
+                let (mut fast, mut plain) = (&bytes[..length], &bytes[..length]);
+                assert_eq!(
+                    take_long_number(&mut fast).map(|number| (number, fast.len())),
+                    take_number(&mut plain).map(|number| (number, plain.len()))
+                );
             }
         }
+
+        #[test]
+        fn no_damage_makes_a_search_or_an_edit_panic(
+            which in 0..4usize,
+            damages in vec(any::<(usize, u8)>(), 1..4),
+            edits in vec((0..5u8, 0..4usize), 0..8),
+        ) {
+            let mut record = [LEAF, INNER].as_flattened()[which].to_vec();
+            for (at, byte) in damages {
+                let at = at % record.len();
+                record[at] = if byte < 128 { byte % 16 } else { byte };
+            }
+            let Some(mut node) = load(&record) else { return Ok(()) };
+            for (edit, at) in edits {
+                let _ = (node.entry(at), node.subtrees(), node.narrow(0..node.len(), 6), encode(&node));
+                if node.height() > 0 {
+                    node.subtree(node.child_at(at as u64));
+                }
+                let _ = match edit {
+                    0 => node.insert(at, &[0, 1], 1),
+                    1 => node.replace(at, &[0, 1]),
+                    2 => node.remove(at),
+                    3 if node.height() > 0 => node.subtree(at).map(|_| node.grow(at, -1)),
+                    _ => node.cut_out(at..node.len()).map(drop),
+                };
+            }
+        }
+    }
 }

@@ -42,7 +42,8 @@ static FILES: &[&[Spec]] = &[
     kv::values::SPECS,
 ];
 
-pub(crate) static INDEX: LazyLock<CommandIndex> = LazyLock::new(|| CommandIndex::new(commands()));
+pub(crate) static INDEX: LazyLock<CommandIndex<Spec>> =
+    LazyLock::new(|| CommandIndex::new(commands().map(|spec| (spec.name, spec))));
 
 /// All commands.
 pub fn commands() -> impl Iterator<Item = &'static Spec> {

@@ -12,6 +12,7 @@ use torc_txn::limits::PAUSE_WORK;
 use torc_txn::{Head, Kind};
 
 use crate::execution::command_index::CommandIndex;
+use crate::execution::spec::Spec;
 use crate::interpreter::Interpreter;
 use crate::protocol::caller::Caller;
 use crate::protocol::error::{Error, Result};
@@ -20,7 +21,7 @@ use crate::protocol::glob::Matching;
 pub(crate) struct Tx {
     records: Rc<torc_txn::Tx>,
     /// All commands, since a job or a script calls them by name.
-    pub commands: &'static CommandIndex,
+    pub commands: &'static CommandIndex<Spec>,
     interpreter: Option<Rc<dyn Interpreter>>,
     /// The job is a pipeline of one command.
     pub is_single_command: Cell<bool>,
@@ -38,7 +39,7 @@ impl Deref for Tx {
 impl Tx {
     pub(crate) fn new(
         records: Rc<torc_txn::Tx>,
-        commands: &'static CommandIndex,
+        commands: &'static CommandIndex<Spec>,
         interpreter: Option<Rc<dyn Interpreter>>,
     ) -> Self {
         Self {

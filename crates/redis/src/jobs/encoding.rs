@@ -10,6 +10,7 @@ use torc_txn::codec::{Reader, put_bytes, put_number};
 use torc_txn::{Job, JobWriter, Language};
 
 use crate::commands::table::find;
+use crate::execution::command_reader::CommandReader;
 use crate::execution::flags::SCRIPT;
 use crate::execution::key_positions::{are_movable, key_positions};
 use crate::execution::spec::{NONE, ONE, Spec};
@@ -17,6 +18,9 @@ use crate::jobs::language::Redis;
 use crate::limits::{PREFETCH_WORDS_MAX, WORDS_MAX};
 use crate::memcached;
 use crate::protocol::caller::Caller;
+
+/// About how many keys a pipeline has.
+const USUAL_KEYS: usize = 16;
 
 /// A job as a pipeline or a transaction.
 ///
@@ -56,10 +60,10 @@ impl RedisJob for Job {
     }
 
     fn commands(&self) -> impl Iterator<Item = Vec<Bytes>> {
-        let mut reader = open(self, |_, _| {});
+        let mut commands = commands_of(self);
         std::iter::from_fn(move || {
-            let reader = reader.as_mut()?;
-            (0..reader.number()?).map(|_| reader.bytes()).collect()
+            let mut words = Vec::new();
+            commands.read(&mut words).then_some(words)
         })
     }
 
@@ -104,6 +108,11 @@ impl RedisJob for Job {
     }
 }
 
+pub(crate) fn commands_of(job: &Job) -> CommandReader<'_> {
+    static NONE: Bytes = Bytes::new();
+    CommandReader::new(open(job, |_, _| {}).unwrap_or_else(|| Reader::new(&NONE)))
+}
+
 /// Checks a job that another node has sent.
 pub(crate) fn checked(job: Job) -> Option<Job> {
     let mut reader = open(&job, |_, _| {})?;
@@ -146,7 +155,7 @@ fn first_key(job: &Job) -> Option<&[u8]> {
 
 /// The keys to prefetch: those with fixed positions, except the job's first key and any that repeats the one before it.
 pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
-    let (mut keys, mut last) = (Vec::new(), None);
+    let (mut keys, mut last) = (Vec::new(), None::<&[u8]>);
     let mut read_all = || {
         let (mut reader, mut words_left) = (open(job, |_, _| {})?, PREFETCH_WORDS_MAX);
         loop {
@@ -160,6 +169,9 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
                 words_left = words_left.checked_sub(1)?;
                 let is_key = (first..=end).contains(&position) && (step == 1 || (position - first) % step.max(1) == 0);
                 if is_key && last.replace(word).is_some_and(|before| before != word) {
+                    if keys.is_empty() {
+                        keys.reserve(USUAL_KEYS);
+                    }
                     keys.push(word);
                 }
             }

@@ -112,16 +112,18 @@ fn notify_of_deletions(tx: &Tx) {
 }
 
 async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
-    let (mut commands, mut encoder) = (job.commands().peekable(), Encoder::default());
+    let (mut commands, mut words, mut encoder) = (encoding::commands_of(job), Vec::new(), Encoder::default());
     // The commands of a failed batch of additions (consecutive LPUSH, SADD and the like on one key). They run again one
     // by one.
     let mut singles = Vec::new().into_iter();
     let mut is_first = true;
     loop {
         let may_gather = singles.len() == 0;
-        let Some(mut words) = singles.next().or_else(|| commands.next()) else {
+        if let Some(single) = singles.next() {
+            words = single;
+        } else if !commands.read(&mut words) {
             return Ok(());
-        };
+        }
         if may_gather
             && !tx.has_events()
             && let Some(additions) = Additions::gather(tx, &mut words, &mut commands)
@@ -132,12 +134,11 @@ async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
             };
             (replies.iter()).try_for_each(|reply| answer(tx, &mut encoder, reply, 0))?;
         } else {
-            tx.is_single_command
-                .set(is_first && may_gather && commands.peek().is_none());
+            tx.is_single_command.set(is_first && may_gather && commands.is_empty());
             tx.begin(&mut words);
             answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 0)?;
         }
-        if (singles.len() == 0 && commands.peek().is_none()) || tx.should_yield() {
+        if (singles.len() == 0 && commands.is_empty()) || tx.should_yield() {
             return Ok(());
         }
         tx.settle();
@@ -167,7 +168,8 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         encoder.begin_array(out, job.count());
         true
     })?;
-    for mut words in job.commands() {
+    let (mut commands, mut words) = (encoding::commands_of(job), Vec::new());
+    while commands.read(&mut words) {
         tx.begin(&mut words);
         answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 1)?;
     }

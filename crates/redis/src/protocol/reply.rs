@@ -8,6 +8,9 @@ use torc_txn::{JobLimits, Replies};
 use crate::limits::{REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
 use crate::protocol::error::Error;
 
+/// About how many replies a pipeline has.
+const USUAL_REPLIES: usize = 16;
+
 /// The reply to one command.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
@@ -123,7 +126,7 @@ impl RedisReplies for Replies {
             reader: Reader::new(&self.0),
             items_left: REPLY_ITEMS_MAX + 1,
         };
-        let mut replies = Vec::new();
+        let mut replies = Vec::with_capacity(self.0.len().min(USUAL_REPLIES));
         while !decoder.reader.is_empty() {
             replies.push(decoder.reply(0)?);
         }

@@ -14,12 +14,13 @@ use std::sync::Arc;
 
 use torc_core::base::id::{NodeId, Place, Token};
 use torc_core::base::time::Hlc;
+use torc_core::consistent::records;
 use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
     AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, LogChange, Meta, ReplicaState, StoreError, StoreOp,
-    StoreReply, Write,
+    StoreReply, TableUsage, Write,
 };
 
 use crate::rng::Rng;
@@ -115,6 +116,8 @@ pub(crate) struct Disk {
     pub failing_reads: u64,
     /// A page of a scan ends after so many records, as if they were large.
     pub page_records_max: u32,
+    /// The memory for the record tables of the node's leaders.
+    pub table_bytes_max: u64,
     /// If set, a scrub reads so many bytes of files, and no records.
     pub file_bytes: Option<u64>,
     /// Something on it has ever been damaged.
@@ -152,6 +155,7 @@ impl Default for Disk {
             is_out_of_service: false,
             failing_reads: 0,
             page_records_max: u32::MAX,
+            table_bytes_max: 1 << 20,
             was_damaged: false,
             has_lied: false,
             damaged: BTreeSet::new(),
@@ -164,6 +168,10 @@ impl AtHand for Disk {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         self.cached(key, class)
     }
+
+    fn share_cache(&mut self, _: TableUsage) -> u64 {
+        self.table_bytes_max
+    }
 }
 
 impl Disk {
@@ -174,6 +182,7 @@ impl Disk {
                 let on_disk = writes.iter().any(|write| write.class == StorageClass::Disk);
                 (Entry::Writes(writes), on_disk && durability == Durability::Synced)
             }
+            StoreOp::Apply(apply) => return self.ask(token, records::commit_of(&apply)),
             StoreOp::PutMeta(meta) => (Entry::Meta(meta), true),
             StoreOp::ChangeLog(change) => (Entry::Log(change), true),
             StoreOp::Get { .. }

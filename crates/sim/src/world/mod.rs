@@ -304,6 +304,7 @@ impl World {
                         | StoreOp::ReadLog { .. }
                         | StoreOp::Scrub { .. }
                         | StoreOp::Commit { .. }
+                        | StoreOp::Apply(_)
                         | StoreOp::PutMeta(_)
                         | StoreOp::ChangeLog(_) => self.hosts[host].disk.read(&op),
                     };

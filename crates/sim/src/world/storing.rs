@@ -33,7 +33,7 @@ impl World {
                 let at = self.now_us + self.rng.below(self.setup.disk.read_us_max + 1);
                 self.schedule(at, Event::Read { host, boot, token, op });
             }
-            StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
+            StoreOp::Commit { .. } | StoreOp::Apply(_) | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
                 if self.setup.load.reads_first > 0 {
                     self.note_asked(&op);
                 }
@@ -69,7 +69,11 @@ impl World {
             StoreOp::Summarize(ask) => ask.class == StorageClass::Disk,
             StoreOp::HashRange(ask) => ask.class == StorageClass::Disk,
             StoreOp::ReadLog { .. } | StoreOp::Scrub { .. } => true,
-            StoreOp::Discard(_) | StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => false,
+            StoreOp::Discard(_)
+            | StoreOp::Commit { .. }
+            | StoreOp::Apply(_)
+            | StoreOp::PutMeta(_)
+            | StoreOp::ChangeLog(_) => false,
         };
         let percent = self.hosts[host].disk.failing_reads;
         is_of_disk && percent > 0 && self.read_rng.percent(percent)
@@ -130,6 +134,7 @@ fn records_of(op: &StoreOp) -> Vec<(&RecordKey, &Arc<Record>)> {
         }
         StoreOp::PutMeta(Meta::Hint(hint)) => vec![(&hint.key, &hint.record)],
         StoreOp::PutMeta(_)
+        | StoreOp::Apply(_)
         | StoreOp::ChangeLog(_)
         | StoreOp::Get { .. }
         | StoreOp::Scan { .. }

@@ -12,10 +12,11 @@ use bytes::Bytes;
 use itertools::Itertools;
 use torc_core::base::id::{GroupId, Token};
 use torc_core::consistent::applied_in;
-use torc_core::model::storage::{GroupLog, LogChange, StoreError, StoreReply, one_batch};
+use torc_core::model::storage::{Apply, GroupLog, LogChange, StoreError, StoreReply, one_batch};
 use torc_core::raft::Entry;
 
 use crate::base::checksum::without_sum;
+use crate::commit::applying::RecentEntries;
 use crate::disk::page_cache::Wait;
 use crate::shared::state::Shared;
 use crate::wal::format::{Batch, Extent};
@@ -61,6 +62,7 @@ pub(crate) struct RaftLogs {
     to_rewrite: VecDeque<Name>,
     /// The unanswered commits, the oldest first.
     in_flight: VecDeque<Commit>,
+    recent: RecentEntries,
 }
 
 /// Adds an item to a batch, with its checksum.
@@ -99,6 +101,7 @@ impl RaftLogs {
             .insert(group, IndexRange { start, last })
             .unwrap_or_default();
         let dropped = (old.start + 1..=old.last.min(start)).chain(old.start.max(last) + 1..=old.last);
+        let mut recent = std::mem::take(&mut self.recent);
         self.commit(token, shared, |batch| {
             let dropped = dropped.map(|number| name_of(group, ENTRY, number));
             let mut written = Vec::from_iter(dropped.map(|name| (name.clone(), batch.remove(&name))));
@@ -108,10 +111,20 @@ impl RaftLogs {
                 written.push(store(batch, name_of(group, SNAPSHOT, 0), &[snapshot]));
             }
             for (number, entry) in (change.after + 1..).zip(&change.entries) {
-                written.push(store(batch, name_of(group, ENTRY, number), &[entry]));
+                let (name, extent) = store(batch, name_of(group, ENTRY, number), &[entry]);
+                let sum = batch.bytes.last_chunk().expect("an item ends with its checksum");
+                recent.on_stored(group, number, entry, extent.at, u32::from_le_bytes(*sum));
+                written.push((name, extent));
             }
             written
         });
+        self.recent = recent;
+    }
+
+    /// Commits the records of entries. They need no sync of their own.
+    pub(crate) fn apply(&mut self, token: Token, apply: &Apply, shared: &Shared) {
+        let may_mark = apply.may_refer && shared.format.ask_for_newest();
+        (shared.queue).push(token, false, |batch| self.recent.apply(apply, may_mark, batch));
     }
 
     fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut Batch) -> Vec<(Name, Extent)>) {

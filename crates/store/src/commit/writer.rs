@@ -16,7 +16,8 @@ use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
 use crate::disk::errors::is_out_of_resources;
 use crate::shared::state::Shared;
-use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Position, read_items};
+use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Item, Position, read_items};
+use crate::wal::markers::{Marker, is_marker};
 use crate::wal::memtable::Memtable;
 use crate::wal::raft_items::is_raft_item;
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
@@ -29,6 +30,7 @@ const SLOW_BATCH: Duration = Duration::from_millis(50);
 const MARK_AFTER: Duration = Duration::from_millis(100);
 /// The pause before a failed write is retried.
 const RETRY_PERIOD: Duration = Duration::from_millis(100);
+const FORMAT_RETRY_PERIOD: Duration = Duration::from_secs(60);
 /// The attempts at a write that fails for another reason than lack of space.
 const TRIES_MAX: u32 = 30;
 /// With this many full segments waiting for their flush, the writer stalls: reads would have to search too many
@@ -61,6 +63,8 @@ pub(crate) struct Writer {
     /// Whether failed writes are retried. False while the store is being opened, since a start must fail rather than
     /// wait for space.
     may_wait: bool,
+    /// When the writer last tried to raise the directory's format.
+    format_tried_at: Option<Instant>,
 }
 
 impl Writer {
@@ -86,6 +90,7 @@ impl Writer {
             unmarked_since: None,
             held_back: Vec::new(),
             may_wait: false,
+            format_tried_at: None,
         };
         writer.preallocate();
         Ok(writer)
@@ -155,7 +160,20 @@ impl Writer {
             let _ = self.try_to(Self::begin_segment);
         }
         self.preallocate();
+        self.raise_format();
         *lock(&self.shared.batch_since) = None;
+    }
+
+    /// Raises the directory's format if apply markers are wanted. If that fails, records are logged twice for a while
+    /// longer.
+    fn raise_format(&mut self) {
+        let format = &self.shared.format;
+        if format.is_due() && self.format_tried_at.is_none_or(|at| at.elapsed() > FORMAT_RETRY_PERIOD) {
+            self.format_tried_at = Some(Instant::now());
+            if let Err(error) = format.raise() {
+                tracing::warn!(%error, "the data directory keeps its format for now");
+            }
+        }
     }
 
     /// Runs `work` unless the store is out of service. If `work` fails, the store goes out of service.
@@ -198,16 +216,21 @@ impl Writer {
         Ok(())
     }
 
-    /// Adds the batch's storage keys to the memtable, so that reads see them. Raft items are left out: they have their
-    /// own index.
-    fn note_names(&self, batch: &Batch) {
+    /// Adds the batch's storage keys to the memtable, and those of the entries that its markers name, so that reads see
+    /// them. Raft items are left out: they have their own index.
+    fn note_names(&self, batch: &mut Batch) {
         let mut unflushed = lock(&self.shared.unflushed);
         let memtable = unflushed.newest();
-        let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), |name, extent| {
-            if !is_raft_item(name) {
+        let mut marked = std::mem::take(&mut batch.marked).into_iter();
+        let note = |Item { name, stored, extent }: Item<'_>| {
+            if is_marker(name) {
+                Marker::read(name, stored, extent.at)?.index(&marked.next()?, memtable);
+            } else if !is_raft_item(name) {
                 memtable.insert(name, extent);
             }
-        });
+            Some(())
+        };
+        let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), note);
         noted.expect("this program has encoded them");
         if memtable.bytes > self.memtable_bytes_max {
             self.shared.queue.end_segment(self.segment.number);

@@ -19,7 +19,7 @@ use crate::commit::raft_logs::FLUSHED;
 use crate::disk::shrink::shrink;
 use crate::metadata;
 use crate::shared::state::Shared;
-use crate::wal::format::Extent;
+use crate::wal::format::{Extent, NO_RECORD};
 use crate::wal::memtable::Name;
 use crate::wal::unflushed::IndexedSegment;
 use crate::wal::window::Window;
@@ -28,22 +28,27 @@ use crate::wal::window::Window;
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 /// The flusher looks this often for segments that nobody needs any more.
 const RELEASE_PERIOD: Duration = Duration::from_secs(1);
-/// The placeholder for a record that was lost in the WAL. It is shorter than any encoded record, so it reads as
-/// damaged.
-const NO_RECORD: &[u8] = &[0];
-/// A flush reads its values in rounds of about this much memory, each in one pass through the segment.
-const ROUND_BYTES: usize = 4 << 20;
+/// A flush reads its values in rounds, each in one pass through the segment. A round takes about half as much memory as
+/// a memtable may, within these bounds.
+const ROUND_BYTES_MIN: usize = 4 << 20;
+const ROUND_BYTES_MAX: usize = 16 << 20;
 /// The memory that a name takes in a round, beside its value.
 const ROUND_NAME_BYTES: usize = 48;
 
 /// Flushes the segments that it is sent, and notifies the merger of each, until the channel closes. What is left then
 /// stays in the WAL.
-pub(crate) fn flush(shared: &Shared, segments: &Receiver<Arc<IndexedSegment>>, flushed: &Sender<()>) {
+pub(crate) fn flush(
+    shared: &Shared,
+    memtable_bytes_max: usize,
+    segments: &Receiver<Arc<IndexedSegment>>,
+    flushed: &Sender<()>,
+) {
     give_way();
+    let round_bytes = (memtable_bytes_max / 2).clamp(ROUND_BYTES_MIN, ROUND_BYTES_MAX);
     loop {
         match segments.recv_timeout(RELEASE_PERIOD) {
             Ok(indexed) => {
-                if !write_tables(shared, &indexed) {
+                if !write_tables(shared, &indexed, round_bytes, &mut Window::default()) {
                     return;
                 }
                 lock(&shared.stats).flushes += 1;
@@ -74,7 +79,7 @@ fn release_segments(shared: &Shared) -> io::Result<()> {
 }
 
 /// Writes a segment's records and facts to tables, and retries until that succeeds. False if the store is closed first.
-fn write_tables(shared: &Shared, indexed: &IndexedSegment) -> bool {
+fn write_tables(shared: &Shared, indexed: &IndexedSegment, round_bytes: usize, window: &mut Window) -> bool {
     renew_rests();
     let mut is_reported = false;
     // Records first, then facts. If the facts fail, the records are not written again.
@@ -85,7 +90,7 @@ fn write_tables(shared: &Shared, indexed: &IndexedSegment) -> bool {
         }
         let names = indexed.memtable.from(from);
         let of_kind = names.take_while(|(name, _)| metadata::is_fact(name) == metadata::is_fact(from));
-        let rounds = of_kind.batching(|names| read_round(shared, indexed, names).transpose());
+        let rounds = of_kind.batching(|names| read_round(shared, indexed, names, round_bytes, window).transpose());
         let items = rounds
             .flatten_ok()
             .inspect(|_| rest_if_due(|| may_rest(shared, indexed)));
@@ -118,9 +123,11 @@ fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
     shared: &Shared,
     indexed: &IndexedSegment,
     names: &mut I,
+    round_bytes: usize,
+    window: &mut Window,
 ) -> io::Result<Option<impl Iterator<Item = (Bytes, Option<Bytes>)> + use<'a, I>>> {
     let (mut round, mut extents, mut bytes) = (Vec::new(), Vec::new(), 0);
-    while bytes < ROUND_BYTES
+    while bytes < round_bytes
         && let Some((name, extent)) = names.next()
     {
         extents.push((extent, round.len()));
@@ -128,7 +135,7 @@ fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
         bytes += ROUND_NAME_BYTES + extent.bytes as usize;
     }
     extents.sort_unstable_by_key(|(extent, _)| extent.at);
-    let (mut window, mut all) = (Window::default(), Vec::with_capacity(bytes));
+    let mut all = Vec::with_capacity(bytes);
     for (at, &(extent, number)) in extents.iter().enumerate() {
         rest_if_due(|| may_rest(shared, indexed));
         let ((name, within), later) = (&mut round[number], extents[at + 1..].iter().map(|(extent, _)| *extent));
@@ -161,6 +168,7 @@ mod tests {
     use crate::disk::page_cache::Wait;
     use crate::wal::format::Position;
     use crate::wal::memtable::Memtable;
+    use crate::wal::segment::SEGMENT_BYTES;
 
     fn name(number: u64) -> Bytes {
         RecordKey::new(BucketId(2), number, b"k", b"").to_bytes()
@@ -182,11 +190,35 @@ mod tests {
         });
         written.expect("written");
         let indexed = Arc::clone(&lock(&shared.unflushed).segments[0]);
-        assert!(write_tables(&shared, &indexed));
+        assert!(write_tables(&shared, &indexed, ROUND_BYTES_MIN, &mut Window::default()));
         for number in 0..NAMES {
             let found = shared.tables.get(&name(number), Wait::Always);
             assert_eq!(found, Ok(stored(number).map(Bytes::from)), "{number}");
         }
+    }
+
+    #[test]
+    fn a_full_segment_of_short_values_is_flushed_with_fewer_than_a_thousand_reads() {
+        let (_dir, shared, mut writer) = new_log();
+        let written = writer.write_now(|batch| {
+            let mut number = 0_u64;
+            while (batch.bytes.len() as u64) < SEGMENT_BYTES {
+                number += 1;
+                let name = name(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+                batch.store(&name, |into| into.extend_from_slice(&[1; 110]));
+            }
+        });
+        written.expect("written");
+        let indexed = Arc::clone(&lock(&shared.unflushed).segments[0]);
+        let (mut names, mut window, mut count) = (indexed.memtable.from(b""), Window::default(), 0);
+        while let Some(round) = read_round(&shared, &indexed, &mut names, ROUND_BYTES_MAX, &mut window).expect("read") {
+            count += round.count();
+        }
+        assert!(
+            count > 450_000 && window.reads < 1_000,
+            "{} reads for {count}",
+            window.reads
+        );
     }
 
     #[test]
@@ -198,7 +230,7 @@ mod tests {
                 segment,
                 memtable: Memtable::default(),
             };
-            (0..names).for_each(|number| indexed.memtable.insert(&name(number), Extent { at, bytes: 1 }));
+            (0..names).for_each(|number| indexed.memtable.insert(&name(number), Extent::stored(at, 1)));
             lock(&shared.unflushed).begin(indexed);
         };
         lock(&shared.unflushed).segments.clear();

@@ -167,8 +167,9 @@ impl RecordCache {
         self.fill(key, Some(Arc::new(copy_record(record))));
     }
 
-    pub(crate) fn forget(&mut self, key: &RecordKey) {
-        self.records.remove(key);
+    /// Removes a record, and returns it if it was cached.
+    pub(crate) fn take(&mut self, key: &RecordKey) -> Option<Entry> {
+        self.records.remove(key).map(|(_, entry)| entry)
     }
 
     pub(crate) fn clear(&mut self) {

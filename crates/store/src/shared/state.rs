@@ -7,6 +7,7 @@ use std::time::Instant;
 use crate::api::completions::Completions;
 use crate::api::options::Faults;
 use crate::api::stats::StoreStats;
+use crate::directory::Format;
 use crate::disk::read_latency::ReadLatency;
 use crate::shared::readers::Readers;
 use crate::tables::read_ahead::ReadAhead;
@@ -17,6 +18,7 @@ use crate::wal::unflushed::Unflushed;
 
 /// Lock order: whoever holds `unflushed` may lock the queue, never the other way round, and must not wait for the disk.
 pub(crate) struct Shared {
+    pub format: Format,
     pub log: Log,
     pub queue: Queue,
     pub unflushed: Mutex<Unflushed>,
@@ -49,8 +51,9 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
+    pub(crate) fn new(format: Format, log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
         Self {
+            format,
             log,
             queue: Queue::default(),
             unflushed: Mutex::default(),

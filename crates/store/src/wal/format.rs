@@ -7,8 +7,11 @@
 //! item:    | kind u8 | name bytes u16 | stored bytes u32 | name | stored value |
 //! ```
 
-use bytes::{Buf, BufMut};
+use std::num::NonZeroU32;
+
+use bytes::{Buf, BufMut, Bytes};
 use torc_core::base::id::Token;
+use torc_core::model::causality::codec;
 use torc_core::model::storage::StoreReply;
 
 /// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log.
@@ -55,13 +58,45 @@ impl Position {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Extent {
     pub at: Position,
-    /// The value's length; 0 if the name was removed.
+    /// The value's length.
     pub bytes: u32,
+    /// Set for a bare value within a Raft entry, which has no checksum of its own. `None` for the value of an item.
+    pub sum: Option<ValueSum>,
 }
 
 impl Extent {
+    /// The value of an item. It is empty if the name was removed.
+    pub(crate) fn stored(at: Position, bytes: u32) -> Self {
+        Self { at, bytes, sum: None }
+    }
+
     pub(crate) fn is_removal(self) -> bool {
-        self.bytes == 0
+        self.bytes == 0 && self.sum.is_none()
+    }
+}
+
+/// The placeholder for a record that was lost in the log. It is shorter than any encoded record, so it reads as
+/// damaged.
+pub(crate) const NO_RECORD: &[u8] = &[0];
+
+/// The CRC32C of a value within a Raft entry, with 1 in place of 0.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct ValueSum(NonZeroU32);
+
+impl ValueSum {
+    pub(crate) fn of(value: &[u8]) -> Self {
+        Self(NonZeroU32::new(crc_fast::crc32_iscsi(value)).unwrap_or(NonZeroU32::MIN))
+    }
+
+    /// Replaces `stored` with the stored form of a value that was read from the log, or with [`NO_RECORD`] if it is not
+    /// the one that was written.
+    pub(crate) fn restore(self, value: &[u8], stored: &mut Vec<u8>) {
+        stored.clear();
+        if Self::of(value) == self {
+            codec::encode_plain_into(value, stored);
+        } else {
+            stored.extend_from_slice(NO_RECORD);
+        }
     }
 }
 
@@ -78,6 +113,8 @@ pub(crate) struct Batch {
     pub bytes: Vec<u8>,
     /// The tokens to answer, each with its reply on success.
     pub answers: Vec<(Token, StoreReply)>,
+    /// For each apply marker in the batch, in order: the data of its entry.
+    pub marked: Vec<Bytes>,
     /// One of the commits must be synced before it is answered.
     pub must_sync: bool,
     /// The next batch goes into the next segment.
@@ -91,6 +128,7 @@ impl Batch {
         self.bytes.shrink_to(KEPT_BYTES_MAX);
         self.bytes.resize(BATCH_HEAD_BYTES, 0);
         self.answers.clear();
+        self.marked.clear();
         (self.at, self.must_sync, self.ends_segment) = (at, false, false);
         self
     }
@@ -107,7 +145,7 @@ impl Batch {
         head.put_u8(kind_of(bytes));
         head.put_u16_le(name.len() as u16);
         head.put_u32_le(bytes);
-        Extent { at, bytes }
+        Extent::stored(at, bytes)
     }
 
     /// Adds the removal of a name.
@@ -168,15 +206,23 @@ pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt)
     })
 }
 
-/// Calls `show` with each item of a batch. `end` is the batch's end in the log. `None` if an item is malformed.
-pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(&[u8], Extent)) -> Option<()> {
+pub(crate) struct Item<'a> {
+    pub name: &'a [u8],
+    pub stored: &'a [u8],
+    pub extent: Extent,
+}
+
+/// Calls `show` with each item of a batch. `end` is the batch's end in the log. `None` if an item is malformed, or if
+/// `show` says so.
+pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(Item<'_>) -> Option<()>) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
         let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());
         let name = items.split_off(..usize::from(name_bytes))?;
         let at = Position(end.0 - items.len() as u64);
-        items = items.get(bytes as usize..).filter(|_| kind == kind_of(bytes))?;
-        show(name, Extent { at, bytes });
+        let stored = items.split_off(..bytes as usize).filter(|_| kind == kind_of(bytes))?;
+        let extent = Extent::stored(at, bytes);
+        show(Item { name, stored, extent })?;
     }
     Some(())
 }

@@ -21,7 +21,8 @@ const SAMPLE_MAX: usize = 256;
 
 /// The filter has a word for this many names, so it passes about one absent name in a hundred.
 const NAMES_PER_WORD: usize = 4;
-/// The most names for which a filter is sized. About this many of the shortest records fit into a segment.
+/// The most names for which a filter is sized. A segment of very short records may have more; its filter then passes
+/// more absent names.
 const NAMES_MAX: usize = 1 << 20;
 
 /// The storage key of a record, or of a piece of the node's metadata.
@@ -152,7 +153,7 @@ mod tests {
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
             let (mut names, mut model) = (Memtable::filtered(40 * ENTRY_BYTES), BTreeMap::new());
             for (length, name) in written.iter().enumerate() {
-                let extent = Extent { at: Position::first_of(1), bytes: length as u32 };
+                let extent = Extent::stored(Position::first_of(1), length as u32);
                 names.insert(name, extent);
                 model.insert(name.clone(), extent);
             }

@@ -9,6 +9,7 @@
 
 pub(crate) mod format;
 pub(crate) mod log;
+pub(crate) mod markers;
 pub(crate) mod memtable;
 pub(crate) mod queue;
 pub(crate) mod raft_items;

@@ -13,8 +13,11 @@ use std::sync::{Arc, Mutex};
 
 use crate::api::error::OpenError;
 use crate::disk::files::open;
-use crate::wal::format::{ALIGNMENT, BATCH_HEAD_BYTES, Extent, Position, Salt, StoredBatch, read_batch, read_items};
+use crate::wal::format::{
+    ALIGNMENT, BATCH_HEAD_BYTES, Extent, Item, Position, Salt, StoredBatch, read_batch, read_items,
+};
 use crate::wal::log::Log;
+use crate::wal::markers::{Marker, is_marker};
 use crate::wal::memtable::{Memtable, Name};
 use crate::wal::raft_items::{RaftItems, is_raft_item, note_durable};
 use crate::wal::segment::Segment;
@@ -132,9 +135,17 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64>
     };
     while let Some(StoredBatch { items, durable }) = read_batch(segment, found.end, salt) {
         let end = found.end.plus(BATCH_HEAD_BYTES + items.len());
-        let note = |name: &[u8], extent| match is_raft_item(name) {
-            true => found.raft_items.push((Name::from_slice(name), extent)),
-            false => found.memtable.insert(name, extent),
+        let note = |Item { name, stored, extent }: Item<'_>| {
+            if is_raft_item(name) {
+                found.raft_items.push((Name::from_slice(name), extent));
+            } else if is_marker(name) {
+                // All that precedes the marker has passed the checksums of its batches.
+                let marker = Marker::read(name, stored, extent.at)?;
+                marker.index(marker.data_in(segment), &mut found.memtable);
+            } else {
+                found.memtable.insert(name, extent);
+            }
+            Some(())
         };
         read_items(items, end, note).ok_or(found.end.offset())?;
         if found.end.offset() == 0 {

@@ -14,6 +14,8 @@ use crate::wal::format::Extent;
 /// A segment ends with the batch that reaches this size. Smaller segments would make more tables to merge, and larger
 /// ones would make a start take longer.
 pub(crate) const SEGMENT_BYTES: u64 = 64 << 20;
+/// About what a stored form adds to a plain value.
+const FORM_BYTES: usize = 32;
 
 /// An open segment. Whoever may still read it holds an `Arc` of it, which keeps it from being released.
 #[derive(Debug)]
@@ -49,14 +51,18 @@ impl Segment {
         dir.join(format!("{number:08x}.log"))
     }
 
-    /// Reads a value; `None` if the name was removed.
+    /// Reads a value in its stored form; `None` if the name was removed.
     pub(crate) fn read(&self, extent: Extent, wait: Wait) -> io::Result<Option<Bytes>> {
         let mut stored = vec![0; extent.bytes as usize];
         self.read_into(extent, &mut stored, wait)?;
+        if let Some(sum) = extent.sum {
+            let value = std::mem::replace(&mut stored, Vec::with_capacity(extent.bytes as usize + FORM_BYTES));
+            sum.restore(&value, &mut stored);
+        }
         Ok((!extent.is_removal()).then(|| stored.into()))
     }
 
-    /// Reads a value into a buffer, which is empty afterwards if the name was removed.
+    /// Replaces the contents of a buffer with the bytes of an extent.
     pub(super) fn read_into(&self, extent: Extent, stored: &mut Vec<u8>, wait: Wait) -> io::Result<()> {
         debug_assert_eq!(extent.at.segment(), self.number, "a place of another segment");
         stored.resize(extent.bytes as usize, 0);

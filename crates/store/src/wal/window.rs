@@ -10,20 +10,24 @@ use crate::wal::segment::Segment;
 /// Two values share a read only if the gap between them is no longer than this.
 const GAP_BYTES_MAX: u64 = 8 << 10;
 /// A read is not extended to further values beyond this length.
-const SPAN_BYTES_MAX: u64 = 64 << 10;
+const SPAN_BYTES_MAX: u64 = 512 << 10;
 
 /// The part of the log that was read last.
 #[derive(Default)]
 pub(crate) struct Window {
     at: Position,
     bytes: Vec<u8>,
+    /// The stored form of the last value, if that lies in a Raft entry.
+    restored: Vec<u8>,
+    /// How many reads of the file it has made.
+    pub reads: u64,
     /// A read has failed, which may take seconds. A bad sector must neither hide its neighbours nor be tried again with
     /// each of them, so values are read one by one from then on.
     has_failed: bool,
 }
 
 impl Window {
-    /// Reads a value; `None` if the name was removed. `later` are the extents that will be read next.
+    /// Reads a value in its stored form; `None` if the name was removed. `later` are the extents to be read next.
     pub(crate) fn read(
         &mut self,
         segment: &Segment,
@@ -44,11 +48,15 @@ impl Window {
             }
         }
         let start = (extent.at.offset() - self.at.offset()) as usize;
-        Ok(Some(&self.bytes[start..start + extent.bytes as usize]))
+        let value = &self.bytes[start..start + extent.bytes as usize];
+        let Some(sum) = extent.sum else { return Ok(Some(value)) };
+        sum.restore(value, &mut self.restored);
+        Ok(Some(&self.restored))
     }
 
     fn fill(&mut self, segment: &Segment, span: Extent) -> io::Result<()> {
         self.at = span.at;
+        self.reads += 1;
         let read = segment.read_into(span, &mut self.bytes, Wait::Always);
         self.has_failed |= read.is_err();
         read.inspect_err(|_| self.bytes.clear())
@@ -69,7 +77,7 @@ fn span_of(extent: Extent, later: impl Iterator<Item = Extent>) -> Extent {
         end = end_of(next);
     }
     let bytes = (end.offset() - extent.at.offset()) as u32;
-    Extent { at: extent.at, bytes }
+    Extent { bytes, ..extent }
 }
 
 #[cfg(test)]
@@ -79,8 +87,7 @@ mod tests {
     use super::*;
 
     fn extent_at(segment: u32, offset: usize, bytes: u32) -> Extent {
-        let at = Position::new(segment, offset);
-        Extent { at, bytes }
+        Extent::stored(Position::new(segment, offset), bytes)
     }
 
     #[test]
@@ -93,7 +100,7 @@ mod tests {
         assert_eq!(span(&[extent_at(1, 20, 50), extent_at(1, 200, 50)]), 50, "backwards");
         assert_eq!(span(&[extent_at(1, 9_000, 50)]), 50, "far away");
         assert_eq!(span(&[extent_at(2, 200, 50)]), 50, "in another segment");
-        assert_eq!(span(&[extent_at(1, 200, 70_000)]), 50, "too long");
+        assert_eq!(span(&[extent_at(1, 200, 600_000)]), 50, "too long");
     }
 
     #[test]

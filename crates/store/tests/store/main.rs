@@ -1,5 +1,6 @@
 //! The store's integration tests, with real files and real threads.
 
+mod applying;
 mod crash;
 mod groups;
 mod harness;

@@ -7,9 +7,9 @@ pub(crate) mod memory;
 pub(crate) mod run;
 pub(crate) mod status;
 
+use std::cell::RefMut;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Deref;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
@@ -30,12 +30,15 @@ use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
 use crate::participant::{checkpoints, orphaned_ranges};
 use crate::state::group::recovery_action::RecoveryAction;
+use crate::state::table::Table;
 use crate::tx::changed_keys::CHANGED_KEYS_SIGNAL;
 use crate::tx::{Tx, size};
 
 /// The size limit of the cache `Database::numbers`. A lane (a caller's sequence of calls, one in flight at a time) that
 /// is dropped from it costs one read.
 const NUMBERS_MAX: usize = 1 << 16;
+/// A job begins with room for at most this many bytes of replies. No budget counts the room that it leaves unused.
+const RESERVED_REPLIES_BYTES_MAX: usize = 2 << 10;
 
 /// Runs the jobs of one group, for one term of its leader. The database assumes that its writes take effect, so the
 /// driver must log every [`Done`], or drop the database.
@@ -50,6 +53,8 @@ pub struct Database {
     /// Caches the call number of the stored answer, by lane. A call with a higher number is new, so its answer need
     /// not be read.
     numbers: BTreeMap<LaneId, u64>,
+    /// The length of the last job's replies. The next job's are probably as long.
+    last_replies_bytes: usize,
 }
 
 /// Identifies a lane among those of all callers.
@@ -77,7 +82,22 @@ impl Database {
             call: None,
             blocking: None,
             numbers: BTreeMap::new(),
+            last_replies_bytes: 0,
         }
+    }
+
+    /// Makes this a leader's database, whose jobs find records in `table`. The driver must add the writes of each
+    /// [`Done`] to it.
+    #[must_use]
+    pub fn with_table(self, table: Table) -> Self {
+        self.tx.state().table = Some(table);
+        self
+    }
+
+    /// The table that [`Self::with_table`] was given.
+    #[inline]
+    pub fn table(&self) -> RefMut<'_, Table> {
+        RefMut::map(self.tx.state(), |state| state.table.as_mut().expect("it is a leader's"))
     }
 
     pub fn languages(&self) -> &Languages {
@@ -100,6 +120,9 @@ impl Database {
         self.blocking = is_blocking.then(|| job.clone());
         let write_set = &mut self.tx.state().write_set;
         write_set.may_write = job.may_write();
+        write_set
+            .replies
+            .reserve(self.last_replies_bytes.min(RESERVED_REPLIES_BYTES_MAX));
         write_set.replies_bytes_max = job.replies_bytes_max();
         let lane = LaneId {
             caller: call.caller,
@@ -174,10 +197,19 @@ impl Database {
         self.tx.state().trims.on_corrupt(name);
     }
 
-    /// The name of the key's head (its main record), so that the driver can prefetch it. The name depends on the root,
-    /// so it is only a guess until the first job has run.
-    pub fn name_of(&self, key: &[u8]) -> impl Deref<Target = [u8]> + use<> {
-        self.tx.state().root.head_name(&key[..key.len().min(KEY_BYTES_MAX)])
+    /// Brings the heads (main records) of these keys from the table into the processor's cache, and returns the names
+    /// of those that the table lacks. Names depend on the root, so they are only guesses until the first job has run.
+    pub fn prefetch(&self, keys: &[impl AsRef<[u8]>]) -> Vec<Name> {
+        let state = self.tx.state();
+        let name_of = |key: &[u8]| state.root.head_name(&key[..key.len().min(KEY_BYTES_MAX)]);
+        let Some(table) = state.table.as_ref().filter(|_| !keys.is_empty()) else {
+            return Vec::new();
+        };
+        let lacking = table.prefetch(keys.iter().map(|key| name_of(key.as_ref())));
+        (lacking
+            .into_iter()
+            .map(|at| Name::copy_from_slice(&name_of(keys[at].as_ref()))))
+        .collect()
     }
 
     /// See [`Language::later_keys`](crate::Language::later_keys).
@@ -189,7 +221,10 @@ impl Database {
     fn start(&mut self, call: Option<RunningCall>, context: JobContext, coroutine: Coroutine) {
         assert!(self.running.is_none(), "one job runs at a time");
         (self.call, self.running) = (call, Some(coroutine));
-        self.tx.state().context = context;
+        let mut state = self.tx.state();
+        state.context = context;
+        state.write_set.writes.begin(context.seed);
+        state.scratch.renew();
     }
 
     fn refuse(&self, error: Error) {
@@ -208,7 +243,10 @@ impl Database {
             state.keep_all();
         }
         state.update_size();
+        let mut writes = state.write_set.writes.finish();
         let write_set = std::mem::take(&mut state.write_set);
+        // The next job reuses the memory.
+        state.write_set.writes = write_set.writes;
         if write_set.may_write {
             state.trims.writers_work = state.trims.writers_work.saturating_add(write_set.work);
             state.backlog.on_writer(write_set.work);
@@ -216,9 +254,12 @@ impl Database {
             let root = state.root;
             state.backlog.on_piece(write_set.work, &root);
         }
-        let mut writes = write_set.writes.finish();
         signals.extend(write_set.plain_signals);
         let is_coordinated = state.scope.held_locks().is_some();
+        if is_coordinated {
+            // The groups apply a transaction's writes, and put them into their feeds, in the order of their names.
+            writes.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        }
         state.note_for_copy(&writes);
         if state.list_changes(&writes) {
             signals.push(CHANGED_KEYS_SIGNAL);
@@ -241,6 +282,7 @@ impl Database {
             (None, Some(_)) if is_timed_out && state.context.may_wait => Ending::Waits(write_set.waits),
             (None, Some(call)) => {
                 let CallId { caller, lane, number } = call.id;
+                self.last_replies_bytes = write_set.replies.len();
                 let (kind, replies) = match obstacle {
                     Some(Obstacle::Needs(need)) => {
                         let end = state.scope.group().map_or(0, |group| group.slots().end);

@@ -41,6 +41,13 @@ pub fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     None
 }
 
+/// Takes what [`put_bytes`] wrote off the front.
+#[inline]
+pub fn take_slice<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(take_number(bytes)?).ok()?;
+    bytes.split_off(..length)
+}
+
 /// Like [`take_number`], but discards the value, which is several times faster for a long number.
 #[inline]
 pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
@@ -96,8 +103,7 @@ impl<'a> Reader<'a> {
     /// Reads what [`put_bytes`] wrote.
     #[inline]
     pub fn slice(&mut self) -> Option<&'a [u8]> {
-        let length = usize::try_from(self.number()?).ok()?;
-        self.left.split_off(..length)
+        take_slice(&mut self.left)
     }
 
     /// Like [`Self::slice`], but the result shares the memory of the input.

@@ -64,37 +64,40 @@ impl Head {
         record.first().is_some_and(|flags| flags & HAS_EXPIRY != 0)
     }
 
+    /// The record, in an allocation of its own.
     pub(crate) fn encode(&self, revision: u64, renewal: Option<u64>) -> Bytes {
-        let numbers = if self.expiry.is_some() || self.id.is_some() {
-            56
-        } else {
-            12
-        };
-        let mut out = Vec::with_capacity(numbers + self.content_type.len() + self.body.len());
+        let mut record = Vec::new();
+        self.encode_front(revision, renewal, &mut record);
+        record.extend_from_slice(&self.body);
+        record.into()
+    }
+
+    /// Writes all that precedes the body into `out`, which must be empty.
+    #[inline]
+    pub(crate) fn encode_front(&self, revision: u64, renewal: Option<u64>, out: &mut Vec<u8>) {
         out.push(self.kind as u8);
-        put_number(&mut out, revision);
+        put_number(out, revision);
         if let Some(renewal) = renewal {
             out[0] |= HAS_RENEWAL;
-            put_number(&mut out, renewal);
+            put_number(out, renewal);
         }
         if let Some(expiry) = self.expiry {
             out[0] |= HAS_EXPIRY;
-            put_number(&mut out, expiry.at_ms);
-            put_number(&mut out, expiry.wall_ms);
+            put_number(out, expiry.at_ms);
+            put_number(out, expiry.wall_ms);
         }
         if !self.content_type.is_empty() {
             out[0] |= HAS_CONTENT_TYPE;
-            put_bytes(&mut out, &self.content_type);
+            put_bytes(out, &self.content_type);
         }
         if let Some(id) = self.id {
             out[0] |= HAS_ID;
-            put_number(&mut out, id);
+            put_number(out, id);
         }
-        out.extend_from_slice(&self.body);
-        out.into()
     }
 
     /// `None` if the record is damaged, or of a later version.
+    #[inline]
     pub fn decode(record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
         let first = reader.byte()?;

@@ -69,10 +69,15 @@ pub const PLACES: u64 = 1 << 40;
 /// The bytes that all records under one id have in common.
 pub const ELEMENT_PREFIX_BYTES: usize = 11;
 
+#[inline]
 pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]> {
-    let mut name = SmallVec::from_slice(&front(generation, b'H', place));
-    name.extend_from_slice(key);
-    name
+    let (front, mut name) = (front(generation, b'H', place), [0; 64]);
+    let Some(rest) = name.get_mut(8..8 + key.len()) else {
+        return SmallVec::from_vec([&front, key].concat());
+    };
+    rest.copy_from_slice(key);
+    name[..8].copy_from_slice(&front);
+    SmallVec::from_buf_and_len(name, 8 + key.len())
 }
 
 /// The names of the heads from `place` on.
@@ -98,10 +103,15 @@ pub fn split_head(name: &Name) -> Option<(u64, Bytes)> {
 }
 
 pub(crate) fn element(generation: u16, id: u64, parts: &[&[u8]]) -> Name {
+    joined(&element_prefix(generation, id), parts)
+}
+
+#[inline]
+pub(crate) fn element_prefix(generation: u16, id: u64) -> [u8; ELEMENT_PREFIX_BYTES] {
     let mut prefix = [b'E'; ELEMENT_PREFIX_BYTES];
     prefix[..2].copy_from_slice(&generation.to_be_bytes());
     prefix[3..].copy_from_slice(&mixed(id).to_be_bytes());
-    joined(&prefix, parts)
+    prefix
 }
 
 /// The place in the name of an element; `None` for any other name.

@@ -104,7 +104,7 @@ impl Page {
 
     /// The page with newer writes applied; `None` is a deletion. The writes lie in the range, and come in its
     /// direction.
-    pub fn overlaid<'a>(self, range: &Range, newer: impl Iterator<Item = (&'a Name, Option<&'a Bytes>)>) -> Page {
+    pub fn overlaid<'a>(self, range: &Range, newer: impl Iterator<Item = (&'a Name, Option<Bytes>)>) -> Page {
         let (direction, records_max, next) = (range.direction, range.records_max.max(1) as usize, self.next);
         let is_covered = |name: &Name| match (&next, direction) {
             (Some(next), Direction::Forwards) => name < next,
@@ -117,7 +117,7 @@ impl Page {
             let is_earlier = |(old, _): &(Name, Bytes)| direction.order(old, name).is_lt();
             records.extend(std::iter::from_fn(|| older.next_if(is_earlier)));
             older.next_if(|(old, _)| old == name);
-            records.extend(value.map(|value| (name.clone(), value.clone())));
+            records.extend(value.map(|value| (name.clone(), value)));
             if records.len() > records_max {
                 break;
             }

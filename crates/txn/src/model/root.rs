@@ -101,6 +101,7 @@ impl Root {
         (self.flushes % GENERATIONS) as u16 + 1
     }
 
+    #[inline]
     pub(crate) fn hash(&self, key: &[u8]) -> u64 {
         let hash = XxHash3_64::oneshot_with_seed(self.salt, key);
         if self.is_split {
@@ -116,6 +117,7 @@ impl Root {
         XxHash3_64::oneshot_with_seed(self.salt, key) as u16 % SLOTS
     }
 
+    #[inline]
     pub(crate) fn head_name(&self, key: &[u8]) -> SmallVec<[u8; 64]> {
         names::head(self.generation(), self.hash(key), key)
     }

@@ -61,7 +61,7 @@ impl State {
             put_number(&mut feed_buffer.open, feed_buffer.revision);
             put_number(&mut feed_buffer.open, root.generation().into());
             for (name, value) in writes.by_ref() {
-                put_write(&mut feed_buffer.open, name, value.map(|value| &value[..]));
+                put_write(&mut feed_buffer.open, name, value.as_deref());
                 if feed_buffer.open.len() >= RECORD_BYTES {
                     break;
                 }

@@ -43,15 +43,16 @@ impl State {
         signals
     }
 
-    /// Writes a head, or deletes it for `None`. The operation has usually just read it, and then its name needs no
-    /// allocation.
+    /// The record of a head, with these revisions in place of its own.
+    #[inline]
+    pub(crate) fn encode_head(&mut self, head: &Head, revision: u64, renewal: Option<u64>) -> Bytes {
+        let write_front = |front: &mut Vec<u8>| head.encode_front(revision, renewal, front);
+        self.scratch.encode(write_front, &head.body)
+    }
+
+    /// Writes a head, or deletes it for `None`.
     pub(crate) fn write_head(&mut self, key: &[u8], record: Option<Bytes>) {
-        let (name, last_read) = (self.root.head_name(key), &self.write_set.heads[0].0);
-        let name = if name[..] == last_read[..] {
-            last_read.clone()
-        } else {
-            Bytes::copy_from_slice(&name)
-        };
+        let name = self.scratch.copy(&self.root.head_name(key));
         self.write(name, record);
     }
 

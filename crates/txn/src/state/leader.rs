@@ -12,8 +12,10 @@ use crate::state::background::sweep::{FeedTrimCursor, SweepCursors};
 use crate::state::background::trims::Trims;
 use crate::state::changed_keys::ChangedKeys;
 use crate::state::deletions::Deletions;
+use crate::state::job::scratch::Scratch;
 use crate::state::job::write_set::WriteSet;
 use crate::state::scope::Scope;
+use crate::state::table::Table;
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -48,6 +50,9 @@ pub(crate) struct State {
     /// The time and the settings that the driver has given the running job.
     pub context: JobContext,
     pub write_set: WriteSet,
+    /// The latest records. Only a leader has a table: any other driver is asked for every record.
+    pub table: Option<Table>,
+    pub scratch: Scratch,
 }
 
 impl State {
@@ -64,7 +69,7 @@ impl State {
         self.context.revision_min + self.root.restored.revision_min
     }
 
-    /// Switches to the root of a finished restore, and forgets all that the leader knew about the records.
+    /// Switches to the root of a finished restore, and forgets all that the leader has derived from the records.
     pub(crate) fn begin_anew(&mut self, root: Root) {
         let mut context = self.context;
         context.time_ms = context.time_ms.wrapping_add(root.restored.time_shift_ms);
@@ -74,6 +79,7 @@ impl State {
             context,
             scope: std::mem::take(&mut self.scope),
             write_set: std::mem::take(&mut self.write_set),
+            table: self.table.take(),
             ..Self::default()
         };
         self.deletions.any = root.revision;

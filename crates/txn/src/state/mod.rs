@@ -1,8 +1,8 @@
 //! What a database keeps in memory, and the synchronous changes of it. Nothing here reads a record: whatever must wait
 //! for the store lies in [`crate::tx`] or above.
 //!
-//! `job/`, `background/` and `group/` define the parts, [`leader::State`] holds them all, and the files above
-//! `leader.rs` add its methods by subject.
+//! `job/`, `table/`, `background/` and `group/` define the parts, [`leader::State`] holds them all, and the files
+//! above `leader.rs` add its methods by subject.
 
 pub(crate) mod access;
 pub(crate) mod background;
@@ -16,6 +16,8 @@ pub(crate) mod job;
 pub(crate) mod keys;
 pub(crate) mod leader;
 pub(crate) mod locking;
+pub(crate) mod reads;
 pub(crate) mod savepoints;
 pub(crate) mod scope;
 pub(crate) mod size;
+pub(crate) mod table;

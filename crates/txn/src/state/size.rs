@@ -1,8 +1,9 @@
 //! Keeps the size in the root (the record with the bucket's counters) up to date: each job adds the bytes that it
 //! writes, and subtracts those of the records that it replaces.
 
+use bytes::Bytes;
+
 use crate::model::names::{self, Name, NameRange};
-use crate::model::page::Range;
 use crate::model::slots::SLOTS;
 use crate::model::transfer::is_copied;
 use crate::state::background::counts::SizeCount;
@@ -28,9 +29,9 @@ impl State {
 
     /// Remembers the length that a record had before the job.
     #[inline]
-    pub(crate) fn note_length(&mut self, name: &Name, length: usize) {
+    pub(crate) fn note_length(&mut self, name: &[u8], length: usize) {
         if self.counts_bytes() {
-            self.write_set.lengths.insert(name.clone(), length);
+            self.write_set.lengths.insert(self.scratch.copy(name), length);
         }
     }
 
@@ -51,15 +52,13 @@ impl State {
         if self.write_set.writes.bytes() == 0 {
             return 0;
         }
-        let NameRange { start, end } = self.counted();
-        let range = Range::forwards(start, end, 1);
+        let counted = self.counted();
         let weight = |name: &Name, length: Option<usize>| length.map_or(0, |length| (name.len() + length) as i64);
-        let writes = self.write_set.writes.within(&range);
+        let writes = self.write_set.writes.iter().filter(|(name, _)| counted.contains(name));
         writes
             .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
             .map(|(name, record)| {
-                weight(name, record.map(|record| record.len()))
-                    - weight(name, self.write_set.lengths.get(name).copied())
+                weight(name, record.as_ref().map(Bytes::len)) - weight(name, self.write_set.lengths.get(name).copied())
             })
             .sum()
     }

@@ -85,7 +85,8 @@ impl State {
             .filter(is_own)
         {
             changed.bytes += ITEM_BYTES + key.len();
-            changed.keys.push_back(key);
+            // The name may share the memory of a whole job.
+            changed.keys.push_back(Bytes::copy_from_slice(&key));
         }
         while changed.bytes > BYTES_MAX
             && let Some(key) = changed.keys.pop_front()

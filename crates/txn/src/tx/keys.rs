@@ -16,10 +16,12 @@ use crate::tx::Tx;
 impl Tx {
     /// The head of a key. A key that has expired is deleted first.
     pub async fn head(&self, key: &[u8]) -> Result<Option<Head>> {
-        match self.head_record(key).await {
-            Some(record) => self.meet(key, &record),
-            None => Ok(None),
-        }
+        self.work(1).await;
+        let record = match self.find_head(key) {
+            Some(record) => record,
+            None => Box::pin(self.load_head(key)).await,
+        };
+        record.map_or(Ok(None), |record| self.meet(key, &record))
     }
 
     /// The head of a key that must be absent or of this kind.
@@ -31,6 +33,7 @@ impl Tx {
     }
 
     /// Like [`Self::head`], for a record that a scan has found.
+    #[inline]
     pub fn meet(&self, key: &[u8], record: &Bytes) -> Result<Option<Head>> {
         let head = Head::decode(record).ok_or(Error::Damaged)?;
         let time_ms = self.state().context.time_ms;
@@ -82,7 +85,8 @@ impl Tx {
         if key.len() > KEY_BYTES_MAX {
             return Err(Error::KeyTooLong { bytes: key.len() });
         }
-        let record = head.encode(self.revision(), None);
+        let revision = self.revision();
+        let record = self.state().encode_head(head, revision, None);
         // A key may always shrink, even if it stays above its group's share.
         if old.is_none_or(|old| old.body.len() < head.body.len()) {
             self.check_share(key, record.len())?;
@@ -102,7 +106,9 @@ impl Tx {
 
     /// Changes a key that was just read, and keeps its revision.
     pub fn amend(&self, key: &[u8], old: &Head, head: &Head) {
-        self.write_head(key, Some(old), head, head.encode(old.revision, Some(self.revision())));
+        let renewal = Some(self.revision());
+        let record = self.state().encode_head(head, old.revision, renewal);
+        self.write_head(key, Some(old), head, record);
     }
 
     /// Deletes a key; false if there was none.
@@ -188,8 +194,15 @@ impl Tx {
     }
 
     /// The name of a record under an id.
+    #[inline]
     pub fn name(&self, id: u64, parts: &[&[u8]]) -> Name {
-        names::element(self.state().root.generation(), id, parts)
+        let mut state = self.state();
+        let prefix = names::element_prefix(state.root.generation(), id);
+        let write_front = |name: &mut Vec<u8>| {
+            name.extend_from_slice(&prefix);
+            parts.iter().for_each(|part| name.extend_from_slice(part));
+        };
+        state.scratch.encode(write_front, &[])
     }
 
     fn write_head(&self, key: &[u8], old: Option<&Head>, head: &Head, record: Bytes) {
@@ -209,30 +222,40 @@ impl Tx {
         state.replace_traces(key, old.map(Traces::of).unwrap_or_default(), Traces::of(head));
     }
 
-    async fn head_record(&self, key: &[u8]) -> Option<Bytes> {
-        self.work(1).await;
+    /// The record of a key's head, or `Some(None)` if there is none. `None` means that the driver must be asked.
+    fn find_head(&self, key: &[u8]) -> Option<Option<Bytes>> {
         if key.len() > KEY_BYTES_MAX {
-            return None;
+            return Some(None);
         }
-        let name = {
-            let state = self.state();
-            let name = state.root.head_name(key);
-            if let Some(record) = state.write_set.writes.get(&name) {
-                return record.cloned();
-            }
-            if let Some((_, record)) = state.write_set.heads.iter().find(|(known, _)| known[..] == name[..]) {
-                return record.clone();
-            }
-            Bytes::copy_from_slice(&name)
-        };
-        let record = self.load(name.clone()).await;
+        let mut state = self.state();
+        let name = state.root.head_name(key);
+        if let Some(record) = state.write_set.writes.get(&name) {
+            return Some(record.cloned());
+        }
+        if let Some((_, record)) = state.write_set.heads.iter().find(|(known, _)| known[..] == name[..]) {
+            return Some(record.clone());
+        }
+        let record = state.find_unwritten(&name)?;
+        drop(state);
+        self.count_read(key, record.as_ref());
+        Some(record)
+    }
+
+    async fn load_head(&self, key: &[u8]) -> Option<Bytes> {
+        let name = Name::copy_from_slice(&self.state().root.head_name(key));
+        let record = self.load(&name).await;
+        self.count_read(key, record.as_ref());
+        let heads = &mut self.state().write_set.heads;
+        heads.swap(0, 1);
+        heads[0] = (name, record.clone());
+        record
+    }
+
+    #[inline]
+    fn count_read(&self, key: &[u8], record: Option<&Bytes>) {
         if record.is_some() {
             self.note_use(key);
         }
-        let write_set = &mut self.state().write_set;
-        write_set.work += cost(record.as_ref());
-        write_set.heads.swap(0, 1);
-        write_set.heads[0] = (name, record.clone());
-        record
+        self.state().write_set.work += cost(record);
     }
 }

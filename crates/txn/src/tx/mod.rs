@@ -97,33 +97,27 @@ impl Tx {
     }
 
     pub async fn get(&self, name: &Name) -> Option<Bytes> {
-        let written = self.state().write_set.writes.get(name).map(Option::<&Bytes>::cloned);
-        let record = match written {
+        let found = self.state().find(name);
+        let record = match found {
             Some(record) => record,
-            None => self.load(name.clone()).await,
+            None => self.load(name).await,
         };
         self.work(cost(record.as_ref())).await;
         record
     }
 
-    /// The record as it was before the job.
-    async fn load(&self, name: Name) -> Option<Bytes> {
-        if let Some(record) = self.state().write_set.last_page.get(&name) {
-            return record;
-        }
-        if self.is_split() && !self.state().check_read(&name) {
-            self.ask(Err(Error::OutOfReach)).await;
-        }
-        let counted = self.state().counts_bytes().then(|| name.clone());
-        match self.ask(Ok(Step::Get(name))).await {
-            Given::Record(record) => {
-                if let Some((name, record)) = counted.zip(record.as_ref()) {
-                    self.state().note_length(&name, record.len());
-                }
-                record
-            }
-            Given::Nothing | Given::Page(_) => panic!("the driver answers a get with a record"),
-        }
+    /// Asks the driver for a record that [`State::find`] has not found.
+    async fn load(&self, name: &Name) -> Option<Bytes> {
+        let wanted = if self.is_split() && self.state().write_set.obstacle.is_some() {
+            Err(Error::OutOfReach)
+        } else {
+            Ok(Step::Get(name.clone()))
+        };
+        let Given::Record(record) = self.ask(wanted).await else {
+            panic!("the driver answers a get with a record");
+        };
+        self.state().on_loaded(name, record.as_deref());
+        record
     }
 
     /// A page as it was before the job.
@@ -167,12 +161,20 @@ impl Tx {
             self.load_page(range.clone()).await
         };
         let mut work = 1 + page.records.len();
-        let page = page.overlaid(
-            &range,
-            self.state().write_set.writes.within(&range).inspect(|_| work += 1),
-        );
+        let page = {
+            let writes = &mut self.state().write_set.writes;
+            let written = writes.within(&range).inspect(|_| work += 1);
+            page.overlaid(&range, written.map(|(name, value)| (name, value.clone())))
+        };
         self.work(work).await;
         page
+    }
+
+    /// A copy that is cheap if it is short. Whoever keeps it beyond the job should copy it again, since it may share a
+    /// larger buffer.
+    #[inline]
+    pub fn copy(&self, bytes: &[u8]) -> Bytes {
+        self.state().scratch.copy(bytes)
     }
 
     pub fn put(&self, name: Name, value: Bytes) {
@@ -184,16 +186,20 @@ impl Tx {
     }
 
     /// Counts work, in units of about a microsecond, and pauses if that is due.
+    #[inline]
     pub async fn work(&self, units: usize) {
-        let is_due = {
-            let State { write_set, context, .. } = &mut *self.state();
-            write_set.work += units;
-            write_set.work - write_set.work_at_pause >= PAUSE_WORK
-                || write_set.written_bytes() > context.limits.writes_bytes
-        };
-        if is_due {
+        if self.count_work(units) {
             self.pause().await;
         }
+    }
+
+    /// True if a pause is due.
+    #[inline]
+    fn count_work(&self, units: usize) -> bool {
+        let State { write_set, context, .. } = &mut *self.state();
+        write_set.work += units;
+        write_set.work - write_set.work_at_pause >= PAUSE_WORK
+            || write_set.written_bytes() > context.limits.writes_bytes
     }
 
     /// Lets the node do other things.

@@ -77,12 +77,18 @@ impl Tx {
     }
 
     /// Counts a use of an existing key, for eviction by LRU or LFU.
+    #[inline]
     pub(crate) fn note_use(&self, key: &[u8]) {
         let state = &mut *self.state();
         if !state.has_size() || state.context.size.eviction == Eviction::Never {
             return;
         }
         let (uses, hash, revision) = (&mut state.uses, state.root.hash(key), state.root.revision);
+        let used = &mut state.write_set.used;
+        if used.contains(&hash) {
+            return;
+        }
+        *used = [hash, used[0]];
         if uses.recent.len() >= RECENT_KEYS_MAX
             || revision.saturating_sub(uses.replaced_at) > WRITES_PER_HALVING * state.root.keys
         {

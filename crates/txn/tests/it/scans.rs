@@ -31,7 +31,7 @@ proptest! {
         let next = (cut < 12).then(|| name(cut));
         let page = Page { records: as_far_as(&all, &next), next };
         let newer: Vec<_> = newer.iter().map(|(&byte, is_put)| (name(byte), is_put.then(|| name(1)))).collect();
-        let page = page.overlaid(&range, direction.over(newer.iter()).map(|(name, value)| (name, value.as_ref())));
+        let page = page.overlaid(&range, direction.over(newer.iter()).map(|(name, value)| (name, value.clone())));
         all.extend(newer);
         assert!(page.records.len() <= records_max as usize);
         assert_eq!(page.records, as_far_as(&all, &page.next));

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use torc_txn::Table;
 
 use crate::base::id::{NodeId, Token};
 use crate::base::mutants::{Mutant, active};
@@ -174,7 +175,8 @@ impl GroupMember {
             }
         }
         if serves && self.service.is_none() {
-            let database = database_of(&self.raft_log, &settings.languages, site);
+            let table = Table::new(&settings.tables, site.random.next_u64());
+            let database = database_of(&self.raft_log, &settings.languages, site).with_table(table);
             self.service = Some(Service::new(database, &self.raft_log));
             self.choose_members(site);
         }

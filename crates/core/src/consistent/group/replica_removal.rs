@@ -85,7 +85,7 @@ impl ReplicaRemoval {
         } else if let Some(page) = records::page_in(reply, site) {
             self.charge(&page, site);
             let keys = page.records.into_iter().map(|record| record.0).chain(page.damaged);
-            self.token = Some(records::commit(keys.map(|key| (key, None)), true, site));
+            self.token = Some(records::commit(keys.map(|key| (key, None)), site));
             self.next = page.next;
         }
         false

@@ -5,6 +5,5 @@ mod blocked_jobs;
 pub(super) mod disk_shortage;
 mod job_queue;
 pub(super) mod leadership_transfer;
-mod overlay;
 mod queued_call;
 pub(super) mod service;

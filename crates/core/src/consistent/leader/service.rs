@@ -20,7 +20,6 @@ use crate::consistent::budget::{Held, Share};
 use crate::consistent::job_context::job_context;
 use crate::consistent::leader::disk_shortage::DiskShortage;
 use crate::consistent::leader::job_queue::Queue;
-use crate::consistent::leader::overlay::Overlay;
 use crate::consistent::leader::queued_call::QueuedCall;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::reads::read_index::ReadIndex;
@@ -76,10 +75,12 @@ struct Running {
     queued: Option<QueuedCall>,
     deadline: Time,
     state: State,
-    /// The records that the job will probably read, and that have not been prefetched yet.
+    /// The records that the job will probably read, that the table lacks, and that the store is not loading yet.
     ahead: Vec<RecordKey>,
     /// The store has been asked to prefetch the records in `ahead`.
     has_told: bool,
+    /// The record that the store has just loaded. It goes into the table, so the store need not keep it.
+    loaded: Option<RecordKey>,
     /// The job may prepare or end a transaction with a wide lock (on a range of slots), for which a transfer of
     /// leadership waits.
     may_end_wide_lock: bool,
@@ -112,7 +113,6 @@ pub(crate) struct Service {
     /// may have committed all entries up to it.
     first: u64,
     pub database: Database,
-    overlay: Overlay,
     running: Option<Running>,
     /// How many more steps of the state machine this turn allows.
     steps_left: usize,
@@ -135,6 +135,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
+    /// `database` must have a record table.
     pub(crate) fn new(database: Database, raft_log: &RaftLog) -> Self {
         Self {
             term: raft_log.raft.term(),
@@ -148,7 +149,6 @@ impl Service {
             bucket: raft_log.bucket(),
             first: raft_log.raft.last().index,
             database,
-            overlay: Overlay::default(),
             running: None,
             steps_left: TURN_STEPS,
             has_swept: false,
@@ -186,9 +186,14 @@ impl Service {
         let queued = self.running.as_ref().and_then(|running| running.queued.as_ref());
         let job_bytes = queued.map_or(0, |queued| queued.job.as_bytes().len());
         Held {
-            undecided: (self.overlay.open_bytes() + job_bytes) as u64,
+            undecided: (self.open_bytes() + job_bytes) as u64,
             ..self.queue.held()
         }
+    }
+
+    /// About how many bytes of records the next entry has so far.
+    fn open_bytes(&self) -> usize {
+        self.database.table().open_bytes()
     }
 
     /// The memory that this leader's writes hold until they are applied.
@@ -261,22 +266,25 @@ impl Service {
         {
             let keys;
             (keys, self.prefetched) = self.first_keys_after(self.prefetched);
-            storage.look_ahead(&keys);
+            if !keys.is_empty() {
+                storage.look_ahead(&keys);
+            }
         }
     }
 
-    /// The first records of the queued jobs whose arrival numbers are above `before`, and the last of those numbers.
+    /// Prefetches the first records of the queued jobs whose arrival numbers are above `before`. Returns those that the
+    /// table lacks, and the last of the numbers.
     fn first_keys_after(&self, before: u64) -> (Vec<RecordKey>, u64) {
         let (mut keys, mut last) = (Vec::new(), before);
         for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
-            keys.extend(job.first_key().map(|key| self.key_of_head(&key)));
+            keys.extend(job.first_key());
             last = arrival;
         }
-        (keys, last)
+        (self.prefetch_heads(&keys), last)
     }
 
     /// One step of the job that runs; false if there is none, or it waits for the store.
-    fn step(&mut self, share: &Share, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> bool {
+    fn step(&mut self, share: &Share, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> bool {
         let Some(running) = &mut self.running else { return false };
         let State::Ready(given) = &mut running.state else {
             return false;
@@ -286,9 +294,16 @@ impl Service {
             (given, running.deadline) = (Given::Nothing, Time::NEVER);
             self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
         }
-        self.steps_left -= 1;
-        let state = match self.database.advance(given) {
-            Step::Get(name) => self.get(name, storage, site),
+        if let Some((key, storage)) = running.loaded.take().zip(storage.as_deref_mut()) {
+            storage.forget(&key);
+        }
+        let hits = self.database.table().hits();
+        let step = self.database.advance(given);
+        // A read from the table counts as a step too.
+        let steps = 1 + (self.database.table().hits() - hits) as usize;
+        self.steps_left = self.steps_left.saturating_sub(steps);
+        let state = match step {
+            Step::Get(name) => self.get(&name, storage, site),
             Step::Scan(range) => self.scan(range, site),
             Step::Pause => {
                 self.steps_left = 0;
@@ -316,12 +331,12 @@ impl Service {
     }
 
     fn may_begin(&self, raft_log: &RaftLog) -> bool {
-        let gathered = (self.overlay.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
+        let gathered = (self.open_bytes() + self.gathering.bytes + self.provisional.bytes) as u64;
         (raft_log.stored() >= self.first || active(Mutant::ServesEarly)) && gathered < RAFT_APPEND_BYTES_MAX
     }
 
     fn begin(&mut self, raft_log: &RaftLog, site: &mut Site) -> Option<Running> {
-        self.overlay.forget(if active(Mutant::OverlayForgottenEarly) {
+        self.database.table().on_stored(if active(Mutant::UnpinnedEarly) {
             raft_log.applied()
         } else {
             raft_log.stored()
@@ -365,10 +380,11 @@ impl Service {
             Some(queued) => self.database.begin(queued.call, &queued.job, context),
             None => self.database.begin_sweep(context),
         }
-        let keys = queued.iter().flat_map(|queued| self.database.later_keys(&queued.job));
+        let keys = queued.as_ref().map(|queued| self.database.later_keys(&queued.job));
         Some(Running {
-            ahead: keys.map(|key| self.key_of_head(key)).collect(),
+            ahead: self.prefetch_heads(&keys.unwrap_or_default()),
             has_told: false,
+            loaded: None,
             may_end_wide_lock,
             queued,
             // A prepared transaction must be applied, however long that takes.
@@ -381,19 +397,17 @@ impl Service {
         })
     }
 
-    fn key_of_head(&self, key: &[u8]) -> RecordKey {
-        records::key_of(self.bucket, &self.database.name_of(key))
+    /// Brings the heads of these keys into the processor's cache, and returns those that the table lacks.
+    fn prefetch_heads(&self, keys: &[impl AsRef<[u8]>]) -> Vec<RecordKey> {
+        let lacking = self.database.prefetch(keys);
+        lacking.iter().map(|name| records::key_of(self.bucket, name)).collect()
     }
 
-    /// Reads a record from the overlay (the writes that the store does not show yet), else from the store. A record
-    /// that the overlay lacks has no commit under way, so the store's cached copy is current.
-    fn get(&self, name: Bytes, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
-        if let Some(record) = self.overlay.get(&name) {
-            return State::Ready(Given::Record(record));
-        }
-        let key = records::key_of(self.bucket, &name);
-        match storage.and_then(|storage| records::at_hand(&key, storage)) {
-            Some(record) => State::Ready(Given::Record(record)),
+    /// Reads a record that the table lacks. It has no commit under way, so the store's copy is current.
+    fn get(&self, name: &[u8], storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
+        let key = records::key_of(self.bucket, name);
+        match storage.and_then(|storage| storage.take(&key)) {
+            Some(record) => State::Ready(Given::Record(record.as_deref().map(records::value_of))),
             None => State::Getting(records::get(key.clone(), site), key),
         }
     }
@@ -413,7 +427,8 @@ impl Service {
     pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) {
         let Some(running) = &mut self.running else { return };
         let given = match (&running.state, reply) {
-            (State::Getting(..), StoreReply::Record(record)) => {
+            (State::Getting(_, key), StoreReply::Record(record)) => {
+                running.loaded = Some(key.clone());
                 Some(Given::Record(record.as_deref().map(records::value_of)))
             }
             (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
@@ -425,7 +440,8 @@ impl Service {
                 // The expiry sweep sees damaged records as empty, so that it can delete them.
                 let page = records::checked_page_in(reply, site)
                     .filter(|page| page.damaged.is_empty() || running.queued.is_none());
-                page.map(|page| Given::Page(self.overlay.over(records::named(&page, range.direction), range)))
+                let page = page.map(|page| records::named(&page, range.direction));
+                page.map(|page| Given::Page(self.database.table().over(page, range)))
             }
             (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),
             (State::Getting(..) | State::Ready(_), _) => None,
@@ -442,7 +458,7 @@ impl Service {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && queued.as_ref().is_some_and(|queued| !queued.job.may_write()));
         if !is_dropped {
-            self.overlay.write(done.writes);
+            self.database.table().write(&done.writes);
         }
         self.gathering.bytes += done
             .published
@@ -490,7 +506,7 @@ impl Service {
 
     fn has_round(&self, raft_log: &RaftLog) -> bool {
         let Round { answers, jobs, .. } = &self.gathering;
-        let has_gathered = self.overlay.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
+        let has_gathered = self.open_bytes() > 0 || !answers.is_empty() || !jobs.is_empty();
         has_gathered && self.rounds.len() < ROUNDS_MAX && raft_log.raft.may_propose()
     }
 
@@ -506,9 +522,10 @@ impl Service {
             return;
         }
         let mut round = std::mem::take(&mut self.gathering);
-        if self.overlay.open_bytes() > 0 {
-            let proposed = raft_log.act(site, |raft, _, out| raft.propose(self.overlay.entry(), out));
-            self.overlay.on_logged(proposed.expect("it may propose"));
+        if self.open_bytes() > 0 {
+            let entry = records::to_entry(&self.database.table());
+            let proposed = raft_log.act(site, |raft, _, out| raft.propose(entry, out));
+            self.database.table().on_logged(proposed.expect("it may propose"));
             self.proposals += 1;
             if raft_log.share.is_long(raft_log.raft.unloaded_bytes()) {
                 self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);
@@ -552,7 +569,7 @@ impl Service {
         (first_keys, self.looked_ahead) = self.first_keys_after(self.looked_ahead);
         for key in keys.into_iter().chain(first_keys) {
             // The store must not be asked for a record with a commit under way.
-            if self.overlay.get(&records::name_of(&key)).is_none() {
+            if !self.database.table().has(&records::name_of(&key)) {
                 records::get(key, site);
             }
         }

@@ -17,7 +17,7 @@ mod view;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use torc_txn::{JobLimits, Languages};
+use torc_txn::{JobLimits, Languages, TableCache};
 
 use crate::base::id::{GroupId, NodeId, Token};
 use crate::base::limits::GROUP_BYTES_MAX;
@@ -88,6 +88,7 @@ impl Groups {
             settings: Settings {
                 languages,
                 budget: Budget::default(),
+                tables: TableCache::default(),
                 group_bytes_max: GROUP_BYTES_MAX,
                 is_leaving: false,
                 is_discarding: false,
@@ -196,6 +197,12 @@ impl Groups {
     #[must_use]
     pub fn held_bytes(&self) -> u64 {
         self.held.bytes()
+    }
+
+    /// Settles with the store how much of its cache's memory the leaders' record tables may take.
+    pub(crate) fn share_cache(&self, storage: &mut dyn AtHand) {
+        let tables = &self.settings.tables;
+        tables.limit(storage.share_cache(tables.usage()));
     }
 
     /// Runs an event on every group. It is meant for rare events: a new ring, a lost connection, an operator's request.

@@ -1,7 +1,9 @@
-//! Applies committed entries to the state machine: the records of several entries go to the store as one batch.
+//! Applies committed entries to the state machine: several entries go to the store as one batch.
 
+use crate::base::features;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
+use crate::model::storage::{Apply, StoreOp};
 use crate::raft::Content;
 use crate::site::Site;
 
@@ -17,24 +19,20 @@ impl RaftLog {
     }
 
     pub(super) fn apply(&mut self, upto: u64, site: &mut Site) {
-        let mut changes = Vec::new();
-        for entry in (self.applied + 1..=upto).filter_map(|index| self.raft.entry(index)) {
-            if let Content::Data(data) = &entry.content {
-                // No leader writes a malformed entry. All members would read the same part of it.
-                let _ = records::read_entry(data, |name, value| changes.push((records::front_of(name), name, value)));
+        let mut entries = Vec::new();
+        for index in self.applied + 1..=upto {
+            if let Some(Content::Data(data)) = self.raft.entry(index).map(|entry| &entry.content) {
+                self.applied_records += records::changes_in(data).count() as u64;
+                entries.push((index, data.clone()));
             }
         }
-        // Only the last value of each name (a record's key) is stored. A name's first bytes are a hash, and compare
-        // faster as a number.
-        changes.reverse();
-        changes.sort_by_key(|&(front, name, _)| (front, name));
-        changes.dedup_by_key(|&mut (front, name, _)| (front, name));
-        self.applied_records += changes.len() as u64;
-        let changes = changes
-            .into_iter()
-            .map(|(_, name, value)| (records::key_of(self.bucket(), name), value));
-        self.commits
-            .push_back((Some(records::commit(changes, !self.is_leading(), site)), upto));
+        let token = site.ask_store(StoreOp::Apply(Apply {
+            group: self.group,
+            bucket: self.bucket(),
+            entries,
+            may_refer: site.routing.ring().cluster().has_feature(features::APPLY_MARKERS),
+        }));
+        self.commits.push_back((Some(token), upto));
         self.applied = upto;
     }
 }

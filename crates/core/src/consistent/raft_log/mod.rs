@@ -37,8 +37,8 @@ pub(crate) use time_notes::QUIESCENT_NOTE_TIME_MS;
 
 /// The format version of [`StoredHead`].
 const VERSION: u8 = 2;
-/// Committed entries are batched for this many milliseconds before they are applied. A record that several of them
-/// write is stored once.
+/// Committed entries are batched for this many milliseconds before they are applied, so that one commit of the store
+/// serves several.
 const GATHER_MS: u64 = 10;
 /// Committed entries that have waited this many milliseconds are announced by a separate write of the head. Usually the
 /// head that is written with a later entry announces them sooner, at no extra sync.

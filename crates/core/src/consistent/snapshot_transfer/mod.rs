@@ -472,7 +472,7 @@ fn replace(
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
     let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
-    for (name, value) in page.records.iter().filter(|record| records::is_name(&record.0)) {
+    for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {
         changes.insert(records::key_of(bucket, name), Some(value.clone()));
     }
     changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
@@ -490,7 +490,7 @@ fn replace(
     let until = Time(site.snapshots_paid_until.max(began_at).0 + pause_us.min(LOST_MS * 1_000));
     site.snapshots_paid_until = until;
     State::Writing {
-        token: records::commit(changes, true, site),
+        token: records::commit(changes, site),
         rest_until: until,
         bytes,
     }

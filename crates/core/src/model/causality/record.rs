@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::request_marks::ReplacedRequest;
-use crate::model::causality::{Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord};
+use crate::model::causality::{Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord, Value};
 
 /// A whole record. Replication always sends all of it: a version alone would not say what it had replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -28,6 +28,15 @@ impl Record {
     pub fn partition_head(cleared_at: Hlc) -> Self {
         Self::Lww(LwwRecord {
             cleared_at,
+            ..LwwRecord::default()
+        })
+    }
+
+    /// A value without a timestamp, as consistent buckets store theirs.
+    #[must_use]
+    pub fn plain(data: Bytes) -> Self {
+        Self::Lww(LwwRecord {
+            payload: Payload::Value(Value::plain(data)),
             ..LwwRecord::default()
         })
     }

@@ -11,6 +11,7 @@ use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{self, Cluster, Member};
+use torc_core::consistent::records;
 use torc_core::model::bucket::{Bucket, Catalog, Conflict};
 use torc_core::model::causality::Record;
 use torc_core::model::command::Request;
@@ -214,6 +215,7 @@ impl Server {
                 }
                 StoreReply::Page(page)
             }
+            StoreOp::Apply(apply) => self.store(records::commit_of(&apply)),
             StoreOp::Commit { writes, .. } => {
                 for write in writes {
                     match write.record {

@@ -7,15 +7,11 @@ pub(crate) mod unsupported;
 
 use std::sync::LazyLock;
 
-use torc_redis::{Spec, flags};
+use torc_redis::{CommandIndex, Spec, flags};
 
 use crate::resp::table::needs::Needs::{
     self, Admin, Key, Monitor, NamedBucket, Nothing, Patterns, Publish, Read, Subscribe, Write,
 };
-
-/// Longest command name.
-const NAME_BYTES_MAX: usize = 32;
-const INDEX_ENTRIES: usize = 1_024;
 
 /// Changes data.
 pub(crate) const WRITE: u32 = flags::WRITE as u32;
@@ -232,30 +228,11 @@ pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
         .collect()
 });
 
-type Index = [Option<&'static CommandSpec>; INDEX_ENTRIES];
-
 /// The command of this name, in any case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
-    static INDEX: LazyLock<Index> = LazyLock::new(|| {
-        let mut index = [None; INDEX_ENTRIES];
-        for spec in COMMANDS.iter() {
-            index[position(&index, spec.name.as_bytes())] = Some(spec);
-        }
-        index
-    });
-    let index = &*INDEX;
-    index[position(index, name)]
-}
-
-/// The position in the hash index that holds the name, or the free one where it belongs. `| 0x20` lower-cases letters.
-fn position(index: &Index, name: &[u8]) -> usize {
-    let mix = |hash: u32, byte: &u8| (hash ^ u32::from(byte | 0x20)).wrapping_mul(0x0100_0193);
-    let hash = name.iter().take(NAME_BYTES_MAX).fold(0, mix);
-    let mut position = ((hash >> 15) ^ hash) as usize % INDEX_ENTRIES;
-    while index[position].is_some_and(|spec| !name.eq_ignore_ascii_case(spec.name.as_bytes())) {
-        position = (position + 1) % INDEX_ENTRIES;
-    }
-    position
+    static INDEX: LazyLock<CommandIndex<CommandSpec>> =
+        LazyLock::new(|| CommandIndex::new(COMMANDS.iter().map(|spec| (spec.name, spec))));
+    INDEX.find(name)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use torc_core::access::{Identity, Rights};
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::{self, Cluster, Member};
+use torc_core::consistent::records;
 use torc_core::model::bucket::{Bucket, Catalog, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Options, Request};
@@ -164,6 +165,7 @@ impl World {
                 self.scanned += page.records.len();
                 StoreReply::Page(page)
             }
+            StoreOp::Apply(apply) => self.store(records::commit_of(&apply)),
             StoreOp::Commit { writes, .. } => {
                 for write in writes {
                     match write.record {

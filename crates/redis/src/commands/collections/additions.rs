@@ -2,8 +2,6 @@
 //! which reads and writes the key's main record and each B+tree node once. If one of them fails, all are taken back and
 //! run one by one.
 
-use std::iter::Peekable;
-
 use bytes::Bytes;
 use torc_txn::Kind;
 
@@ -11,6 +9,7 @@ use crate::collection::Collection;
 use crate::commands::arguments::End;
 use crate::commands::collections::{hashes, lists, sets, sorted_sets};
 use crate::dispatch;
+use crate::execution::command_reader::CommandReader;
 use crate::execution::tx::Tx;
 use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
@@ -37,13 +36,10 @@ pub(crate) struct Additions {
 
 impl Additions {
     /// Takes `first` and the commands after it that can join its batch. If none can, takes nothing.
-    pub(crate) fn gather(
-        tx: &Tx,
-        first: &mut Vec<Bytes>,
-        rest: &mut Peekable<impl Iterator<Item = Vec<Bytes>>>,
-    ) -> Option<Self> {
+    #[inline]
+    pub(crate) fn gather(tx: &Tx, first: &mut Vec<Bytes>, rest: &mut CommandReader<'_>) -> Option<Self> {
         let front = first.get(..2)?;
-        rest.peek().filter(|next| next.get(1) == Some(&front[1]))?;
+        rest.next_key().filter(|key| front[1] == key)?;
         let (verb, kind) = match tx.commands.find(&front[0])?.name {
             "lpush" => (Verb::Push(End::Low), Kind::List),
             "rpush" => (Verb::Push(End::High), Kind::List),
@@ -53,7 +49,7 @@ impl Additions {
             _ => return None,
         };
         let (mut words, mut bytes) = (0, 0);
-        let mut fits = |command: &Vec<Bytes>| {
+        let mut fits = |command: &[Bytes]| {
             words += command.len();
             bytes += command.iter().take(WORDS_MAX).map(Bytes::len).sum::<usize>();
             command.get(..2) == Some(front) && words <= WORDS_MAX && bytes <= BYTES_MAX

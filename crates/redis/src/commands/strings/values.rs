@@ -2,7 +2,7 @@
 //! *head*.
 
 use bytes::Bytes;
-use torc_txn::Kind;
+use torc_txn::{Head, Kind};
 
 use crate::commands::keys::expiry::Deadline;
 use crate::commands::strings::conditions;
@@ -52,12 +52,17 @@ pub(crate) async fn read(tx: &Tx, key: &[u8]) -> Result<Option<Bytes>> {
 
 /// Changes the string at a key. Its expiry and content type stay.
 pub(crate) async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
+    tx.check_value(value.len())?;
+    replace(tx, key, tx.head(key).await?.as_ref(), value)
+}
+
+/// [`update`], for a command that has just read `old`.
+fn replace(tx: &Tx, key: &[u8], old: Option<&Head>, value: Bytes) -> Result<()> {
     let mut head = tx.new_string(value)?;
-    let old = tx.head(key).await?;
-    if let Some(old) = &old {
+    if let Some(old) = old {
         (head.expiry, head.content_type) = (old.expiry, old.content_type.clone());
     }
-    Ok(tx.replace_head(key, old.as_ref(), &head)?)
+    Ok(tx.replace_head(key, old, &head)?)
 }
 
 /// A copy of the string, filled with zeros up to `length`.
@@ -76,7 +81,11 @@ pub(crate) fn span(first: i64, last: i64, length: usize) -> std::ops::Range<usiz
 }
 
 async fn get(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    read(tx, &words[1]).await.map(Reply::optional)
+    match tx.head(&words[1]).await? {
+        None => Ok(Reply::Nil),
+        Some(head) if head.kind == Kind::String => Ok(Reply::Bulk(head.body)),
+        Some(_) => Err(Error::WRONG_TYPE),
+    }
 }
 
 async fn set(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
@@ -206,11 +215,16 @@ async fn decr(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn add(tx: &Tx, key: &[u8], step: i64) -> Result<Reply> {
-    let old = read(tx, key).await?.map_or(Ok(0), |value| value.integer())?;
-    let sum = old
+    let old = tx.head_of(key, Kind::String).await?;
+    let sum = (old.as_ref().map_or(Ok(0), |old| old.body.integer())?)
         .checked_add(step)
         .ok_or(Error::fixed("ERR increment or decrement would overflow"))?;
-    update(tx, key, sum.to_string().into()).await?;
+    replace(
+        tx,
+        key,
+        old.as_ref(),
+        tx.copy(itoa::Buffer::new().format(sum).as_bytes()),
+    )?;
     Ok(Reply::Integer(sum))
 }
 

@@ -1,7 +1,6 @@
 //! Clusters that earlier releases have filled and stopped, and their exports.
 
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -57,12 +56,6 @@ pub(super) fn client_of(dev: &Dev, node: usize) -> Client {
     }
 }
 
-fn format_of(dir: &Path) -> String {
-    let identity = read(&dir.join("identity"));
-    let line = identity.lines().find(|line| line.starts_with("format "));
-    line.expect("a directory names its format").to_owned()
-}
-
 fn assert_nothing_was_repaired(http: &mut Http) {
     let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer");
     for what in ["damaged", "rebuilt", "lost"] {
@@ -111,20 +104,13 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
 }
 
 #[test]
-fn the_export_of_each_imports_and_the_format_of_today_is_among_them() {
+fn the_export_of_each_imports() {
     for release in FIXTURES {
         let (dir, expected) = unpack(release);
         let cluster = Cluster::start(&Settings {
             nodes: 1,
             ..Settings::default()
         });
-        if Some(&release) == FIXTURES.last() {
-            assert_eq!(
-                format_of(&cluster[0].dir),
-                format_of(&dir.path().join("cluster/n1")),
-                "the store writes a format that has no fixture: see releases/README.md"
-            );
-        }
         let export = dir.path().join("export");
         done(&torc(&cluster, &["import", "--all", export.to_str().expect("UTF-8")]));
         let mut client = Client {
@@ -149,9 +135,9 @@ fn the_version_names_release_commit_format_and_protocol() {
     let head = git.args(["rev-parse", "HEAD"]).current_dir(root()).output();
     let head = String::from_utf8(head.expect("git is installed").stdout).expect("text");
     let (release, commit) = (env!("CARGO_PKG_VERSION"), head.get(..7).unwrap_or("unknown"));
-    let (format, protocol) = (format_of(&cluster[0].dir), torc_core::cluster::handshake::PROTOCOL);
+    let (format, protocol) = (torc_store::FORMAT, torc_core::cluster::handshake::PROTOCOL);
     assert_eq!(
         done(&torc(&cluster, &["--version"])),
-        format!("torc {release} (commit {commit}, {format}, protocol {protocol})\n")
+        format!("torc {release} (commit {commit}, format {format}, protocol {protocol})\n")
     );
 }

@@ -2,6 +2,7 @@
 //! opens whole.
 
 mod fixtures;
+mod format_8;
 mod lists;
 mod questions;
 mod secured;

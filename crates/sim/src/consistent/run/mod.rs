@@ -34,6 +34,8 @@ use crate::world::observations::Observation;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 42;
+/// The stream for the sizes of the nodes' record tables.
+const TABLES_STREAM: u64 = 43;
 /// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
 
@@ -65,10 +67,12 @@ pub(crate) fn run_with<W: Workload>(
 ) -> Report {
     // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
     let until_us = world.setup.hostile_us;
-    world
-        .hosts
-        .iter_mut()
-        .for_each(|host| host.disk.page_records_max = plan.page_records_max);
+    let mut tables = Rng::new(world.setup.seed, TABLES_STREAM);
+    for host in &mut world.hosts {
+        host.disk.page_records_max = plan.page_records_max;
+        // A record table holds only what is pinned, or a few records, or some dozens, or all.
+        host.disk.table_bytes_max = tables.pick(&[0, 2 << 10, 8 << 10, 1 << 20]);
+    }
     let mut run = ConsistentRun {
         clients: W::begin(plan, &mut world),
         first_group: RaftChecker::new(world.setup.called_bucket()),

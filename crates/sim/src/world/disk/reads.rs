@@ -40,7 +40,11 @@ impl Disk {
                 log.map_or(StoreReply::Entries(Vec::new()), |log| log.read(*after, *upto))
             }
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(self.scrub(from, *bytes_max)),
-            StoreOp::Commit { .. } | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) | StoreOp::Discard(_) => {
+            StoreOp::Commit { .. }
+            | StoreOp::Apply(_)
+            | StoreOp::PutMeta(_)
+            | StoreOp::ChangeLog(_)
+            | StoreOp::Discard(_) => {
                 unreachable!("a read")
             }
         }

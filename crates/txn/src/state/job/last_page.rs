@@ -25,9 +25,10 @@ impl LastPage {
     }
 
     /// `Some` if the cached page covers the name, with the record if there is one. `None` if the store must be asked.
-    pub(crate) fn get(&self, name: &Name) -> Option<Option<Bytes>> {
+    #[inline]
+    pub(crate) fn get(&self, name: &[u8]) -> Option<Option<Bytes>> {
         // Most jobs have no page. With AVX-512, `memcmp` takes 200 ns for the dangling pointer of an empty name.
-        (!self.end.is_empty() && self.start <= *name && *name < self.end).then(|| {
+        (!self.end.is_empty() && self.start[..] <= *name && *name < self.end[..]).then(|| {
             let first = self.from(name).first().filter(|(found, _)| found == name);
             first.map(|(_, record)| record.clone())
         })
@@ -56,7 +57,7 @@ impl LastPage {
         Page { records, next }
     }
 
-    fn from(&self, start: &Name) -> &[(Name, Bytes)] {
-        &self.records[self.records.partition_point(|(name, _)| name < start)..]
+    fn from(&self, start: &[u8]) -> &[(Name, Bytes)] {
+        &self.records[self.records.partition_point(|(name, _)| name[..] < *start)..]
     }
 }

@@ -47,6 +47,8 @@ pub(crate) struct WriteSet {
     /// The last two heads (main records of keys) that came from the driver. An operation reads a head again when it
     /// writes it.
     pub heads: [(Name, Option<Bytes>); 2],
+    /// The hashes of the last two keys whose use was counted for eviction. Reading a head again is no further use.
+    pub used: [u64; 2],
     /// A scan cache: the last page that a nested operation, such as a call of a script, has read forwards.
     pub last_page: LastPage,
     /// The savepoint to which an abort rolls back.

@@ -3,26 +3,55 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use hashbrown::HashTable;
+use twox_hash::XxHash3_64;
 
 use crate::model::limits::ITEM_BYTES;
 use crate::model::names::Name;
-use crate::model::page::Range;
+use crate::model::page::{Range, Write};
+
+/// The next job finds room for as many writes as the last one made, up to this many.
+const KEPT_WRITES_MAX: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct Writes {
-    records: BTreeMap<Name, Write>,
+    /// Each name once, in the order of their first writes.
+    records: Vec<Write>,
+    /// For each of `records`: the innermost mark that was open at its last write.
+    written_under: Vec<u64>,
+    /// The positions in `records`, each after the hash of its name.
+    positions: HashTable<(u64, usize)>,
+    /// The positions of the first of `records`, by name. Only scans need them, so they are added when one asks.
+    sorted: BTreeMap<Name, usize>,
     /// What writes have replaced: once for each name and open mark, however often a script writes the name.
-    replaced: Vec<(Name, Option<Write>)>,
+    replaced: Vec<Replaced>,
     /// How many marks were set.
     marks: u64,
     /// The number of the innermost open mark; 0 if none is open.
     open: u64,
     bytes: usize,
+    /// The seed of the hashes. Clients don't know it, so they can't choose names that collide.
+    seed: u64,
+    /// How many records the last job wrote.
+    last_count: usize,
 }
 
-struct Write {
+struct Replaced {
+    position: usize,
+    /// `None` if the job had not written the name before.
+    old: Option<Old>,
+}
+
+struct Old {
     value: Option<Bytes>,
-    mark: u64,
+    written_under: u64,
+}
+
+impl Replaced {
+    /// True if undoing the mark must bring the old value back.
+    fn precedes(&self, mark: u64) -> bool {
+        self.old.as_ref().map_or(0, |old| old.written_under) < mark
+    }
 }
 
 pub(crate) struct Mark {
@@ -32,39 +61,75 @@ pub(crate) struct Mark {
 }
 
 impl Writes {
+    /// Begins a job, which has this random seed.
+    pub(crate) fn begin(&mut self, seed: u64) {
+        if self.records.is_empty() {
+            self.seed = seed;
+        }
+    }
+
     #[inline]
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// `Some(None)` if the job has deleted the record.
+    #[inline]
     pub(crate) fn get(&self, name: &[u8]) -> Option<Option<&Bytes>> {
-        self.records.get(name).map(|write| write.value.as_ref())
+        if self.records.is_empty() {
+            return None;
+        }
+        Some(self.records[self.position_of(name, self.hash(name))?].1.as_ref())
+    }
+
+    /// In no order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Write> {
+        self.records.iter()
     }
 
     /// In the direction of the range.
-    pub(crate) fn within(&self, range: &Range) -> impl Iterator<Item = (&Name, Option<&Bytes>)> {
-        let writes = range.direction.over(self.records.range::<Name, _>(range.names()));
-        writes.map(|(name, write)| (name, write.value.as_ref()))
+    pub(crate) fn within(&mut self, range: &Range) -> impl Iterator<Item = &Write> {
+        for (position, (name, _)) in self.records.iter().enumerate().skip(self.sorted.len()) {
+            self.sorted.insert(name.clone(), position);
+        }
+        let positions = range.direction.over(self.sorted.range::<Name, _>(range.names()));
+        positions.map(|(_, position)| &self.records[*position])
     }
 
     pub(crate) fn put(&mut self, name: Name, value: Option<Bytes>) {
-        let weight = |write: &Write| ITEM_BYTES + name.len() + write.value.as_ref().map_or(0, Bytes::len);
-        let write = Write { value, mark: self.open };
-        self.bytes += weight(&write);
-        let old = self.records.insert(name.clone(), write);
-        self.bytes -= old.as_ref().map_or(0, weight);
-        if precedes(old.as_ref(), self.open) {
-            self.replaced.push((name, old));
+        let hash = self.hash(&name);
+        let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
+        self.bytes += length(&value);
+        let replaced = if let Some(position) = self.position_of(&name, hash) {
+            let value = std::mem::replace(&mut self.records[position].1, value);
+            let written_under = std::mem::replace(&mut self.written_under[position], self.open);
+            self.bytes -= length(&value);
+            let old = Some(Old { value, written_under });
+            Replaced { position, old }
+        } else {
+            let position = self.records.len();
+            if position == 0 {
+                // Two more, for the root and the answer.
+                self.records.reserve(self.last_count.clamp(1, KEPT_WRITES_MAX) + 2);
+            }
+            self.bytes += ITEM_BYTES + name.len();
+            self.records.push((name, value));
+            self.written_under.push(self.open);
+            self.positions.insert_unique(hash, (hash, position), |(hash, _)| *hash);
+            Replaced { position, old: None }
+        };
+        if replaced.precedes(self.open) {
+            self.replaced.push(replaced);
         }
     }
 
     /// What was written since the innermost open mark, each name once.
-    pub(crate) fn since(&self, mark: &Mark) -> impl Iterator<Item = (&Name, Option<&Bytes>)> + use<'_> {
-        let names = self.replaced[mark.replaced..].iter().map(|(name, _)| name);
-        names.map(|name| (name, self.get(name).flatten()))
+    pub(crate) fn since(&self, mark: &Mark) -> impl Iterator<Item = &Write> + use<'_> {
+        let replaced = self.replaced[mark.replaced..].iter();
+        replaced.map(|replaced| &self.records[replaced.position])
     }
 
+    #[inline]
     pub(crate) fn mark(&mut self) -> Mark {
         self.marks += 1;
         Mark {
@@ -75,48 +140,84 @@ impl Writes {
     }
 
     /// Closes a mark and keeps its writes, which now belong to the enclosing mark.
+    #[inline]
     pub(crate) fn keep(&mut self, mark: Mark) {
         self.open = mark.outer;
-        self.replaced
-            .extract_if(mark.replaced.., |(_, old)| !precedes(old.as_ref(), mark.outer))
-            .for_each(drop);
+        let mut kept = mark.replaced;
+        for at in mark.replaced..self.replaced.len() {
+            if self.replaced[at].precedes(mark.outer) {
+                self.replaced.swap(kept, at);
+                kept += 1;
+            }
+        }
+        self.replaced.truncate(kept);
     }
 
     pub(crate) fn undo(&mut self, mark: Mark) {
         (self.open, self.bytes) = (mark.outer, mark.bytes);
         if mark.bytes == 0 {
             // Clear all at once: a long job that is stopped must not need seconds more to roll back.
-            self.replaced.truncate(mark.replaced);
-            return self.records.clear();
+            self.records.clear();
+            return self.clear_indexes();
         }
         while self.replaced.len() > mark.replaced
-            && let Some((name, old)) = self.replaced.pop()
+            && let Some(Replaced { position, old }) = self.replaced.pop()
         {
             match old {
-                Some(old) => self.records.insert(name, old),
-                None => self.records.remove(&name),
-            };
+                Some(old) => (self.records[position].1, self.written_under[position]) = (old.value, old.written_under),
+                None => self.remove_last(position),
+            }
         }
     }
 
-    /// All writes, with capacity for the root and the answer.
-    pub(crate) fn finish(self) -> Vec<(Name, Option<Bytes>)> {
-        if self.bytes == 0 {
-            return Vec::new();
+    /// Ends the job, and returns all its writes.
+    pub(crate) fn finish(&mut self) -> Vec<Write> {
+        (self.open, self.bytes) = (0, 0);
+        if !self.records.is_empty() {
+            self.last_count = self.records.len();
+            self.clear_indexes();
         }
-        let mut writes = Vec::with_capacity(self.records.len() + 2);
-        writes.extend(self.records.into_iter().map(|(name, write)| (name, write.value)));
-        writes
+        std::mem::take(&mut self.records)
     }
-}
 
-/// True if undoing the mark must bring `old` back.
-fn precedes(old: Option<&Write>, mark: u64) -> bool {
-    old.map_or(0, |old| old.mark) < mark
+    /// Takes back the first write of a name. Those are undone in the reverse of their order.
+    fn remove_last(&mut self, position: usize) {
+        let (name, _) = self.records.remove(position);
+        assert_eq!(position, self.records.len(), "later names were taken back before");
+        self.written_under.pop();
+        self.sorted.remove(&name);
+        if let Ok(entry) = self.positions.find_entry(self.hash(&name), |(_, at)| *at == position) {
+            entry.remove();
+        }
+    }
+
+    fn clear_indexes(&mut self) {
+        self.written_under.clear();
+        self.written_under.shrink_to(KEPT_WRITES_MAX);
+        self.positions.clear();
+        self.positions.shrink_to(KEPT_WRITES_MAX, |(hash, _)| *hash);
+        self.replaced.clear();
+        self.replaced.shrink_to(KEPT_WRITES_MAX);
+        self.sorted.clear();
+    }
+
+    #[inline]
+    fn hash(&self, name: &[u8]) -> u64 {
+        XxHash3_64::oneshot_with_seed(self.seed, name)
+    }
+
+    #[inline]
+    fn position_of(&self, name: &[u8], hash: u64) -> Option<usize> {
+        let is_wanted = |(other, position): &(u64, usize)| *other == hash && self.records[*position].0 == name;
+        self.positions.find(hash, is_wanted).map(|(_, position)| *position)
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
     use super::*;
 
     #[test]
@@ -132,5 +233,38 @@ mod tests {
         assert_eq!((writes.replaced.len(), writes.bytes()), (1, bytes - "first".len()));
         writes.undo(script);
         assert_eq!(writes.finish(), [("name".into(), Some("first".into()))]);
+    }
+
+    proptest! {
+        #[test]
+        fn nested_marks_roll_back_as_copies_of_a_map_would(actions in vec((0..6_u8, 0..8_u8), 0..120)) {
+            let (mut writes, mut model, mut marks) = (Writes::default(), BTreeMap::new(), Vec::new());
+            for (step, (action, number)) in actions.into_iter().enumerate() {
+                let name = Name::copy_from_slice(&[number]);
+                match action {
+                    0 | 1 => {
+                        let value = (action == 0).then(|| Bytes::from(step.to_string()));
+                        writes.put(name.clone(), value.clone());
+                        model.insert(name.clone(), value);
+                    }
+                    2 => marks.push((writes.mark(), model.clone())),
+                    3 if let Some((mark, _)) = marks.pop() => writes.keep(mark),
+                    4 if let Some((mark, before)) = marks.pop() => {
+                        writes.undo(mark);
+                        model = before;
+                    }
+                    _ => {
+                        let range = Range::forwards(Name::from_static(&[0]), Name::from_static(&[9]), 1);
+                        prop_assert!(writes.within(&range).cloned().eq(model.clone()));
+                    }
+                }
+                prop_assert_eq!(writes.get(&name), model.get(&name).map(Option::as_ref));
+                let weight = |value: &Option<Bytes>| ITEM_BYTES + 1 + value.as_ref().map_or(0, Bytes::len);
+                prop_assert_eq!(writes.bytes(), model.values().map(weight).sum::<usize>());
+            }
+            let finished = writes.finish();
+            prop_assert_eq!(finished.len(), model.len());
+            prop_assert_eq!(BTreeMap::from_iter(finished), model);
+        }
     }
 }

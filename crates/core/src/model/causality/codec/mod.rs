@@ -64,6 +64,17 @@ pub fn encode_into(record: &Record, out: &mut Vec<u8>) {
     append(record, out);
 }
 
+/// Appends the stored form of [`Record::plain`] with this value to `out`.
+pub fn encode_plain_into(value: &[u8], out: &mut Vec<u8>) {
+    let start = out.len();
+    out.push(VERSION);
+    // The value comes last.
+    v1::push(&Record::plain(Bytes::new()), out);
+    out.extend_from_slice(value);
+    let checksum = crc32c(&out[start..]);
+    out.extend_from_slice(&checksum.to_le_bytes());
+}
+
 /// Reads a stored form. Values are slices of `bytes` and keep all of it in memory: a caller that keeps a record for
 /// long copies them first.
 ///
@@ -440,6 +451,13 @@ mod tests {
             let mut out = b"before".to_vec();
             encode_into(&record, &mut out);
             prop_assert_eq!(&out[6..], &encode(&record)[..]);
+        }
+
+        #[test]
+        fn a_plain_value_is_encoded_like_its_record(value: Vec<u8>) {
+            let mut out = b"before".to_vec();
+            encode_plain_into(&value, &mut out);
+            prop_assert_eq!(&out[6..], &encode(&Record::plain(value.into()))[..]);
         }
 
         #[test]

@@ -1,0 +1,43 @@
+//! The reads that a job can make without suspending: of its own writes, of its last page, and of the record table.
+
+use bytes::Bytes;
+
+use crate::state::leader::State;
+
+impl State {
+    /// The record's value, or `Some(None)` if it is absent. `None` means that the driver must be asked, unless the job
+    /// has met an obstacle.
+    #[inline]
+    pub(crate) fn find(&mut self, name: &[u8]) -> Option<Option<Bytes>> {
+        match self.write_set.writes.get(name) {
+            Some(written) => Some(written.cloned()),
+            None => self.find_unwritten(name),
+        }
+    }
+
+    /// [`Self::find`], for a record that the job has not written.
+    #[inline]
+    pub(crate) fn find_unwritten(&mut self, name: &[u8]) -> Option<Option<Bytes>> {
+        if let Some(record) = self.write_set.last_page.get(name) {
+            return Some(record);
+        }
+        if self.root.is_split && !self.check_read(name) {
+            return None;
+        }
+        let record = self.table.as_ref()?.get(name, &mut self.scratch)?;
+        if let Some(record) = &record {
+            self.note_length(name, record.len());
+        }
+        Some(record)
+    }
+
+    /// The driver has answered for a record that was not found.
+    pub(crate) fn on_loaded(&mut self, name: &[u8], record: Option<&[u8]>) {
+        if let Some(table) = &self.table {
+            table.fill(name, record);
+        }
+        if let Some(record) = record {
+            self.note_length(name, record.len());
+        }
+    }
+}
