@@ -47,8 +47,6 @@ use crate::wal::unflushed::IndexedSegment;
 /// hops.
 const INLINE_SCAN_RECORDS: u32 = 64;
 
-/// A long commit prefetches the cached records of this many writes at a time.
-const PREFETCHED_WRITES: usize = 32;
 /// One of so many parts of the caches' budget is never given to the leaders' record tables.
 const CACHE_PARTS: u64 = 16;
 /// The number of concurrent reads that may wait for the disk.
@@ -362,14 +360,7 @@ impl Store {
         });
         // Drop the lent record, so that the cache is its only owner and can overwrite it in place.
         self.lent = None;
-        for (at, write) in writes.iter().enumerate() {
-            if !is_cold && at % PREFETCHED_WRITES == 0 && writes.len() >= PREFETCHED_WRITES {
-                let next = writes[at..].iter().take(PREFETCHED_WRITES);
-                self.cache.look_ahead(next.map(|write| &write.key));
-            }
-            if write.class != StorageClass::Disk {
-                continue;
-            }
+        for write in are_in(StorageClass::Disk) {
             // Removals are not cached: few removed records are read again, and a million that expire would evict all
             // others.
             match write.record.as_deref().filter(|_| !is_cold) {

@@ -2,7 +2,7 @@
 //! anti-entropy and tombstone GC. These protocols do not import one another; they meet in `node`.
 
 pub(crate) mod anti_entropy;
-mod apply;
+pub(crate) mod apply;
 pub(crate) mod cleanup;
 pub(crate) mod coordinator;
 pub(crate) mod eligibility;

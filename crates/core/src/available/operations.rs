@@ -95,7 +95,7 @@ impl Operations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::available::coordinator::put_alone::PutAlone;
+    use crate::available::coordinator::alone::{Done, WriteAlone};
     use crate::base::id::RequestId;
     use crate::base::time::Hlc;
     use crate::site::local::Origin;
@@ -108,12 +108,12 @@ mod tests {
         let ids: Vec<OpId> = numbers
             .map(|number| {
                 let id = operations.reserve(usize::MAX).expect("an id is free");
-                let (request, stamped) = (RequestId(number), Hlc::ZERO);
+                let request = RequestId(number);
                 operations.insert(
                     id,
-                    Operation::PutAlone(PutAlone {
+                    Operation::WriteAlone(WriteAlone {
                         origin: Origin::Client(request),
-                        stamped,
+                        done: Done::Put(Hlc::ZERO),
                     }),
                 );
                 id
@@ -122,7 +122,7 @@ mod tests {
         for (number, id) in (0..).zip(ids) {
             let found = operations.find(id);
             assert!(
-                matches!(found, Some(Operation::PutAlone(put)) if put.origin == Origin::Client(RequestId(number))),
+                matches!(found, Some(Operation::WriteAlone(put)) if put.origin == Origin::Client(RequestId(number))),
                 "{number}"
             );
         }

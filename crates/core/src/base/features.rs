@@ -46,6 +46,9 @@ pub const ROW_NODES: u64 = 1 << 12;
 /// only logged copy of its records.
 pub const APPLY_MARKERS: u64 = 1 << 13;
 
+/// Replicas take several puts in one message, and acknowledge them in one (`Message::WriteBatch`).
+pub const WRITE_BATCHES: u64 = 1 << 14;
+
 /// The features of this release.
 pub const ALL: u64 = DATABASES
     | LARGE_JOBS
@@ -60,4 +63,5 @@ pub const ALL: u64 = DATABASES
     | SPLIT_RECOVERY
     | UPKEEP
     | ROW_NODES
-    | APPLY_MARKERS;
+    | APPLY_MARKERS
+    | WRITE_BATCHES;

@@ -70,6 +70,10 @@ pub enum Mutant {
     UnreadableIsAbsent,
     /// The fast path answers with whatever the store shows, although a write of the record is in flight.
     AtOnceUndurable,
+    /// A replica acknowledges a peer's batch of writes before it is durable.
+    BatchAcknowledgedEarly,
+    /// A write of a batch is acknowledged as having won, although the replica holds a greater timestamp.
+    BatchHidesWinner,
     /// A Merkle leaf is not updated when a record becomes a tombstone.
     LeafForgetsDeletes,
     /// The records of a dropped bucket stay in the Merkle trees when cleanup removes them.
@@ -478,7 +482,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 171] = [
+    pub const ALL: [Self; 173] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -510,6 +514,8 @@ impl Mutant {
         Self::DamagedIsAbsent,
         Self::UnreadableIsAbsent,
         Self::AtOnceUndurable,
+        Self::BatchAcknowledgedEarly,
+        Self::BatchHidesWinner,
         Self::LeafForgetsDeletes,
         Self::DroppedStaysInTree,
         Self::AbsentIsNotSent,

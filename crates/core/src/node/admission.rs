@@ -61,11 +61,15 @@ impl Node {
     }
 
     /// Starts queued requests while the limit allows.
-    pub(super) fn let_in(&mut self) {
+    pub(super) fn let_in(&mut self, may_batch: bool) {
         while let Some(waiting) = self.admission.next(self.site.now.time) {
             let WaitingRequest { id, command, deadline } = waiting;
-            self.begin(Origin::Client(id), command, deadline, RunsAt::Anywhere);
-            self.settle(None);
+            if may_batch {
+                self.begin_or_batch(Origin::Client(id), command, deadline);
+            } else {
+                self.begin(Origin::Client(id), command, deadline, RunsAt::Anywhere);
+            }
+            self.settle(may_batch);
         }
     }
 

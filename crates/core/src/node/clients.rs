@@ -52,7 +52,7 @@ impl Node {
             check_at: now.time,
             owners_check_at: now.time,
         });
-        self.leave(None, out);
+        self.leave(false, out);
     }
 
     /// Reports this node as not ready, so that clients turn to another before it stops.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::put_alone::ALONE;
+use crate::available::coordinator::alone::ALONE;
 use crate::available::coordinator::visible_values::{Shown, found, shown};
 use crate::available::replica::LocalReplica;
 use crate::base::id::BucketId;
@@ -147,7 +147,7 @@ fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage:
 }
 
 /// Like [`alone`], with bucket, key and sort key taken from `target`.
-pub(super) fn alone_at<'a>(
+fn alone_at<'a>(
     target: &Target,
     asked: Option<QuorumSize>,
     of_bucket: fn(&Bucket) -> QuorumSize,
@@ -165,19 +165,30 @@ fn alone<'a>(
     of_bucket: fn(&Bucket) -> QuorumSize,
     site: &'a Site,
 ) -> Option<(&'a Arc<Bucket>, RecordKey)> {
+    let (bucket, key) = checked_key(bucket, key, sort, site)?;
+    is_alone(bucket, &key, asked.unwrap_or_else(|| of_bucket(bucket)), site).then_some((bucket, key))
+}
+
+/// The bucket and name of a valid target in an available bucket.
+#[inline]
+pub(super) fn checked_key<'a>(
+    bucket: BucketId,
+    key: &[u8],
+    sort: &[u8],
+    site: &'a Site,
+) -> Option<(&'a Arc<Bucket>, RecordKey)> {
     let bucket = site.catalog.bucket(bucket)?;
     let is_legal = bucket.mode == Mode::Available
         && (1..=PARTITION_KEY_BYTES_MAX).contains(&key.len())
         && sort.len() <= SORT_KEY_BYTES_MAX;
-    if !is_legal {
-        return None;
-    }
-    let key = site.record_key(bucket, key, sort);
-    let replicas = site.routing.only_replica(key.hash64(), bucket)?;
-    let size = asked.unwrap_or_else(|| of_bucket(bucket));
-    let is_met = replicas[0].node == site.id
-        && size
-            .need(replicas, site.routing.own_dc())
-            .is_ok_and(|need| need.count() == 1);
-    is_met.then_some((bucket, key))
+    is_legal.then(|| (bucket, site.record_key(bucket, key, sort)))
+}
+
+/// True if this node is the record's one replica, and so meets a quorum of this size by itself.
+#[inline]
+pub(super) fn is_alone(bucket: &Bucket, key: &RecordKey, size: QuorumSize, site: &Site) -> bool {
+    site.routing.only_replica(key.hash64(), bucket).is_some_and(|replicas| {
+        let need = size.need(replicas, site.routing.own_dc());
+        replicas[0].node == site.id && need.is_ok_and(|need| need.count() == 1)
+    })
 }

@@ -13,10 +13,11 @@ use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
+use crate::model::storage::AtHand;
 use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
-use crate::protocol::message::{self, Envelope, Message, ReadAnswer, Refusal, Urgency};
+use crate::protocol::message::{self, BATCHED_ATTEMPT, Envelope, Message, ReadAnswer, Refusal, Urgency, WriteResult};
 use crate::raft::Lag;
 use crate::recovery::boot::DiskFinding;
 use crate::site::backlog::Account;
@@ -24,7 +25,7 @@ use crate::site::event::Event;
 use crate::site::local::{Origin, RunsAt};
 
 impl Node {
-    pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope) {
+    pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope, storage: Option<&mut dyn AtHand>) {
         let Envelope {
             epoch,
             hlc,
@@ -40,9 +41,8 @@ impl Node {
         if epoch.hash != self.site.routing.ring_epoch().hash && !active(Mutant::StaleEpochAccepted) {
             self.site.stats.wrong_epoch += 1;
             self.site.notice(Notice::RingConflict { node: from });
-            if let Some(op) = message.awaited_op() {
-                self.site.refuse(from, op, message.attempt(), Refusal::WrongEpoch);
-            } else if let Message::Refused(refused) = message
+            self.refuse_whole(from, &message, Refusal::WrongEpoch);
+            if let Message::Refused(refused) = message
                 && let Some(op) = refused.op
             {
                 self.site
@@ -59,10 +59,7 @@ impl Node {
         }
         self.gossip.on_direct(from, self.site.now.time);
         if message.is_for_introduced() && !self.site.peers.is_introduced(from) {
-            if let Some(op) = message.awaited_op() {
-                self.site.refuse(from, op, message.attempt(), Refusal::NotIntroduced);
-            }
-            return;
+            return self.refuse_whole(from, &message, Refusal::NotIntroduced);
         }
         self.note_traffic(&message);
         match message {
@@ -76,6 +73,13 @@ impl Node {
                 self.read(asker, read.want);
             }
             Message::Write(write) => self.on_write(from, write),
+            Message::WriteBatch(batch) => self.on_write_batch(from, batch, storage),
+            Message::WriteBatchReply(ops) => {
+                for op in ops {
+                    let result = WriteResult::Done { winner: None };
+                    self.site.notify(op, Event::Wrote(from, BATCHED_ATTEMPT, result));
+                }
+            }
             Message::ReadReply(reply) => {
                 let now = self.site.now.time;
                 self.site.circuits.on_answer(from, reply.op, reply.attempt, now);
@@ -152,6 +156,13 @@ impl Node {
         }
     }
 
+    /// Tells each operation that waits for an answer to the message that nothing was done.
+    fn refuse_whole(&mut self, from: NodeId, message: &Message, reason: Refusal) {
+        for op in message.awaited_ops() {
+            self.site.refuse(from, op, message.attempt(), reason);
+        }
+    }
+
     /// A peer has refused an operation's request, without effect.
     pub(super) fn on_refused(&mut self, from: NodeId, op: OpId, attempt: u16, reason: Refusal) {
         if reason == Refusal::WrongEpoch {
@@ -190,13 +201,14 @@ impl Node {
         }
     }
 
-    fn on_write(&mut self, from: NodeId, write: message::WriteRecords) {
-        let token = write
-            .sessions
-            .iter()
-            .find(|session| session.0 == self.site.id)
-            .map_or(0, |session| session.1);
-        if !self.site.peers.accepts(token) {
+    /// True if this node's token among those of a write's receivers is recent.
+    pub(super) fn accepts_session(&self, sessions: &[(NodeId, u64)]) -> bool {
+        let own = sessions.iter().find(|session| session.0 == self.site.id);
+        self.site.peers.accepts(own.map_or(0, |session| session.1))
+    }
+
+    pub(super) fn on_write(&mut self, from: NodeId, write: message::WriteRecords) {
+        if !self.accepts_session(&write.sessions) {
             self.site.refuse(from, write.op, write.attempt, Refusal::StaleSession);
             return;
         }

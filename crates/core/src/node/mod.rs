@@ -6,6 +6,7 @@
 mod admission;
 mod backlogs;
 mod backpressure;
+mod batches;
 mod bulk;
 mod clients;
 mod fast_reads;
@@ -18,6 +19,7 @@ mod readiness;
 mod recovery;
 mod request;
 mod ring;
+mod starts;
 mod tombstone_gc;
 mod view;
 
@@ -26,17 +28,13 @@ use std::sync::Arc;
 
 use crate::available::anti_entropy::AntiEntropy;
 use crate::available::cleanup::Cleanup;
-use crate::available::coordinator::forward::Forwarding;
-use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::{Operation, validate};
-use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
+use crate::available::coordinator::lifecycle::OperationProgress;
 use crate::available::hinted_handoff::Hints;
 use crate::available::operations::Operations;
 use crate::available::replica::{Asker, LocalReplica};
 use crate::available::tombstone_gc::TombstoneGc;
 use crate::available::tombstone_gc::quarantine::Quarantine;
 use crate::base::id::{CommitId, NodeId, OpId, RequestId, Token};
-use crate::base::limits::OPERATIONS_MAX;
 use crate::base::map::FastMap;
 use crate::base::time::{HlcClock, Now, Time};
 use crate::cluster::ring::Ring;
@@ -45,9 +43,10 @@ use crate::gossip::Gossip;
 use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
 use crate::model::command::Command;
-use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::outcome::Outcome;
 use crate::model::storage::{AtHand, BootState, ReplicaState, StoreReply};
 use crate::node::admission::WaitingRequest;
+use crate::node::batches::TurnWrites;
 use crate::node::bulk::Bulk;
 use crate::node::clients::Clients;
 use crate::node::recovery::Giving;
@@ -81,6 +80,7 @@ pub struct Node {
     operations: Operations,
     admission: Admission<WaitingRequest>,
     bulk: Bulk,
+    turn_writes: TurnWrites,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
     local_replica: LocalReplica,
@@ -157,6 +157,7 @@ impl Node {
             operations,
             admission: Admission::default(),
             bulk: Bulk::default(),
+            turn_writes: TurnWrites::default(),
             forwarded: FastMap::default(),
             has_slow_syncs: false,
             behind_until: Time(0),
@@ -202,7 +203,7 @@ impl Node {
                     self.begin(Origin::Client(request.id), request.command, deadline, RunsAt::Anywhere);
                 }
             }
-            Input::Message { from, envelope } => self.on_message(from, *envelope),
+            Input::Message { from, envelope } => self.on_message(from, *envelope, None),
             Input::Arriving { from } => self.on_arriving(from),
             Input::Stored { token, reply } => self.on_stored(token, reply, None),
             Input::Peer { node, up } => self.on_peer(node, up),
@@ -225,11 +226,12 @@ impl Node {
             Input::PollGroups => self.consistent.poll_statuses(&mut self.site),
             Input::Tick => self.on_tick(None),
         }
-        self.leave(None, out);
+        self.leave(false, out);
     }
 
-    fn on_tick(&mut self, storage: Option<&mut dyn AtHand>) {
+    fn on_tick(&mut self, mut storage: Option<&mut dyn AtHand>) {
         self.timed_at = Time(0);
+        self.run_turn_writes(storage.as_deref_mut());
         self.consistent.end_turn(storage, &mut self.site);
     }
 
@@ -239,15 +241,16 @@ impl Node {
         self.gossip.enter(now.time);
     }
 
-    fn leave(&mut self, storage: Option<&mut dyn AtHand>, out: &mut Outbox) {
+    /// Ends a step. `may_batch` says that the driver lends its store to ticks, so that writes gain by waiting for one.
+    fn leave(&mut self, may_batch: bool, out: &mut Outbox) {
         // Timers run once for all inputs with the same time. Whatever becomes due meanwhile gets its own tick.
         if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
             self.on_time();
         }
         self.gossip_to_world();
         self.advance_clients();
-        self.settle(storage);
-        self.let_in();
+        self.settle(may_batch);
+        self.let_in(may_batch);
         self.let_bulk_in();
         std::mem::swap(out, &mut self.site.out);
     }
@@ -255,6 +258,9 @@ impl Node {
     /// When `Input::Tick` is due next.
     #[must_use]
     pub fn next_deadline(&self) -> Time {
+        if self.turn_writes.len() > 0 {
+            return self.site.now.time;
+        }
         self.site
             .deadlines
             .next()
@@ -281,71 +287,6 @@ impl Node {
                     .min()
                     .unwrap_or(Time::NEVER),
             )
-    }
-
-    /// Begins a command whose outcome goes to `origin`: here, or at a replica if this node may not run it.
-    fn begin(&mut self, origin: Origin, command: Command, deadline: Time, runs_at: RunsAt) {
-        if let Command::Call(call) = command {
-            return self.consistent.call(origin, call, deadline, &mut self.site);
-        }
-        if runs_at == RunsAt::Anywhere && self.waits_for_ring(&command) {
-            return self.postponed.push((origin, Box::new(command), deadline));
-        }
-        let operations_max = match origin {
-            Origin::Client(_) | Origin::Bulk(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
-            // The items of an admitted batch are admitted too, as long as ids can tell them apart.
-            Origin::Child(..) | Origin::CoordinatorTask(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
-        };
-        let Some(id) = self.operations.reserve(operations_max) else {
-            self.site.stats.busy += 1;
-            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
-            self.site.finish(origin, Outcome::Failed(failure));
-            return;
-        };
-        let meta = Meta { id, origin, deadline };
-        let forward_to = match runs_at {
-            RunsAt::Anywhere => self.replicas_to_forward_to(&command),
-            RunsAt::Here | RunsAt::Fallback => None,
-        };
-        let operation = match forward_to {
-            Some(replicas) => Forwarding::start(meta, command, &replicas, &mut self.site)
-                .map(|begun| Operation::Forward(Box::new(begun))),
-            None => Operation::start(meta, command, runs_at, &mut self.site),
-        };
-        match operation {
-            Some(operation) => {
-                self.operations.insert(id, operation);
-                self.site.deadlines.insert(deadline, id);
-            }
-            None => self.operations.remove(id),
-        }
-    }
-
-    /// The replicas to try for a write, if this node is not the one to run it. An invalid command runs here, so that
-    /// its client gets the error.
-    fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<crate::model::quorum::Replica>> {
-        let site = &self.site;
-        if let Command::Put(put) = command {
-            let replicas = crate::available::coordinator::put::replicas_of(put, site)?;
-            if replicas.iter().any(|replica| replica.node == site.id) && can_stamp(command, replicas, site) {
-                return None;
-            }
-            let plan = crate::available::coordinator::put::plan_of(put, site).ok()?;
-            return Some(plan.replicas.to_vec());
-        }
-        let (target, _) = command.write()?;
-        let plan = validate::plan(target, site).ok()?;
-        let is_able = plan.replicas.iter().any(|replica| replica.node == site.id) && is_able_to_stamp(command, site);
-        let can_run = |node: &NodeId| {
-            if *node == site.id {
-                is_able
-            } else {
-                site.peers.is_up(*node)
-            }
-        };
-        let replicas = plan.replicas.iter().map(|replica| replica.node).filter(can_run);
-        let first = replicas.min_by_key(|&node| drawback_of(node, site));
-        (first != Some(site.id)).then(|| plan.replicas.to_vec())
     }
 
     fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn AtHand>) {
@@ -457,7 +398,7 @@ impl Node {
     }
 
     /// Does what the parts of this node asked of one another, until nothing is left.
-    fn settle(&mut self, mut storage: Option<&mut dyn AtHand>) {
+    fn settle(&mut self, may_batch: bool) {
         self.hear_of_ring();
         self.confirm_ring();
         loop {
@@ -491,12 +432,10 @@ impl Node {
                 Local::StampFor(replica, attempt, key, put) => {
                     self.hints.stamp(replica, attempt, key, *put, &mut self.site);
                 }
-                Local::Begin(origin, command, deadline, runs_at) => match (origin, runs_at, &mut storage) {
-                    (Origin::Child(..), RunsAt::Anywhere, Some(storage)) => {
-                        self.begin_at_hand(origin, *command, deadline, *storage);
-                    }
-                    _ => self.begin(origin, *command, deadline, runs_at),
-                },
+                Local::Begin(origin @ Origin::Child(..), command, deadline, RunsAt::Anywhere) if may_batch => {
+                    self.begin_or_batch(origin, *command, deadline);
+                }
+                Local::Begin(origin, command, deadline, runs_at) => self.begin(origin, *command, deadline, runs_at),
                 Local::HandOver(why, Origin::Forwarder(node, op), ..) => {
                     self.leave_forwarded(node, op);
                     self.site.refuse(node, Some(op), 0, why);

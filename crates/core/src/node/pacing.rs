@@ -24,11 +24,11 @@ impl Node {
     /// Notes a message for whose answer a client of another node may wait.
     pub(super) fn note_traffic(&mut self, message: &Message) {
         // Repairs and delivered hints have the attempt 0.
-        let is_request = matches!(
-            message,
-            Message::Read(_) | Message::Write(WriteRecords { attempt: 1.., .. }) | Message::Forward(_)
-        );
-        self.site.stats.peer_requests += u64::from(is_request);
+        self.site.stats.peer_requests += match message {
+            Message::Read(_) | Message::Write(WriteRecords { attempt: 1.., .. }) | Message::Forward(_) => 1,
+            Message::WriteBatch(batch) => batch.writes.len() as u64,
+            _ => 0,
+        };
     }
 
     pub(super) fn advance_pacing(&mut self) {

@@ -212,6 +212,7 @@ impl Node {
     pub fn in_flight(&self) -> usize {
         self.operations.len()
             + self.postponed.len()
+            + self.turn_writes.len()
             + self.bulk.waiting()
             + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting

@@ -45,6 +45,10 @@ pub enum Message {
     /// Asks a replica to merge records.
     Write(WriteRecords),
     WriteReply(WriteReply),
+    /// Asks a replica to merge the records of several puts.
+    WriteBatch(WriteBatch),
+    /// These writes of a batch have won at the replica, and are durable. Any other gets an answer of its own.
+    WriteBatchReply(Vec<OpId>),
     /// Forwards a command from a node that is no replica to one that is.
     Forward(Forward),
     ForwardReply(ForwardReply),
@@ -99,11 +103,13 @@ impl Message {
             | Self::Raft(..)
             | Self::Cluster(_)
             | Self::WriteReply(_)
+            | Self::WriteBatchReply(_)
             | Self::Refused(_) => Urgency::Control,
             Self::Consistent(message) => message.urgency(),
             Self::Write(write) if write.op.is_none() => Urgency::Background,
             Self::Read(_)
             | Self::Write(_)
+            | Self::WriteBatch(_)
             | Self::ReadReply(_)
             | Self::Forward(_)
             | Self::ForwardReply(_)
@@ -120,6 +126,7 @@ impl Message {
         match self {
             Self::Read(_)
             | Self::Write(_)
+            | Self::WriteBatch(_)
             | Self::Pull(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
@@ -129,6 +136,7 @@ impl Message {
             | Self::Cluster(_)
             | Self::ReadReply(_)
             | Self::WriteReply(_)
+            | Self::WriteBatchReply(_)
             | Self::ForwardReply(_)
             | Self::Refused(_)
             | Self::Boot(_)
@@ -140,17 +148,22 @@ impl Message {
         }
     }
 
-    /// The operation that waits for an answer to this message: a refusal must reach it. `Some(None)` is a write for
-    /// which nobody waits; `None` is a message of any other kind.
-    #[must_use]
-    pub fn awaited_op(&self) -> Option<Option<OpId>> {
-        match self {
+    /// The operations that wait for an answer to this message: a refusal must reach each. `None` is a write for which
+    /// nobody waits.
+    pub fn awaited_ops(&self) -> impl Iterator<Item = Option<OpId>> {
+        let mut batched: &[BatchedWrite] = &[];
+        let single = match self {
+            Self::WriteBatch(batch) => {
+                batched = &batch.writes;
+                None
+            }
             Self::Read(read) => Some(Some(read.op)),
             Self::Write(write) => Some(write.op),
             Self::Forward(forward) => Some(Some(forward.op)),
             Self::Pull(pull) => Some(Some(pull.op)),
             Self::ReadReply(_)
             | Self::WriteReply(_)
+            | Self::WriteBatchReply(_)
             | Self::ForwardReply(_)
             | Self::Refused(_)
             | Self::Boot(_)
@@ -164,7 +177,8 @@ impl Message {
             | Self::Cluster(_)
             | Self::Presence(_)
             | Self::Consistent(_) => None,
-        }
+        };
+        single.into_iter().chain(batched.iter().map(|write| Some(write.op)))
     }
 
     /// Which of the operation's reads or writes it belongs to; 0 if they have no numbers.
@@ -175,6 +189,7 @@ impl Message {
             Self::ReadReply(reply) => reply.attempt,
             Self::Write(write) => write.attempt,
             Self::WriteReply(reply) => reply.attempt,
+            Self::WriteBatch(_) | Self::WriteBatchReply(_) => BATCHED_ATTEMPT,
             Self::Refused(refused) => refused.attempt,
             Self::Forward(_)
             | Self::ForwardReply(_)
@@ -303,6 +318,45 @@ pub struct WriteRecords {
     pub space: Space,
     /// Whole records.
     pub records: Vec<(RecordKey, Arc<Record>)>,
+}
+
+/// Only the first attempt of a put travels in a batch.
+pub const BATCHED_ATTEMPT: u16 = 1;
+/// The most writes in one batch.
+pub const BATCH_WRITES_MAX: usize = 256;
+
+/// The writes of several puts, which succeed or fail one by one.
+#[derive(Clone, PartialEq, Debug)]
+pub struct WriteBatch {
+    /// As in [`WriteRecords`].
+    pub sessions: SmallVec<[(NodeId, u64); 3]>,
+    pub writes: Vec<BatchedWrite>,
+}
+
+/// The fields are those of [`WriteRecords`], with a single record.
+#[derive(Clone, PartialEq, Debug)]
+pub struct BatchedWrite {
+    pub op: OpId,
+    pub epoch: Epoch,
+    pub space: Space,
+    pub key: RecordKey,
+    pub record: Arc<Record>,
+}
+
+impl BatchedWrite {
+    /// The same write as a message of its own.
+    #[must_use]
+    pub fn alone(self, sessions: SmallVec<[(NodeId, u64); 3]>) -> WriteRecords {
+        WriteRecords {
+            op: Some(self.op),
+            attempt: BATCHED_ATTEMPT,
+            epoch: self.epoch,
+            sessions,
+            fallback_for: None,
+            space: self.space,
+            records: vec![(self.key, self.record)],
+        }
+    }
 }
 
 /// A replica's answer to a write.

@@ -26,9 +26,11 @@ pub(crate) mod merkle;
 pub(crate) mod missed;
 pub(crate) mod peers;
 pub(crate) mod recent_writes;
+mod replica_requests;
 pub(crate) mod replica_states;
 pub(crate) mod silence;
 pub(crate) mod stats;
+mod write_batches;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -37,26 +39,23 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::base::deadlines::Deadlines;
-use crate::base::id::{ActorEpoch, ActorId, BucketId, CLUSTER_GROUP, Epoch, NodeId, OpId, PartitionId, Place, Token};
-use crate::base::mutants::{Mutant, active};
+use crate::base::id::{ActorEpoch, ActorId, BucketId, CLUSTER_GROUP, NodeId, OpId, PartitionId, Place, Token};
 use crate::base::random::Random;
 use crate::base::time::{HlcClock, Now, Time};
 use crate::cluster::ring::{Ring, placement_hash};
 use crate::cluster::routing::Routing;
 use crate::model::bucket::{Bucket, Catalog, StorageClass};
-use crate::model::causality::{ContextLimits, Record};
+use crate::model::causality::ContextLimits;
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Replica;
-use crate::model::read::ReadWant;
-use crate::model::storage::{Corruption, Generation, Meta, ReplicaState, Space, StoreHealth, StoreOp};
+use crate::model::storage::{Corruption, Generation, Meta, ReplicaState, StoreHealth, StoreOp};
 use crate::protocol::effect::{Effect, Notice, Outbox};
-use crate::protocol::message::{Attempt, Envelope, Message, Read, Refusal, Refused, WriteRecords};
+use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
 use crate::site::background::Background;
 use crate::site::backlog::Backlog;
-use crate::site::change::{Change, PutToStamp};
 use crate::site::circuit::Circuits;
 use crate::site::collected::Collected;
 use crate::site::damage::{Damage, Repaired};
@@ -72,6 +71,7 @@ use crate::site::peers::Peers;
 use crate::site::recent_writes::RecentWrites;
 use crate::site::replica_states::ReplicaStates;
 use crate::site::stats::Stats;
+use crate::site::write_batches::WriteBatches;
 
 /// Writes of one operation are numbered from 1 to at most this.
 const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::RESTAMPS_MAX;
@@ -146,6 +146,8 @@ pub struct Site {
     pub corrupt: Vec<Corruption>,
     /// Work for this step.
     pub local: VecDeque<Local>,
+    /// Set while the puts of a turn begin: their messages to other replicas are collected here.
+    write_batches: Option<WriteBatches>,
     /// Effects of this step.
     pub out: Outbox,
     /// Whether each local replica is complete.
@@ -227,6 +229,7 @@ impl Site {
             damage: Damage::default(),
             corrupt: Vec::new(),
             local: VecDeque::new(),
+            write_batches: None,
             out: Outbox::new(),
             replica_states: ReplicaStates::default(),
             generations: BTreeMap::new(),
@@ -313,71 +316,6 @@ impl Site {
         self.full_disks.contains(&node)
     }
 
-    /// A number for the next read of an operation: different from that of its last 65,000 reads, and from those of its
-    /// own writes, which count from 1.
-    pub(crate) fn next_attempt(&mut self) -> u16 {
-        self.attempts = self.attempts.wrapping_add(1).max(WRITE_ATTEMPTS_MAX + 1);
-        self.attempts
-    }
-
-    /// Sends the same read to several replicas; each answer comes as `Event::Read`.
-    pub(crate) fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
-        let Attempt { op, number, epoch } = self.as_planned(attempt, |routing| routing.epoch_of(want));
-        if to.contains(&self.id) {
-            let attempt = Attempt { op, number, epoch };
-            self.local.push_back(Local::Read(attempt, want.clone()));
-        }
-        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
-        if !others.is_empty() {
-            // Only point reads are timed: how long a range takes says more of its length than of the peer.
-            if matches!(want, ReadWant::Records { .. }) {
-                for &node in &others {
-                    self.circuits.on_asked(node, op, number, self.now.time);
-                }
-            }
-            self.send(
-                &others,
-                Message::Read(Read {
-                    op,
-                    attempt: number,
-                    epoch,
-                    want: want.clone(),
-                }),
-            );
-        }
-    }
-
-    /// Asks replicas to merge records; with an operation, each answer comes as `Event::Wrote`.
-    pub(crate) fn ask_merge(
-        &mut self,
-        to: &[NodeId],
-        write: Option<Attempt>,
-        records: Vec<(RecordKey, Arc<Record>)>,
-        space: Space,
-    ) {
-        let write = write.map(|attempt| self.of_write(attempt, &records));
-        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
-        if to.contains(&self.id) {
-            self.local.push_back(Local::Merge(write, records.clone(), space));
-        }
-        if !others.is_empty() {
-            let sessions = others.iter().map(|&node| (node, self.peers.session_of(node))).collect();
-            let (number, epoch) = write.map_or_else(Default::default, |attempt| (attempt.number, attempt.epoch));
-            self.send(
-                &others,
-                Message::Write(WriteRecords {
-                    op: write.map(|attempt| attempt.op),
-                    attempt: number,
-                    epoch,
-                    sessions,
-                    fallback_for: None,
-                    space,
-                    records,
-                }),
-            );
-        }
-    }
-
     /// The fallbacks for a key, in order: the reachable nodes among the first 2N of its preference list that are not
     /// replicas.
     #[must_use]
@@ -396,63 +334,6 @@ impl Site {
     pub(crate) fn may_be_fallback(&self, replica: NodeId, key: &RecordKey) -> bool {
         let place = self.routing.place_of(key);
         self.routing.is_replica(replica, place) && self.routing.is_fallback(place)
-    }
-
-    /// Asks a fallback to store hints for an unreachable replica; the answer comes as `Event::Wrote`.
-    pub(crate) fn ask_to_keep(
-        &mut self,
-        fallback: NodeId,
-        replica: NodeId,
-        attempt: Attempt,
-        records: Vec<(RecordKey, Arc<Record>)>,
-        space: Space,
-    ) {
-        let attempt = self.of_write(attempt, &records);
-        let write = WriteRecords {
-            op: Some(attempt.op),
-            attempt: attempt.number,
-            epoch: attempt.epoch,
-            sessions: SmallVec::from_slice(&[(fallback, self.peers.session_of(fallback))]),
-            fallback_for: Some(replica),
-            space,
-            records,
-        };
-        self.send(&[fallback], Message::Write(write));
-    }
-
-    /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are stamped and as
-    /// `Event::Wrote` when they are durable (or if the store took none of them).
-    pub(crate) fn ask_change(
-        &mut self,
-        attempt: Attempt,
-        changes: Vec<(RecordKey, Change)>,
-        space: Space,
-        deadline: Time,
-    ) {
-        let attempt = self.of_write(attempt, &changes);
-        self.local.push_back(Local::Change(attempt, changes, space, deadline));
-    }
-
-    fn of_write<T>(&self, attempt: Attempt, records: &[(RecordKey, T)]) -> Attempt {
-        self.as_planned(attempt, |routing| {
-            let place = records.first().map(|record| routing.place_of(&record.0));
-            place.map_or(attempt.epoch, |place| routing.epoch_at(place))
-        })
-    }
-
-    /// Returns `attempt` unchanged: a request must name the partition's epoch (its version in the ring) that it was
-    /// planned with. Only the simulator's planted bug puts in the newest epoch that the node knows.
-    fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Routing) -> Epoch) -> Attempt {
-        if active(Mutant::EpochOfNode) {
-            let epoch = newest(&self.routing);
-            return Attempt { epoch, ..attempt };
-        }
-        attempt
-    }
-
-    /// Asks this node to stamp a put on its hint for `replica`; the answers come as for [`Self::ask_change`].
-    pub(crate) fn ask_stamp_for(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
-        self.local.push_back(Local::StampFor(replica, attempt, key, put));
     }
 
     /// Sets the replica state of a place. The store confirms under the returned token that it is durable.

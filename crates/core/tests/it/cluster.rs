@@ -8,13 +8,12 @@ use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::routing::Routing;
 use torc_core::cluster::{self, Member, Snapshot};
-use torc_core::consistent::records;
 use torc_core::model::bucket::Bucket;
-use torc_core::model::causality::{ClientContext, Value, codec};
+use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{Command, Options, Request};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Found, Outcome};
-use torc_core::model::storage::{BootState, LogChange, ReplicaState, StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, LogChange, ReplicaState, StoreOp};
 use torc_core::node::Node;
 use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::effect::{Effect, Input, Outbox};
@@ -46,6 +45,10 @@ pub struct Cluster {
     pub disks: BTreeMap<NodeId, Disk>,
     pub names: Vec<NodeId>,
     pub down: Vec<NodeId>,
+    /// Nodes may use what their disks hold without asking, as they use a store's cache.
+    pub lends_disks: bool,
+    /// How many commits of records the disks have been asked for.
+    pub commits: usize,
     /// Every message arrives twice.
     pub repeats: bool,
     /// An answer arrives 20 ms after what it answers, and not at once.
@@ -130,6 +133,8 @@ impl Cluster {
             disks: BTreeMap::new(),
             names: names.clone(),
             down: Vec::new(),
+            lends_disks: false,
+            commits: 0,
             repeats: false,
             is_slow: false,
             silent: Vec::new(),
@@ -364,19 +369,20 @@ impl Cluster {
 
     /// As [`Self::ask`], with the records that the node's disk holds at hand.
     pub fn ask_at_hand(&mut self, node: NodeId, command: Command) -> Option<Outcome> {
-        self.next_request += 1;
-        let id = RequestId(self.next_request);
-        let asked = self.nodes.get_mut(&node).expect("a node");
-        let mut out = Outbox::new();
-        asked.request(
-            self.now,
-            Request { id, command },
-            self.disks.get_mut(&node).expect("a disk"),
-            &mut out,
-        );
-        self.perform(node, out);
+        self.lends_disks = true;
+        let id = self.begin(node, command);
+        self.end_turn(node);
         self.deliver();
         self.outcomes.remove(&id)
+    }
+
+    /// Gives a node the ticks that are due.
+    pub fn end_turn(&mut self, node: NodeId) {
+        for _ in 0..100 {
+            if self.nodes[&node].next_deadline() <= self.now.time {
+                self.step(node, Input::Tick);
+            }
+        }
     }
 
     /// What a node answers without a step.
@@ -429,7 +435,14 @@ impl Cluster {
         let (mut now, mut out) = (self.now, Outbox::new());
         let off_ms = self.clocks_off.get(&id).copied().unwrap_or(0);
         now.wall.0 = now.wall.0.saturating_add_signed(off_ms);
-        self.nodes.get_mut(&id).expect("a node").step(now, input, &mut out);
+        let node = self.nodes.get_mut(&id).expect("a node");
+        match (input, self.disks.get_mut(&id).filter(|_| self.lends_disks)) {
+            (Input::Request(request), Some(_)) => node.request(now, *request, &mut out),
+            (Input::Message { from, envelope }, Some(disk)) => node.message(now, from, *envelope, disk, &mut out),
+            (Input::Stored { token, reply }, Some(disk)) => node.stored(now, token, reply, disk, &mut out),
+            (Input::Tick, Some(disk)) => node.tick(now, disk, &mut out),
+            (input, _) => node.step(now, input, &mut out),
+        }
         out
     }
 
@@ -480,69 +493,6 @@ impl Cluster {
         }
         answers.reverse();
         answers
-    }
-
-    fn store(&mut self, id: NodeId, op: StoreOp) -> StoreReply {
-        let disk = self.disks.get_mut(&id).expect("a disk");
-        match op {
-            StoreOp::Get { key, .. } if disk.unreadable.contains(&key) => StoreReply::Failed(StoreError::Unreadable),
-            StoreOp::Get { key, .. } if disk.is_damaged(&key) => StoreReply::Failed(StoreError::Damaged),
-            StoreOp::Get { key, .. } => StoreReply::Record(disk.records.get(&key).cloned()),
-            StoreOp::Summarize(ask) => ask.reduce(self.store(id, ask.scan())),
-            StoreOp::HashRange(ask) => {
-                self.hashed_pages += 1;
-                ask.reduce(self.store(id, ask.scan()))
-            }
-            StoreOp::Scan { .. } if !disk.corrupt.is_empty() => StoreReply::Failed(StoreError::Damaged),
-            StoreOp::Scan { .. } if !disk.unreadable.is_empty() => StoreReply::Failed(StoreError::Unreadable),
-            StoreOp::Scan {
-                range,
-                direction,
-                records_max,
-                bytes_max,
-                ..
-            } => {
-                assert_eq!(
-                    direction,
-                    torc_txn::Direction::Forwards,
-                    "only tables are read backwards"
-                );
-                StoreReply::Page(disk.scan(&range, records_max, bytes_max))
-            }
-            StoreOp::Commit { .. } | StoreOp::ChangeLog(_) if self.failing.contains(&id) => {
-                StoreReply::Failed(StoreError::OutOfService)
-            }
-            StoreOp::Apply(apply) => self.store(id, records::commit_of(&apply)),
-            StoreOp::Commit { writes, .. } => {
-                for write in writes {
-                    if let Some(record) = &write.record {
-                        let bytes = codec::encode(record).into();
-                        assert_eq!(
-                            codec::decode(&bytes).as_ref(),
-                            Ok(&**record),
-                            "nobody can read it again"
-                        );
-                    }
-                    disk.damaged.remove(&write.key);
-                    match write.record {
-                        Some(record) => disk.records.insert(write.key, record),
-                        None => disk.records.remove(&write.key),
-                    };
-                }
-                StoreReply::Done
-            }
-            StoreOp::ChangeLog(change) => {
-                disk.logs.entry(change.group).or_default().change(&change);
-                StoreReply::Done
-            }
-            StoreOp::ReadLog { group, after, upto } => disk.logs[&group].read(after, upto),
-            StoreOp::PutMeta(_) => StoreReply::Done,
-            StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(disk.scrub(&from, bytes_max)),
-            StoreOp::Discard(corrupt) => {
-                disk.discard(&corrupt);
-                StoreReply::Done
-            }
-        }
     }
 
     pub fn deliver(&mut self) {

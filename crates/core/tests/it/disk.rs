@@ -15,6 +15,8 @@ pub struct Disk {
     pub damaged: BTreeSet<RecordKey>,
     /// Intact, and not to be read for now.
     pub unreadable: BTreeSet<RecordKey>,
+    /// Records that are never at hand.
+    pub uncached: BTreeSet<RecordKey>,
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
 }
@@ -75,7 +77,7 @@ impl Disk {
 
 impl AtHand for Disk {
     fn at_hand(&mut self, key: &RecordKey, _: StorageClass) -> Option<Option<&Arc<Record>>> {
-        if self.is_damaged(key) || self.unreadable.contains(key) {
+        if self.is_damaged(key) || self.unreadable.contains(key) || self.uncached.contains(key) {
             return None;
         }
         Some(self.records.get(key))

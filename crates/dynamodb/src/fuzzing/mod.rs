@@ -105,6 +105,8 @@ pub fn record(data: &[u8]) -> usize {
             !is_written || serde_json::from_slice::<Value>(&json).is_ok(),
             "an item is written as JSON"
         );
+        let is_canonical = stored.decode().is_ok_and(|item| StoredItem::new(&item) == stored);
+        assert_eq!(stored.weight_if_canonical(0).is_some(), is_canonical);
         if let Ok(item) = stored.decode() {
             assert!(is_written, "what decodes can be written");
             assert_eq!(StoredItem::new(&item).decode(), Ok(item));

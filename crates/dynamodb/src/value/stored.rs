@@ -35,7 +35,7 @@ pub(super) const EXPONENT_BIAS: i64 = 256;
 const RESERVED_MAX: u64 = 256;
 
 /// An encoded item. Most reads pass it on without decoding it. One that came in a job may be malformed, which only
-/// decoding reveals.
+/// a pass over it reveals.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StoredItem(pub Bytes);
 

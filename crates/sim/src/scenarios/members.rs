@@ -118,7 +118,7 @@ pub(crate) fn two_nodes_join_under_one_name(seed: u64) {
         let address = format!("machine{host}").into();
         let member = Member {
             address,
-            features: torc_core::base::features::FEED,
+            features: torc_core::base::features::ALL,
             ..Member::named("n4")
         };
         fixture.world.cluster_at(host).expect("it runs").admit(&member)

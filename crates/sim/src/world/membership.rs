@@ -57,18 +57,27 @@ fn member(host: usize, setup: &Setup) -> Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
         // Consecutive hosts of one data centre are in different racks.
         rack: format!("r{}", number / dcs % 3).into(),
-        features: if setup.kind.has_tables() || setup.kind.is_split() {
-            features::ALL
-        } else if setup.kind == RunKind::Upgrading {
-            features::FEED
-        } else if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
-            // Tombstone GC works differently with and without this feature, and runs must cover both.
-            features::FEED | features::UPKEEP
-        } else {
-            features::FEED
-        },
+        features: features_of(setup),
         ..named
     }
+}
+
+/// Tombstone GC, writes and collections work differently with and without a feature, and runs must cover both.
+fn features_of(setup: &Setup) -> u64 {
+    if setup.kind.has_tables() || setup.kind.is_split() {
+        return features::ALL;
+    }
+    if setup.kind == RunKind::Upgrading {
+        return features::FEED;
+    }
+    let mut features = features::FEED;
+    if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
+        features |= features::UPKEEP;
+    }
+    if setup.has_upkeep || setup.seed % 4 != 3 {
+        features |= features::WRITE_BATCHES | features::APPLY_MARKERS | features::ROW_NODES;
+    }
+    features
 }
 
 impl World {

@@ -34,6 +34,7 @@ use torc_core::model::bucket::{Catalog, Durability, StorageClass};
 use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
 use torc_core::model::key::RecordKey;
+use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::{StoreError, StoreOp, StoreReply};
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 
@@ -211,6 +212,17 @@ impl World {
         let Some(outcome) = node.answer_now(now, command, disk) else {
             return false;
         };
+        // Redis's GET takes a shorter way. It must show what the checkers are about to see.
+        if let (Command::Get(get), Outcome::Found(found)) = (command, &outcome)
+            && get.target.sort.is_empty()
+            && let Some(shown) = node.string_now(now, get.target.bucket, &get.target.key, &get.options, disk)
+        {
+            let values = Vec::from_iter(found.siblings.iter().map(|sibling| &sibling.value));
+            assert!(
+                values == shown.as_slice() && !found.is_hash,
+                "{shown:?} is shown for {found:?}"
+            );
+        }
         let mut out = Outbox::new();
         out.push(Effect::Reply { request, outcome });
         self.perform(host, out);
@@ -371,7 +383,8 @@ impl World {
         let mut out = std::mem::take(&mut self.outbox);
         match input {
             // As in the server, these inputs may read the store's cache directly.
-            Input::Request(request) => node.request(now, *request, disk, &mut out),
+            Input::Request(request) => node.request(now, *request, &mut out),
+            Input::Message { from, envelope } => node.message(now, from, *envelope, disk, &mut out),
             Input::Stored { token, reply } => node.stored(now, token, reply, disk, &mut out),
             Input::Tick => node.tick(now, disk, &mut out),
             input => node.step(now, input, &mut out),

@@ -1,9 +1,11 @@
 //! Imitates nodes of release 0.3.0 in a mixed cluster. They run the current code, which understands every message. So
-//! this module checks that no message is sent that 0.3.0 could not read, and clears the fields that it would not send.
+//! this module checks that nothing is sent or stored that 0.3.0 could not read, and clears the fields that it would not
+//! send.
 
 use torc_core::base::features;
 use torc_core::cluster::Cluster;
 use torc_core::model::read::ReadWant;
+use torc_core::model::storage::StoreOp;
 use torc_core::protocol::client_registry::RegistryMessage;
 use torc_core::protocol::consistent::ConsistentMessage;
 use torc_core::protocol::message::Message;
@@ -15,9 +17,8 @@ impl World {
     /// Panics if a message needs a feature that the cluster lacks, and removes what an older sender would not say.
     pub(super) fn fit_previous_release(&self, from: usize, message: &mut Message) {
         if let Some(feature) = needed_feature(message) {
-            let has_it = |cluster: &Cluster| cluster.has_feature(feature);
             assert!(
-                has_it(self.ring.cluster()) || self.cluster_at(from).is_some_and(has_it),
+                self.may_use(from, feature),
                 "host {from} sends what release 0.3.0 can't read: {message:?}"
             );
         }
@@ -28,6 +29,20 @@ impl World {
             _ => {}
         }
     }
+
+    /// Panics if a store may raise its format while its node could still go back to 0.3.0.
+    pub(super) fn check_previous_format(&self, host: usize, op: &StoreOp) {
+        let may_refer = matches!(op, StoreOp::Apply(apply) if apply.may_refer);
+        assert!(
+            !may_refer || self.may_use(host, features::APPLY_MARKERS),
+            "host {host} lets its store write what release 0.3.0 can't read"
+        );
+    }
+
+    fn may_use(&self, host: usize, feature: u64) -> bool {
+        let has_it = |cluster: &Cluster| cluster.has_feature(feature);
+        has_it(self.ring.cluster()) || self.cluster_at(host).is_some_and(has_it)
+    }
 }
 
 fn needed_feature(message: &Message) -> Option<u64> {
@@ -36,6 +51,7 @@ fn needed_feature(message: &Message) -> Option<u64> {
         Message::TombstoneGc(GcMessage::Ask { is_aged: true, .. })
         | Message::Presence(RegistryMessage::AskRoom)
         | Message::Consistent(ConsistentMessage::Quiescent(_)) => Some(features::UPKEEP),
+        Message::WriteBatch(_) => Some(features::WRITE_BATCHES),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),
         _ => None,
     }

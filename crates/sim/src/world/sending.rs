@@ -89,11 +89,14 @@ impl World {
 /// The acknowledgement that a node of another cluster would send, if the message is a write.
 fn foreign_answer(parcel: &Parcel) -> Option<Parcel> {
     let mut envelope = parcel.clone().open();
-    let Message::Write(write) = &envelope.message else {
-        return None;
+    envelope.message = match &envelope.message {
+        Message::Write(write) => {
+            let (op, attempt, result) = (write.op?, write.attempt, WriteResult::Done { winner: None });
+            Message::WriteReply(WriteReply { op, attempt, result })
+        }
+        Message::WriteBatch(batch) => Message::WriteBatchReply(batch.writes.iter().map(|write| write.op).collect()),
+        _ => return None,
     };
-    let (op, attempt, result) = (write.op?, write.attempt, WriteResult::Done { winner: None });
-    envelope.message = Message::WriteReply(WriteReply { op, attempt, result });
     envelope.epoch.hash ^= 1;
     Some(Parcel::Envelope(envelope))
 }

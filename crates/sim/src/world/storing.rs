@@ -34,6 +34,7 @@ impl World {
                 self.schedule(at, Event::Read { host, boot, token, op });
             }
             StoreOp::Commit { .. } | StoreOp::Apply(_) | StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => {
+                self.check_previous_format(host, &op);
                 if self.setup.load.reads_first > 0 {
                     self.note_asked(&op);
                 }

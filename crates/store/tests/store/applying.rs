@@ -28,7 +28,12 @@ fn data(changes: &[(u64, Option<&[u8]>)]) -> Bytes {
         data.extend(number.to_be_bytes());
         data.push(value.is_some().into());
         if let Some(value) = value {
-            data.push(u8::try_from(value.len()).ok().filter(|length| *length < 128).expect("short"));
+            data.push(
+                u8::try_from(value.len())
+                    .ok()
+                    .filter(|length| *length < 128)
+                    .expect("short"),
+            );
             data.extend(*value);
         }
     }
@@ -95,7 +100,9 @@ fn contents(tested: &mut Tested) -> Model {
 /// Where the newest segment has these bytes.
 fn places_of(dir: &Dir, bytes: &[u8]) -> Vec<usize> {
     let segment = std::fs::read(dir.segments().pop().expect("a segment")).expect("readable");
-    (0..segment.len()).filter(|at| segment[*at..].starts_with(bytes)).collect()
+    (0..segment.len())
+        .filter(|at| segment[*at..].starts_with(bytes))
+        .collect()
 }
 
 /// Entry `index` writes, empties and removes some of `among` records.
@@ -113,14 +120,20 @@ fn changes(index: u64, count: u64, among: u64, model: &mut Model) -> Bytes {
         };
         (number, value)
     }));
-    data(&Vec::from_iter(values.iter().map(|(number, value)| (*number, value.as_deref()))))
+    data(&Vec::from_iter(
+        values.iter().map(|(number, value)| (*number, value.as_deref())),
+    ))
 }
 
 #[test]
 fn a_value_is_logged_once_and_is_there_after_a_crash_and_after_a_flush() {
     let dir = Dir::new();
     let mut tested = raised(&dir);
-    log_and_apply(&mut tested, 2, data(&[(1, Some(b"the only copy")), (2, Some(b"")), (3, Some(b"3"))]));
+    log_and_apply(
+        &mut tested,
+        2,
+        data(&[(1, Some(b"the only copy")), (2, Some(b"")), (3, Some(b"3"))]),
+    );
     log_and_apply(&mut tested, 3, data(&[(3, None)]));
     let model = Model::from([(1, "the only copy".into()), (2, "".into())]);
     assert_eq!(contents(&mut tested), model);
@@ -142,7 +155,10 @@ fn a_directory_keeps_format_7_and_has_no_marker_while_its_node_may_go_back() {
     }
     assert_eq!(contents(&mut tested).len(), 3);
     tested.stop();
-    assert_eq!((format_of(&dir.options.dir), places_of(&dir, b"twice").len()), (Some(7), 6));
+    assert_eq!(
+        (format_of(&dir.options.dir), places_of(&dir, b"twice").len()),
+        (Some(7), 6)
+    );
 }
 
 #[test]
@@ -152,7 +168,10 @@ fn no_marker_is_written_while_the_format_cannot_be_raised() {
     std::fs::create_dir(dir.join("identity.raised")).expect("writable");
     (1..4).for_each(|index| log_and_apply(&mut tested, index, data(&[(index, Some(b"twice"))])));
     assert_eq!(contents(&mut tested).len(), 3);
-    assert_eq!((format_of(&dir.options.dir), places_of(&dir, b"twice").len()), (Some(7), 6));
+    assert_eq!(
+        (format_of(&dir.options.dir), places_of(&dir, b"twice").len()),
+        (Some(7), 6)
+    );
 }
 
 #[test]
@@ -162,7 +181,10 @@ fn an_entry_that_was_replaced_or_never_applied_writes_nothing() {
     tested.run([log(2, &data(&[(1, Some(b"replaced"))]))]);
     log_and_apply(&mut tested, 2, data(&[(2, Some(b"committed"))]));
     tested.run([log(3, &data(&[(3, Some(b"uncommitted"))]))]);
-    assert_eq!(contents(&mut tested.end().open()), Model::from([(2, "committed".into())]));
+    assert_eq!(
+        contents(&mut tested.end().open()),
+        Model::from([(2, "committed".into())])
+    );
 }
 
 #[test]

@@ -13,7 +13,8 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::idempotence::is_idempotent;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::put::{self, may_be_stamped_by_fallback};
+use crate::available::coordinator::put::may_be_stamped_by_fallback;
+use crate::available::coordinator::put_checks;
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::eligibility::{can_be_fallback, can_stamp_promptly, drawback_of, is_merely_slow};
@@ -309,7 +310,7 @@ impl Forwarding {
 /// As `validate::plan`, and `BadRequest` for any other command.
 pub(crate) fn plan_of(command: &Command, site: &Site) -> Result<CheckedTarget, Failure> {
     if let Command::Put(put) = command {
-        return put::plan_of(put, site);
+        return put_checks::plan_of(put, site);
     }
     let Some((target, _)) = command.write() else {
         let cause = Cause::BadRequest("only writes are forwarded".into());

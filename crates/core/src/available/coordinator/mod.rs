@@ -7,6 +7,7 @@ use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::local::RunsAt;
 
+pub(crate) mod alone;
 pub(crate) mod batch;
 pub(crate) mod busy_replicas;
 pub(crate) mod coalesced;
@@ -24,7 +25,7 @@ pub(crate) mod list;
 pub(crate) mod long_answers;
 pub(crate) mod merged;
 pub(crate) mod put;
-pub(crate) mod put_alone;
+pub(crate) mod put_checks;
 pub(crate) mod read_round;
 pub(crate) mod repair_damage;
 pub(crate) mod replicate;
@@ -43,8 +44,8 @@ pub(crate) enum Operation {
     Get(Box<get::Getting>),
     /// Puts and deletes.
     Put(Box<put::Putting>),
-    /// Puts whose only replica is this node.
-    PutAlone(put_alone::PutAlone),
+    /// Plain writes whose only replica is this node.
+    WriteAlone(alone::WriteAlone),
     /// Redis read-modify-writes.
     Update(Box<update::Updating>),
     /// Redis reads.
@@ -71,7 +72,7 @@ impl Operation {
         match self {
             Self::Get(operation) => operation.on(event, site),
             Self::Put(operation) => operation.on(event, site),
-            Self::PutAlone(operation) => operation.on(event, site),
+            Self::WriteAlone(operation) => operation.on(event, site),
             Self::Update(operation) => operation.on(event, site),
             Self::View(operation) => operation.on(event, site),
             Self::List(operation) => operation.on(event, site),

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::available::coordinator::idempotence::body_hash;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::available::coordinator::put_checks::{check, plan_of};
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -19,16 +20,14 @@ use crate::base::id::NodeId;
 use crate::base::limits::RESTAMPS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::cluster::ring::placement_hash;
-use crate::model::bucket::{Bucket, Conflict};
+use crate::model::bucket::Conflict;
 use crate::model::causality::{ClientContext, Payload, Record};
 use crate::model::command::{self, Command, PutAction, PutContext};
-use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
 use crate::model::quorum::{Need, QuorumSize, Replica};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, Refusal, WriteResult};
+use crate::protocol::message::{Attempt, BATCHED_ATTEMPT, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
@@ -72,7 +71,7 @@ enum Stage {
 impl Putting {
     /// Checks, then reads first if the put needs it, else stamps.
     pub(crate) fn start(meta: Meta, command: command::Put, runs_at: RunsAt, site: &mut Site) -> Option<Self> {
-        match Self::prepare(meta, command, runs_at, site) {
+        match plan_of(&command, site).and_then(|plan| Self::prepare(meta, command, plan, runs_at, site)) {
             Ok(mut put) => {
                 let progress = if put.reads_first() {
                     put.read(site)
@@ -85,13 +84,39 @@ impl Putting {
         }
     }
 
+    /// Starts a [plain](is_plain) put at one of its replicas. `stamp_at_hand` does at once what [`Site::ask_change`]
+    /// asks for, or returns `None` and does nothing.
+    pub(crate) fn start_at_hand(
+        meta: Meta,
+        command: command::Put,
+        plan: CheckedTarget,
+        site: &mut Site,
+        stamp_at_hand: impl FnOnce(&CheckedTarget, PutToStamp, &mut Site) -> Option<Changed>,
+    ) -> Option<Self> {
+        let mut put = match Self::prepare(meta, command, plan, RunsAt::Here, site) {
+            Ok(put) => put,
+            Err(failure) => return validate::fail(meta, failure, site),
+        };
+        let progress = match stamp_at_hand(&put.plan, put.to_stamp(site), site) {
+            Some(changed) => {
+                put.attempt = BATCHED_ATTEMPT;
+                put.on_stamped(changed, site)
+            }
+            None => put.stamp(site),
+        };
+        (progress == OperationProgress::Continue).then_some(put)
+    }
+
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match (&mut self.stage, event) {
             (Stage::Reading(round), event) => {
                 let state = round.on(event, site);
                 self.on_read(state, site)
             }
-            (Stage::Stamping, Event::Changed(changes)) => self.on_stamped(changes, site),
+            (Stage::Stamping, Event::Changed(mut changes)) => match changes.pop() {
+                Some((_, changed)) => self.on_stamped(changed, site),
+                None => OperationProgress::Continue,
+            },
             (Stage::Stamping | Stage::Waiting, Event::Deadline) => {
                 // The local replica may still stamp it.
                 let cause = Cause::Deadline {
@@ -129,8 +154,13 @@ impl Putting {
         }
     }
 
-    fn prepare(meta: Meta, mut command: command::Put, runs_at: RunsAt, site: &mut Site) -> Result<Self, Failure> {
-        let plan = plan_of(&command, site)?;
+    fn prepare(
+        meta: Meta,
+        mut command: command::Put,
+        plan: CheckedTarget,
+        runs_at: RunsAt,
+        site: &mut Site,
+    ) -> Result<Self, Failure> {
         check(&command, &plan.bucket)?;
         let need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
@@ -170,10 +200,8 @@ impl Putting {
         })
     }
 
-    /// True if a read must come first: another replica may have answered the client request id; a Redis SET on siblings
-    /// replaces what a quorum holds; a partition's clear must be above all that a quorum holds there.
     fn reads_first(&self) -> bool {
-        self.command.request.is_some() || self.is_read_first() || self.is_clear()
+        !is_plain(&self.command)
     }
 
     fn is_read_first(&self) -> bool {
@@ -276,6 +304,26 @@ impl Putting {
         if !site.is_clock_healthy() {
             return self.hand_over(site);
         }
+        let put = self.to_stamp(site);
+        let key = self.plan.key.clone();
+        let attempt = Attempt {
+            op: self.meta.id,
+            number: self.attempt,
+            epoch: self.plan.replicas.epoch,
+        };
+        match self.fallback_for {
+            Some(replica) => site.ask_stamp_for(replica, attempt, key, Box::new(put)),
+            None => site.ask_change(
+                attempt,
+                vec![(key, Change::Put(Box::new(put)))],
+                self.space(),
+                self.meta.deadline,
+            ),
+        }
+        OperationProgress::Continue
+    }
+
+    fn to_stamp(&self, site: &mut Site) -> PutToStamp {
         let payload = match &self.command.action {
             PutAction::Value(value, _) => Payload::Value(value.clone()),
             PutAction::Delete | PutAction::ClearPartition => Payload::Tombstone,
@@ -296,35 +344,16 @@ impl Putting {
             },
         };
         let request = self.command.request.clone().map(|id| (id, self.body));
-        let put = PutToStamp {
+        PutToStamp {
             base: self.base.clone(),
             payload,
             expires_at: self.expires_at,
             kind,
             request,
-        };
-        let key = self.plan.key.clone();
-        let attempt = Attempt {
-            op: self.meta.id,
-            number: self.attempt,
-            epoch: self.plan.replicas.epoch,
-        };
-        match self.fallback_for {
-            Some(replica) => site.ask_stamp_for(replica, attempt, key, Box::new(put)),
-            None => site.ask_change(
-                attempt,
-                vec![(key, Change::Put(Box::new(put)))],
-                self.space(),
-                self.meta.deadline,
-            ),
         }
-        OperationProgress::Continue
     }
 
-    fn on_stamped(&mut self, changes: Vec<(RecordKey, Changed)>, site: &mut Site) -> OperationProgress {
-        let Some((key, changed)) = changes.into_iter().next() else {
-            return OperationProgress::Continue;
-        };
+    fn on_stamped(&mut self, changed: Changed, site: &mut Site) -> OperationProgress {
         let (record, stamped) = match changed {
             Changed::New { record, stamped } => (record, stamped),
             Changed::Unchanged {
@@ -358,7 +387,7 @@ impl Putting {
                 },
             },
             self.space(),
-            vec![(key, record)],
+            vec![(self.plan.key.clone(), record)],
             site,
         );
         let state = replication.state();
@@ -473,6 +502,15 @@ impl Putting {
     }
 }
 
+/// True if no read must come first. One must if another replica may have answered the client request id, for a Redis
+/// SET on siblings, which replaces what a quorum holds, and for a partition's clear, which must be above all of that.
+#[must_use]
+pub(crate) fn is_plain(put: &command::Put) -> bool {
+    put.request.is_none()
+        && !matches!(put.context, PutContext::ReadFirst)
+        && !matches!(put.action, PutAction::ClearPartition)
+}
+
 /// The replica that a fallback stamps for: the first that is down, preferably in this node's data centre.
 fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
     let own = site.routing.own_dc();
@@ -488,68 +526,6 @@ fn replica_to_cover(replicas: &[Replica], site: &Site) -> Option<NodeId> {
 #[must_use]
 pub(crate) fn may_be_stamped_by_fallback(command: &Command) -> bool {
     matches!(command, Command::Put(put) if !put.options.strict && put.action != PutAction::ClearPartition)
-}
-
-/// The replicas of a put's key, if it has any, for choosing the coordinator. Cheaper than `plan_of`, which the
-/// coordinator then calls.
-#[must_use]
-pub(crate) fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<&'a [Replica]> {
-    let bucket = site.catalog.bucket(command.target.bucket)?;
-    let hash = if command.action == PutAction::ClearPartition {
-        plan_of(command, site).ok()?.key.hash64()
-    } else {
-        placement_hash(&bucket.name, &command.target.key)
-    };
-    Some(site.routing.replicas_at(hash, bucket))
-}
-
-/// Checks a put's target, which for the clear (FLUSHDB) of a partition is the partition's number.
-///
-/// # Errors
-/// As `validate::plan`.
-pub(crate) fn plan_of(command: &command::Put, site: &Site) -> Result<CheckedTarget, Failure> {
-    if command.action != PutAction::ClearPartition {
-        return validate::plan(&command.target, site);
-    }
-    let bucket = validate::bucket(command.target.bucket, site)?;
-    let Ok(number) = <[u8; 2]>::try_from(&command.target.key[..]) else {
-        return Err(Failure::refused(Cause::BadRequest(
-            "a partition is named by two bytes".into(),
-        )));
-    };
-    let partition = crate::base::id::PartitionId(u16::from_be_bytes(number));
-    let partitions = site.routing.partitions();
-    if !partitions.has(partition) {
-        return Err(Failure::refused(Cause::BadRequest(format!(
-            "there is no partition {}",
-            partition.0
-        ))));
-    }
-    let place = (partition, bucket.id);
-    Ok(CheckedTarget {
-        key: partitions.head(place),
-        bucket,
-        replicas: site.routing.replicas(place),
-    })
-}
-
-/// Checks what a put writes.
-///
-/// # Errors
-/// `ValueTooLarge`, `BadRequest`, or `BadContext` for a context of the other kind of bucket.
-pub(crate) fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failure> {
-    if let PutAction::Value(value, _) = &command.action {
-        validate::value(value, bucket)?;
-    }
-    match (&command.context, bucket.conflict) {
-        (PutContext::Seen(ClientContext::Dots(_)), Conflict::Lww) => Err(Failure::refused(Cause::BadContext(
-            "the context is of a bucket that keeps siblings; this bucket is last-writer-wins".into(),
-        ))),
-        (PutContext::Seen(ClientContext::Clock(_)), Conflict::Siblings) => Err(Failure::refused(Cause::BadContext(
-            "the context is of a last-writer-wins bucket; this bucket keeps siblings".into(),
-        ))),
-        (PutContext::Seen(_) | PutContext::Blind | PutContext::ReadFirst, _) => Ok(()),
-    }
 }
 
 /// The failure of a write that was interrupted by a ring change, and that some replica may hold.

@@ -300,11 +300,7 @@ impl Updating {
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
             gathering.gathered = before;
         }
-        let mut timestamps = Timestamps {
-            site,
-            floor,
-            stamped: None,
-        };
+        let mut timestamps = Timestamps::above(floor, site);
         let mut chain = Chain {
             head: &self.plan.key,
             gathered: &mut gathering.gathered,
@@ -475,11 +471,22 @@ impl Updating {
     }
 }
 
-struct Timestamps<'a> {
+/// Gives the writes of an update their timestamps.
+pub(crate) struct Timestamps<'a> {
     site: &'a mut Site,
     floor: Hlc,
     /// The first and last timestamps used.
     stamped: Option<(Timestamp, Timestamp)>,
+}
+
+impl<'a> Timestamps<'a> {
+    pub(crate) fn above(floor: Hlc, site: &'a mut Site) -> Self {
+        Self {
+            site,
+            floor,
+            stamped: None,
+        }
+    }
 }
 
 impl NextTimestamp for Timestamps<'_> {

@@ -8,8 +8,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::Durability;
 use crate::model::storage::{StoreOp, StoreReply, Write};
 use crate::protocol::message::WriteResult;
-use crate::site::backlog::{JOB_BYTES, bytes_of};
-use crate::site::event::Event;
+use crate::site::backlog::{Charge, JOB_BYTES, bytes_of};
 use crate::site::{Site, is_of_a_write};
 
 impl LocalReplica {
@@ -27,7 +26,10 @@ impl LocalReplica {
         // those that clients use.
         let is_copy = job.purpose == Purpose::Merge && job.asker.is_some_and(|asker| !is_of_a_write(asker.attempt));
         let is_cold = job.purpose == Purpose::Rebuild || (is_copy && writes.len() > 1);
-        self.ask_commit(Committer::Job(id), job.purpose, writes, durability, is_cold, site);
+        let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
+        let bytes: usize = counted.map(|write| bytes_of(&write.key, write.record.as_deref())).sum();
+        let charge = site.backlog.charge(job.purpose.account(), JOB_BYTES + bytes);
+        self.ask_commit(Committer::Job(id), charge, writes, durability, is_cold, site);
         if active(Mutant::AcknowledgeBeforeDurable) {
             answer_write(job.asker.take(), job.result.clone(), site);
         }
@@ -37,15 +39,12 @@ impl LocalReplica {
     pub(super) fn ask_commit(
         &mut self,
         committer: Committer,
-        purpose: Purpose,
+        charge: Charge,
         writes: Vec<Write>,
         durability: Durability,
         is_cold: bool,
         site: &mut Site,
     ) {
-        let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
-        let bytes: usize = counted.map(|write| bytes_of(&write.key, write.record.as_deref())).sum();
-        let charge = site.backlog.charge(purpose.account(), JOB_BYTES + bytes);
         self.last_commit += 1;
         self.unanswered.insert(self.last_commit);
         site.recent_writes.on_commit(&writes, site.routing.partitions());
@@ -69,15 +68,7 @@ impl LocalReplica {
         site.trees.on_answered(commit, !site.out_of_service);
         match committer {
             Committer::Job(id) => self.on_commit_reached(id, site),
-            Committer::Put(op, key) => {
-                self.held.release(&key);
-                let result = if site.out_of_service {
-                    WriteResult::Failed
-                } else {
-                    WriteResult::Done { winner: None }
-                };
-                site.notify(op, Event::Wrote(site.id, 1, result));
-            }
+            Committer::Batch(waiting) => self.on_batch_committed(waiting, site),
         }
         for waiting in self.waiting_for_commit.remove(&commit).unwrap_or_default() {
             self.on_commit_reached(waiting, site);

@@ -3,6 +3,7 @@
 
 mod asker;
 mod backpressure;
+pub(crate) mod batch;
 pub(crate) mod clears;
 mod commits;
 pub(crate) mod held;

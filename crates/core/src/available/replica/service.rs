@@ -12,6 +12,7 @@ use crate::available::apply;
 use crate::available::full_disk;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
+use crate::available::replica::batch;
 use crate::available::replica::clears::{Cleared, above_clear};
 use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
@@ -19,13 +20,13 @@ use crate::available::replica::writes::{
     Purpose, WriteJob, answer_write, holds_up_move, is_cleared_out, is_in_time, is_stray, may_have_held_dots,
     sent_timestamp,
 };
-use crate::base::id::{OpId, Place, Token};
+use crate::base::id::{Place, Token};
 use crate::base::map::{FastMap, tighten};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time};
 use crate::cluster::ring::Partitions;
 use crate::model::bucket::{Durability, StorageClass};
-use crate::model::causality::{Record, Timestamp};
+use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{Space, StoreError, StoreOp, StoreReply, Write};
 use crate::protocol::message::{Attempt, WriteResult};
@@ -52,8 +53,7 @@ pub(super) enum Awaited {
 #[derive(Debug)]
 pub(super) enum Committer {
     Job(JobId),
-    /// A single-record put, stamped on arrival: its operation is answered and the record released.
-    Put(OpId, RecordKey),
+    Batch(batch::Waiting),
 }
 
 #[derive(Debug)]
@@ -457,16 +457,18 @@ impl LocalReplica {
             self.cleared.note_head(key, lww.cleared_at, self.last_commit + 1);
             return;
         }
-        let Some(sent) = sent else { return };
-        if lww.timestamp > sent {
-            job.winner = job.winner.max(Some(lww.timestamp));
-        }
+        job.winner = job.winner.max(sent.and_then(|sent| self.winner_over(sent, key, lww)));
+    }
+
+    /// The greatest timestamp that beats one that was sent, given the record with that merged in.
+    pub(super) fn winner_over(&self, sent: Timestamp, key: &RecordKey, merged: &LwwRecord) -> Option<Timestamp> {
         // The partition's clear hides the write, although the clear may have been acknowledged before the write began.
         let cleared_at = self.cleared.at(key);
-        if sent.hlc <= cleared_at && sent != Timestamp::ZERO {
-            let dot = Timestamp::ZERO.dot;
-            job.winner = job.winner.max(Some(Timestamp { hlc: cleared_at, dot }));
-        }
+        let clear = (sent.hlc <= cleared_at && sent != Timestamp::ZERO).then_some(Timestamp {
+            hlc: cleared_at,
+            dot: Timestamp::ZERO.dot,
+        });
+        clear.max(Some(merged.timestamp).filter(|held| *held > sent))
     }
 
     pub(super) fn complete(&mut self, job: WriteJob, refused: bool, site: &mut Site) {

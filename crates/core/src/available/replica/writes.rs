@@ -1,30 +1,27 @@
 //! Replica writes: load the records, change them, commit, and answer once the commit is durable (or applied, in
 //! buffered buckets). To *stamp* a write is to give it its dot or timestamp. A *place* is one partition of one bucket.
-//! A record is *at hand* if the store can show it without waiting for the disk. A *rebuild* copies a place from other
-//! replicas, page by page.
+//! A *rebuild* copies a place from other replicas, page by page.
 
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::apply;
 use crate::available::full_disk;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
-use crate::available::replica::held::{Current, JobId};
-use crate::available::replica::service::{Committer, LocalReplica};
-use crate::base::id::{CommitId, OpId, Place};
+use crate::available::replica::held::Current;
+use crate::available::replica::service::LocalReplica;
+use crate::base::id::{CommitId, Epoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
-use crate::model::bucket::{Bucket, Conflict, Durability};
+use crate::model::bucket::{Conflict, Durability};
 use crate::model::causality::{ActorEpochs, Record, Timestamp};
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, Space, Write};
+use crate::model::storage::{Space, Write};
 use crate::protocol::message::{Message, WriteReply, WriteResult};
 use crate::site::Site;
-use crate::site::actor::Lineage;
 use crate::site::backlog::Charge;
-use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
+use crate::site::change::{Change, Changed};
 use crate::site::event::Event;
 
 /// What a write is for.
@@ -193,56 +190,6 @@ impl LocalReplica {
         self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
-    /// Stamps a put of a last-writer-wins record that is at hand, and commits it: what [`Self::change`] does once the
-    /// record is loaded. `Event::Wrote` comes when it is durable, with attempt 1. `None`: nothing was done.
-    pub(crate) fn stamp_at_hand(
-        &mut self,
-        op: OpId,
-        key: &RecordKey,
-        mut put: PutToStamp,
-        bucket: &Bucket,
-        site: &mut Site,
-        storage: &mut dyn AtHand,
-    ) -> Option<Timestamp> {
-        if !self.may_commit(JobId::MAX, Purpose::Stamp, site) {
-            return None;
-        }
-        let current = match self.held.find(key).map(|held| &held.current) {
-            Some(Current::Known(record)) => record.clone(),
-            Some(Current::Loading | Current::Damaged | Current::Unreadable) => return None,
-            None => storage.at_hand(key, bucket.storage)?.cloned(),
-        };
-        // A record with siblings can't take this put. The ordinary path reports that error.
-        if current.as_ref().is_some_and(|record| record.as_lww().is_none()) {
-            return None;
-        }
-        if let PutKind::Lww { floor, .. } = &mut put.kind {
-            *floor = (*floor).max(self.cleared.at(key));
-        }
-        let Changed::New {
-            record,
-            stamped: Stamped::Timestamp(timestamp),
-        } = apply::stamped(key, put, current.as_ref(), Lineage::Record, site)
-        else {
-            unreachable!("a put without a request id is new, and a register's stamp is a timestamp")
-        };
-        self.cleared.note_record(key, &record);
-        // Although this key has one replica, it may be in a Merkle tree that needs updating: other partitions of the
-        // bucket may have a second replica already.
-        if let Some(delta) = site.trees.delta(key, Some(current.as_deref()), Some(&record)) {
-            site.trees.on_asked(self.last_commit + 1, [delta].into());
-        }
-        self.held.hold_written(key, Some(&record), self.last_commit + 1);
-        let write = Write {
-            key: key.clone(),
-            record: Some(Arc::clone(&record)),
-            class: bucket.storage,
-        };
-        let committer = Committer::Put(op, key.clone());
-        self.ask_commit(committer, Purpose::Stamp, vec![write], bucket.durability, false, site);
-        Some(timestamp)
-    }
-
     /// An operation's changes are stamped whole or not at all. The clock may have jumped while their records were
     /// loaded.
     pub(super) fn can_stamp(&self, changes: &[(RecordKey, Change)], site: &Site) -> bool {
@@ -315,17 +262,22 @@ pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
 /// True if the partition is as it was when the changes were planned, and this node takes its writes.
 pub(super) fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let place = changes.first().map(|change| site.routing.place_of(&change.0));
-    place.is_none_or(|place| {
-        site.routing.is_in_time(asker.epoch, place)
-            && (site.routing.is_replica(site.id, place) || active(Mutant::FormerTakesWrites))
-    })
+    place.is_none_or(|place| is_in_time_at(asker.epoch, place, site))
+}
+
+pub(super) fn is_in_time_at(planned: Epoch, place: Place, site: &Site) -> bool {
+    site.routing.is_in_time(planned, place)
+        && (site.routing.is_replica(site.id, place) || active(Mutant::FormerTakesWrites))
 }
 
 /// Tells whoever waits for a write what became of it.
 pub(super) fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut Site) {
-    let Some(Asker { node, op, attempt, .. }) = asker else {
-        return;
-    };
+    if let Some(Asker { node, op, attempt, .. }) = asker {
+        answer_op(node, op, attempt, result, site);
+    }
+}
+
+pub(super) fn answer_op(node: NodeId, op: OpId, attempt: u16, result: WriteResult, site: &mut Site) {
     if node == site.id {
         site.notify(op, Event::Wrote(node, attempt, result));
     } else {

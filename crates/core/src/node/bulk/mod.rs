@@ -108,7 +108,7 @@ impl Node {
             && let Some(Waiting { request, deadline, .. }) = self.bulk.next(&mut self.site)
         {
             self.begin(Origin::Bulk(request.id), request.command, deadline, RunsAt::Anywhere);
-            self.settle(None);
+            self.settle(false);
         }
     }
 

@@ -1,10 +1,10 @@
 //! Wire format of lists: each is a single bytes field, little-endian. A repeated prost field would let a frame of a few
 //! megabytes ask for gigabytes of empty items; here every item costs its length, and the first malformed one ends the
 //! reading.
-//!
 //! ```text
 //! keys, fields:  (length u32, bytes)*            cleared:   (partition u16, bucket u32, hlc u64)*
 //! records:       (length u32, name, length u32, stored form)*    sessions:  (node u32, token u64)*
+//! writes:        (op u64, epoch u64, frees space u8, a record)*  ops:       (op u64)*
 //! ```
 
 use std::sync::Arc;
@@ -13,10 +13,13 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::base::cursor::{Cursor, Malformed};
-use crate::base::id::{BucketId, NodeId, PartitionId};
+use crate::base::id::{BucketId, Epoch, NodeId, OpId, PartitionId};
+use crate::base::packed::Packed;
 use crate::base::time::Hlc;
 use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
+use crate::model::storage::Space;
+use crate::protocol::message::{BATCH_WRITES_MAX, BatchedWrite};
 use crate::protocol::wire::WireError;
 
 const SESSION_BYTES: usize = 12;
@@ -57,19 +60,10 @@ pub(super) fn keys(list: &Bytes) -> Result<Vec<RecordKey>, Malformed> {
 
 /// Encodes a list of records with their keys.
 pub(super) fn push_records(records: &[(RecordKey, Arc<Record>)]) -> Bytes {
-    let payload: usize = records
+    let mut out = Vec::with_capacity(records.iter().map(|(key, record)| bytes_expected(key, record)).sum());
+    records
         .iter()
-        .map(|(key, record)| 64 + key.as_bytes().len() + record.weight())
-        .sum();
-    let mut out = Vec::with_capacity(payload);
-    for (key, record) in records {
-        push_item(key.as_bytes(), &mut out);
-        let length_at = out.len();
-        out.extend_from_slice(&[0; 4]);
-        codec::encode_into(record, &mut out);
-        let length = (out.len() - length_at - 4) as u32;
-        out[length_at..length_at + 4].copy_from_slice(&length.to_le_bytes());
-    }
+        .for_each(|(key, record)| push_record(key, record, &mut out));
     Bytes::from(out)
 }
 
@@ -78,11 +72,79 @@ pub(super) fn records(list: &Bytes) -> Result<Vec<(RecordKey, Arc<Record>)>, Wir
     let mut cursor = Cursor::new(list);
     let mut records = Vec::new();
     while cursor.left() > 0 {
-        let key = RecordKey::from_bytes(&item(list, &mut cursor)?).ok_or(Malformed)?;
-        let record = codec::read(&item(list, &mut cursor)?)?;
-        records.push((key, Arc::new(record)));
+        records.push(record(list, &mut cursor)?);
     }
     Ok(records)
+}
+
+/// Encodes the writes of a batch.
+pub(super) fn push_writes(writes: &[BatchedWrite]) -> Bytes {
+    let mut out = Vec::with_capacity(
+        writes
+            .iter()
+            .map(|write| bytes_expected(&write.key, &write.record))
+            .sum(),
+    );
+    for write in writes {
+        out.extend_from_slice(&write.op.0.to_le_bytes());
+        out.extend_from_slice(&write.epoch.0.to_le_bytes());
+        out.push((write.space == Space::NotNeeded).into());
+        push_record(&write.key, &write.record, &mut out);
+    }
+    Bytes::from(out)
+}
+
+/// Decodes the writes of a batch. Values are slices of the frame.
+pub(super) fn writes(list: &Bytes) -> Result<Vec<BatchedWrite>, WireError> {
+    let mut cursor = Cursor::new(list);
+    let mut writes = Vec::new();
+    while cursor.left() > 0 {
+        let (op, epoch) = (OpId(cursor.u64()?), Epoch(cursor.u64()?));
+        let space = Space::of_write(bool::unpack(&mut cursor)?);
+        let (key, record) = record(list, &mut cursor)?;
+        if writes.len() == BATCH_WRITES_MAX {
+            return Err(WireError::Malformed);
+        }
+        writes.push(BatchedWrite {
+            op,
+            epoch,
+            space,
+            key,
+            record,
+        });
+    }
+    Ok(writes)
+}
+
+/// Encodes the operations whose writes of a batch are done.
+pub(super) fn push_ops(ops: &[OpId]) -> Bytes {
+    Bytes::from(Vec::from_iter(ops.iter().flat_map(|op| op.0.to_le_bytes())))
+}
+
+pub(super) fn ops(list: &Bytes) -> Result<Vec<OpId>, Malformed> {
+    match list.as_chunks() {
+        (ops, []) if ops.len() <= BATCH_WRITES_MAX => Ok(ops.iter().map(|op| OpId(u64::from_le_bytes(*op))).collect()),
+        _ => Err(Malformed),
+    }
+}
+
+fn bytes_expected(key: &RecordKey, record: &Record) -> usize {
+    64 + key.as_bytes().len() + record.weight()
+}
+
+fn push_record(key: &RecordKey, record: &Record, out: &mut Vec<u8>) {
+    push_item(key.as_bytes(), out);
+    let length_at = out.len();
+    out.extend_from_slice(&[0; 4]);
+    codec::encode_into(record, out);
+    let length = (out.len() - length_at - 4) as u32;
+    out[length_at..length_at + 4].copy_from_slice(&length.to_le_bytes());
+}
+
+fn record(list: &Bytes, cursor: &mut Cursor<'_>) -> Result<(RecordKey, Arc<Record>), WireError> {
+    let length = cursor.u32()? as usize;
+    let key = RecordKey::from_bytes(cursor.take(length)?).ok_or(Malformed)?;
+    Ok((key, Arc::new(codec::read(&item(list, cursor)?)?)))
 }
 
 /// Encodes the session token of each receiver, which shows the receiver that a write is recent.

@@ -15,7 +15,7 @@ use crate::model::summary::{Detail, Summary};
 use crate::protocol::client_registry;
 use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
-    ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
+    ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
 };
 use crate::protocol::wire::{
     EncodeError, Frame, WireError, anti_entropy, cluster, command, counted, gossip, handshake, lists, outcome, raft,
@@ -65,6 +65,11 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             records: lists::records(&write.record_list)?,
         }),
         v1::Body::WriteReply(reply) => Message::WriteReply(unpack_write_reply(reply)?),
+        v1::Body::WriteBatch(batch) => Message::WriteBatch(WriteBatch {
+            sessions: lists::sessions(&batch.session_list)?,
+            writes: lists::writes(&batch.write_list)?,
+        }),
+        v1::Body::WriteBatchReply(list) => Message::WriteBatchReply(lists::ops(&list)?),
         v1::Body::Forward(forward) => Message::Forward(Forward {
             op: OpId(forward.op),
             number: forward.number,
@@ -180,6 +185,11 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             record_list: lists::push_records(&write.records),
         }),
         Message::WriteReply(reply) => v1::Body::WriteReply(pack_write_reply(reply)),
+        Message::WriteBatch(batch) => v1::Body::WriteBatch(v1::WriteBatch {
+            session_list: lists::push_sessions(&batch.sessions),
+            write_list: lists::push_writes(&batch.writes),
+        }),
+        Message::WriteBatchReply(ops) => v1::Body::WriteBatchReply(lists::push_ops(ops)),
         Message::Forward(forward) => v1::Body::Forward(Box::new(command::pack(forward)?)),
         Message::ForwardReply(reply) => v1::Body::ForwardReply(Box::new(outcome::pack(reply)?)),
         Message::Refused(refused) => v1::Body::Refused(v1::Refused {

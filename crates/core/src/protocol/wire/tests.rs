@@ -18,7 +18,9 @@ use crate::model::command::{Command, Get, Options, Target};
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::storage::{Range, Space};
-use crate::protocol::message::{BootReply, Envelope, Forward, ForwardReply, Message, Pull, WriteRecords};
+use crate::protocol::message::{
+    BATCH_WRITES_MAX, BatchedWrite, BootReply, Envelope, Forward, ForwardReply, Message, Pull, WriteBatch, WriteRecords,
+};
 use crate::protocol::wire::arbitrary::envelope;
 use crate::protocol::wire::{
     EncodeError, Frame, FrameDecoder, HEADER_BYTES, VERSION, WireError, decode, encode, encode_frame, v1,
@@ -83,6 +85,38 @@ fn frames_have_these_bytes_for_ever() {
          1a0c07000000080000000000000022340f0000000000000100000000000000056b00011d000000010100000000000000000000000000\
          0000000000000000000093b6ca8930013803"
     );
+}
+
+/// Only the body is shown, which follows the envelope's fields.
+#[test]
+fn batches_of_writes_have_these_bytes_for_ever() {
+    let body = |message| hex(&framed(&Envelope { message, ..pulse() })[41..]);
+    let write = BatchedWrite {
+        op: OpId(9),
+        epoch: Epoch(3),
+        space: Space::NotNeeded,
+        key: RecordKey::new(BucketId(1), 5, b"k", b""),
+        record: Arc::new(Record::Lww(LwwRecord::default())),
+    };
+    let batch = |count| {
+        Message::WriteBatch(WriteBatch {
+            sessions: [(NodeId(7), 8)].into_iter().collect(),
+            writes: vec![write.clone(); count],
+        })
+    };
+    assert_eq!(
+        body(batch(1)),
+        "f201550a0c07000000080000000000000012450900000000000000030000000000000001\
+         0f0000000000000100000000000000056b00011d0000000101000000000000000000000000000000000000000000000093b6ca89"
+    );
+    assert_eq!(body(Message::WriteBatchReply(vec![OpId(9)])), "fa01080900000000000000");
+    for (count, is_read) in [(BATCH_WRITES_MAX, true), (BATCH_WRITES_MAX + 1, false)] {
+        for message in [batch(count), Message::WriteBatchReply(vec![OpId(9); count])] {
+            let mut out = BytesMut::new();
+            encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
+            assert_eq!(decode(out.freeze()).is_ok(), is_read);
+        }
+    }
 }
 
 /// The node in question would have to take a higher boot number, and there is none.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use torc_core::access::{Need, Permit};
 use torc_core::base::limits::VALUE_BYTES_MAX;
-use torc_core::model::bucket::Mode;
+use torc_core::model::bucket::{Conflict, Mode};
 
 use super::Connection;
 use super::backlog::Step;
@@ -43,13 +43,16 @@ impl Connection {
     }
 
     /// Tells the node which keys a pipeline will name, so that it can prefetch them. Most commands have their key
-    /// first, and a wrong guess costs one look-up.
+    /// first, and a wrong guess costs one look-up. The node itself prefetches for the `SET`s that it batches.
     pub(super) fn look_ahead<'a>(&mut self, commands: impl Iterator<Item = Args<'a>>, host: &dyn Host) {
         if let Ok(bucket) = self.session.bucket(host.catalog())
             && bucket.mode == Mode::Available
             && access::has(host, Need::Read(&bucket.name))
         {
-            let mut keys = commands.filter(|args| args.len() > 1).map(|args| args.at(1));
+            let batches_sets = bucket.conflict == Conflict::Lww;
+            let mut keys = commands
+                .filter(|args| args.len() > 1 && !(batches_sets && args.is(0, "set")))
+                .map(|args| args.at(1));
             host.look_ahead(bucket.id, &mut keys);
         }
     }

@@ -242,7 +242,7 @@ impl Engine {
         });
         let id = RequestId(u64::from(id));
         let request = Request { id, command };
-        self.node.request(self.now, request, &mut self.store, &mut self.out);
+        self.node.request(self.now, request, &mut self.out);
         self.run_effects();
     }
 
@@ -279,7 +279,11 @@ impl Engine {
     /// Handles a peer's message. A read is postponed while the send queue to that peer is long.
     pub fn message(&mut self, from: NodeId, envelope: Box<Envelope>) {
         match self.links.postpone(from, envelope, self.now.time) {
-            Postponed::No(envelope) => self.step(Input::Message { from, envelope }),
+            Postponed::No(envelope) => {
+                self.node
+                    .message(self.now, from, *envelope, &mut self.store, &mut self.out);
+                self.run_effects();
+            }
             Postponed::Yes => {}
             Postponed::Full(op, attempt) => self.step(Input::Unanswered {
                 node: from,
@@ -521,9 +525,9 @@ impl Engine {
                 };
                 let refused = self.links.send(&[node], &unknown);
                 debug_assert!(refused.is_empty(), "a short outcome is always queued");
-            } else if let Some(Some(op)) = envelope.message.awaited_op() {
-                let attempt = envelope.message.attempt();
-                self.unsent.push_back(Input::Unsent { node, op, attempt });
+            } else {
+                let (ops, attempt) = (envelope.message.awaited_ops().flatten(), envelope.message.attempt());
+                self.unsent.extend(ops.map(|op| Input::Unsent { node, op, attempt }));
             }
         }
         // A Raft group batches its messages itself, so they are sent at once.

@@ -435,7 +435,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // A write without an operation id is a repair, for which nobody waits. If it is refused, anti-entropy makes up
         // for it.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
-        Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::Forward(_) => {
+        Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::WriteBatch(_) | Message::Forward(_) => {
             Some(queue_bytes_max / 4 * 3)
         }
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
@@ -446,6 +446,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
+        | Message::WriteBatchReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)
         | Message::Boot(_)

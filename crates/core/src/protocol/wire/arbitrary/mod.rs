@@ -26,8 +26,8 @@ use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
 use crate::protocol::anti_entropy::{AntiEntropyMessage, Level, TreeSet};
 use crate::protocol::message::{
-    Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadReply, Refusal,
-    Refused, WriteRecords, WriteReply, WriteResult,
+    BatchedWrite, Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read,
+    ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
 };
 use crate::protocol::wire::arbitrary::reads::{read_answer, read_want};
 use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
@@ -408,6 +408,20 @@ fn message() -> impl Strategy<Value = Message> {
                 })
             }),
         Just(Message::Pulse),
+        prop::collection::vec(op(), 0..4).prop_map(Message::WriteBatchReply),
+        (any::<(u32, u64)>(), op(), epoch(), any::<bool>(), records()).prop_map(|(to, op, epoch, frees, records)| {
+            let write = |(key, record)| BatchedWrite {
+                op,
+                epoch,
+                space: Space::of_write(frees),
+                key,
+                record,
+            };
+            Message::WriteBatch(WriteBatch {
+                sessions: vec![(NodeId(to.0), to.1)].into(),
+                writes: records.into_iter().map(write).collect(),
+            })
+        }),
         gossip_message().prop_map(Message::Gossip),
         anti_entropy().prop_map(Message::AntiEntropy),
         tombstone_gc().prop_map(Message::TombstoneGc),

@@ -26,7 +26,7 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29"
+        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
     )]
     pub(super) body: Option<Body>,
 }
@@ -78,6 +78,11 @@ pub(super) enum Body {
     Presence(Bytes),
     #[prost(bytes = "bytes", tag = "29")]
     Relay(Bytes),
+    #[prost(message, tag = "30")]
+    WriteBatch(WriteBatch),
+    /// A list of operations.
+    #[prost(bytes = "bytes", tag = "31")]
+    WriteBatchReply(Bytes),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -160,6 +165,14 @@ pub(super) struct Write {
     pub(super) frees_space: bool,
     #[prost(uint64, tag = "7")]
     pub(super) epoch: u64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct WriteBatch {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) session_list: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) write_list: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

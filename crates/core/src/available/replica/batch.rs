@@ -1,0 +1,244 @@
+//! Group commit at the replica: many writes of last-writer-wins records share one commit of the store, and a peer gets
+//! one acknowledgement for all of its writes. A write can join only if its records are *at hand*, that is in memory,
+//! and nothing stands in its way. Any other is left untouched for the ordinary path in [`super::service`], which also
+//! finds the words for a refusal.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::available::apply;
+use crate::available::full_disk;
+use crate::available::replica::held::{Current, JobId};
+use crate::available::replica::service::{Committer, LocalReplica};
+use crate::available::replica::writes::{Purpose, answer_op, is_in_time_at};
+use crate::base::id::{Epoch, NodeId, OpId};
+use crate::base::mutants::{Mutant, active};
+use crate::model::bucket::{Bucket, Durability, StorageClass};
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+use crate::model::storage::{AtHand, Space, Write};
+use crate::protocol::message::{BATCHED_ATTEMPT, BatchedWrite, Message, WriteResult};
+use crate::site::Site;
+use crate::site::actor::Lineage;
+use crate::site::backlog::{Charge, JOB_BYTES, bytes_of};
+use crate::site::change::{Change, Changed, PutKind, PutToStamp};
+use crate::site::merkle::trees::Delta;
+
+/// The writes of one node's operations, while they are collected. It must be committed before the replica is asked for
+/// anything else, since its records already count as written by the next commit.
+pub(crate) struct Batch {
+    from: NodeId,
+    purpose: Purpose,
+    open: Option<Open>,
+}
+
+struct Open {
+    /// The same for all writes, or one that needs no sync would wait for another's.
+    kept: (Durability, StorageClass),
+    writes: Vec<Write>,
+    deltas: SmallVec<[Delta; 1]>,
+    waiting: Waiting,
+    charge: Charge,
+}
+
+/// Who waits for the commit of a batch.
+#[derive(Debug)]
+pub(super) struct Waiting {
+    from: NodeId,
+    ops: Vec<OpId>,
+    /// The records that the batch holds in memory until then.
+    held: Vec<RecordKey>,
+}
+
+/// A record before and after a write.
+pub(crate) struct Rewrite {
+    pub key: RecordKey,
+    pub old: Option<Arc<Record>>,
+    pub new: Arc<Record>,
+}
+
+impl Batch {
+    /// For the writes that this node coordinates.
+    pub(crate) fn to_stamp(site: &Site) -> Self {
+        Self {
+            from: site.id,
+            purpose: Purpose::Stamp,
+            open: None,
+        }
+    }
+
+    /// For the writes that a peer has sent.
+    pub(crate) fn to_merge(from: NodeId) -> Self {
+        Self {
+            from,
+            purpose: Purpose::Merge,
+            open: None,
+        }
+    }
+}
+
+impl LocalReplica {
+    /// True if nothing keeps a write that was planned in this epoch from being committed now.
+    pub(crate) fn takes_at_once(
+        &self,
+        batch: &Batch,
+        key: &RecordKey,
+        epoch: Epoch,
+        space: Space,
+        site: &Site,
+    ) -> bool {
+        let place = site.routing.place_of(key);
+        is_in_time_at(epoch, place, site)
+            && !site.out_of_service
+            && !site.replica_states.clearing().contains(&place)
+            && !full_disk::refuses_write(space, site)
+            && self.may_commit(JobId::MAX, batch.purpose, site)
+    }
+
+    /// The latest state of a last-writer-wins record, durable or not; `None` if it is not at hand.
+    pub(crate) fn latest(
+        &self,
+        key: &RecordKey,
+        bucket: &Bucket,
+        storage: &mut dyn AtHand,
+    ) -> Option<Option<Arc<Record>>> {
+        let record = match self.held.find(key).map(|held| &held.current) {
+            Some(Current::Known(record)) => record.clone(),
+            Some(Current::Loading | Current::Damaged | Current::Unreadable) => return None,
+            None => storage.at_hand(key, bucket.storage)?.cloned(),
+        };
+        record
+            .as_ref()
+            .is_none_or(|record| record.as_lww().is_some())
+            .then_some(record)
+    }
+
+    /// Stamps a plain put and adds it to the batch, which [must take it](Self::takes_at_once). `Event::Wrote` comes
+    /// when it is durable. `None`: nothing was done.
+    pub(crate) fn stamp_at_hand(
+        &mut self,
+        batch: &mut Batch,
+        op: OpId,
+        (key, bucket): (&RecordKey, &Bucket),
+        mut put: PutToStamp,
+        site: &mut Site,
+        storage: &mut dyn AtHand,
+    ) -> Option<Changed> {
+        let old = self.latest(key, bucket, storage)?;
+        if let PutKind::Lww { floor, .. } = &mut put.kind {
+            *floor = (*floor).max(self.cleared.at(key));
+        }
+        let changed = apply::stamped(key, put, old.as_ref(), Lineage::Record, site);
+        let Changed::New { record, .. } = &changed else {
+            unreachable!("a put without a request id is new")
+        };
+        let (key, new) = (key.clone(), Arc::clone(record));
+        self.add_to_batch(batch, op, bucket, [Rewrite { key, old, new }], site);
+        Some(changed)
+    }
+
+    /// Merges a peer's write and adds it to the batch, if it wins. `None`: nothing was done.
+    pub(crate) fn merge_at_hand(
+        &mut self,
+        batch: &mut Batch,
+        write: &BatchedWrite,
+        site: &mut Site,
+        storage: &mut dyn AtHand,
+    ) -> Option<()> {
+        let BatchedWrite { key, record, .. } = write;
+        let sent = record.as_lww()?.timestamp;
+        let is_taken = self.takes_at_once(batch, key, write.epoch, write.space, site);
+        let bucket = site
+            .bucket(key.bucket())
+            .filter(|_| is_taken && !key.is_partition_head())?;
+        let old = self.latest(key, &bucket, storage)?;
+        let Changed::New { record: new, .. } =
+            apply::apply(key, Change::TakePut(Arc::clone(record)), old.as_ref(), site)
+        else {
+            return None;
+        };
+        if self.winner_over(sent, key, new.as_lww()?).is_some() && !active(Mutant::BatchHidesWinner) {
+            return None;
+        }
+        let key = key.clone();
+        self.add_to_batch(batch, write.op, &bucket, [Rewrite { key, old, new }], site);
+        Some(())
+    }
+
+    /// Adds all records that one operation writes. They were computed from [`Self::latest`].
+    pub(crate) fn add_to_batch(
+        &mut self,
+        batch: &mut Batch,
+        op: OpId,
+        bucket: &Bucket,
+        rewrites: impl IntoIterator<Item = Rewrite>,
+        site: &mut Site,
+    ) {
+        let kept = (bucket.durability, bucket.storage);
+        if batch.open.as_ref().is_some_and(|open| open.kept != kept) {
+            self.commit_batch(batch, site);
+        }
+        let open = batch.open.get_or_insert_with(|| Open {
+            kept,
+            writes: Vec::new(),
+            deltas: SmallVec::new(),
+            waiting: Waiting {
+                from: batch.from,
+                ops: Vec::new(),
+                held: Vec::new(),
+            },
+            charge: site.backlog.charge(batch.purpose.account(), 0),
+        });
+        open.waiting.ops.push(op);
+        open.charge.add(JOB_BYTES);
+        for Rewrite { key, old, new } in rewrites {
+            self.cleared.note_record(&key, &new);
+            self.held.hold_written(&key, Some(&new), self.last_commit + 1);
+            open.deltas
+                .extend(site.trees.delta(&key, Some(old.as_deref()), Some(&new)));
+            open.charge.add(bytes_of(&key, Some(&new)));
+            open.waiting.held.push(key.clone());
+            open.writes.push(Write {
+                key,
+                record: Some(new),
+                class: bucket.storage,
+            });
+        }
+    }
+
+    /// Asks the store to commit what the batch has, if anything.
+    pub(crate) fn commit_batch(&mut self, batch: &mut Batch, site: &mut Site) {
+        let Some(mut open) = batch.open.take() else { return };
+        site.trees.on_asked(self.last_commit + 1, open.deltas);
+        if active(Mutant::BatchAcknowledgedEarly) && batch.from != site.id {
+            site.send(
+                &[batch.from],
+                Message::WriteBatchReply(std::mem::take(&mut open.waiting.ops)),
+            );
+        }
+        self.ask_commit(
+            Committer::Batch(open.waiting),
+            open.charge,
+            open.writes,
+            open.kept.0,
+            false,
+            site,
+        );
+    }
+
+    pub(super) fn on_batch_committed(&mut self, Waiting { from, ops, held }: Waiting, site: &mut Site) {
+        held.iter().for_each(|key| self.held.release(key));
+        if from != site.id && !site.out_of_service {
+            return site.send(&[from], Message::WriteBatchReply(ops));
+        }
+        for op in ops {
+            let result = if site.out_of_service {
+                WriteResult::Failed
+            } else {
+                WriteResult::Done { winner: None }
+            };
+            answer_op(from, op, BATCHED_ATTEMPT, result, site);
+        }
+    }
+}

@@ -1,0 +1,327 @@
+//! Batches of plain writes to last-writer-wins buckets. The writes of a turn wait for its tick, and then share one
+//! commit and one message to each peer. Each stays an operation of its own, with its timestamp, epoch, quorum and
+//! outcome. A write whose records are not *at hand* (in memory), or that meets any other obstacle, takes the ordinary
+//! path, which gives the same answer.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+
+use crate::available::apply;
+use crate::available::coordinator::Operation;
+use crate::available::coordinator::alone::{self, Done, Updated, WriteAlone};
+use crate::available::coordinator::lifecycle::Meta;
+use crate::available::coordinator::put::{Putting, is_plain};
+use crate::available::coordinator::update::Timestamps;
+use crate::available::coordinator::validate::{self, CheckedTarget};
+use crate::available::eligibility::can_stamp_promptly;
+use crate::available::replica::batch::{Batch, Rewrite};
+use crate::base::id::{NodeId, OpId};
+use crate::base::limits::{GATHER_BYTES_MAX, OPERATIONS_MAX, STEP_RECORDS_MAX};
+use crate::base::time::Time;
+use crate::cluster::PartId;
+use crate::model::bucket::{Bucket, Conflict};
+use crate::model::command::{Command, Put, UpdateKey};
+use crate::model::key::RecordKey;
+use crate::model::keyspace::{self, Gathered, Update};
+use crate::model::read::ReadWant;
+use crate::model::storage::{AtHand, Space};
+use crate::node::Node;
+use crate::node::fast_reads::{checked_key, is_alone};
+use crate::protocol::message::WriteBatch;
+use crate::site::Site;
+use crate::site::change::{Change, Changed, Registers, Stamped};
+use crate::site::local::{Origin, RunsAt};
+
+/// The records of so many writes are prefetched at a time.
+const PREFETCHED_WRITES: usize = 32;
+/// A tick begins no further write after so many records, about 2 ms of work, so that reads and heartbeats get a turn.
+const TICK_RECORDS_MAX: usize = 4 * STEP_RECORDS_MAX as usize;
+
+/// The writes that wait for the end of the turn.
+#[derive(Debug, Default)]
+pub(super) struct TurnWrites {
+    writes: Vec<TurnWrite>,
+    /// The record of each write, or for an update the head of its key.
+    keys: Vec<RecordKey>,
+}
+
+#[derive(Debug)]
+struct TurnWrite {
+    origin: Origin,
+    command: Command,
+    deadline: Time,
+}
+
+impl TurnWrites {
+    pub(super) fn len(&self) -> usize {
+        self.writes.len()
+    }
+
+    /// How many of the first writes one tick runs.
+    fn due(&self) -> usize {
+        let mut records = 0;
+        let fits = |write: &&TurnWrite| {
+            let fits = records < TICK_RECORDS_MAX;
+            records += match &write.command {
+                Command::Update(UpdateKey {
+                    update: Update::HashSet(fields) | Update::HashSetEach(fields),
+                    ..
+                }) => fields.len(),
+                _ => 1,
+            };
+            fits
+        };
+        self.writes.iter().take_while(fits).count()
+    }
+}
+
+/// True if this node is one of the replicas that coordinate the writes of a record.
+fn coordinates(key: &RecordKey, bucket: &Bucket, site: &Site) -> bool {
+    let replicas = site.routing.replicas_at(key.hash64(), bucket);
+    replicas.iter().any(|replica| replica.node == site.id)
+}
+
+impl Node {
+    /// Begins a client's command, or keeps it for the batch of this turn.
+    pub(super) fn begin_or_batch(&mut self, origin: Origin, command: Command, deadline: Time) {
+        let Some(key) = self.key_to_batch(&command) else {
+            return self.begin(origin, command, deadline, RunsAt::Anywhere);
+        };
+        self.turn_writes.keys.push(key);
+        self.turn_writes.writes.push(TurnWrite {
+            origin,
+            command,
+            deadline,
+        });
+    }
+
+    /// The key of a write that can probably join a batch. With several replicas, an `HSET` needs its quorum read.
+    fn key_to_batch(&self, command: &Command) -> Option<RecordKey> {
+        let (target, must_be_alone) = match command {
+            Command::Put(put) if is_plain(put) => (&put.target, false),
+            Command::Update(UpdateKey {
+                target,
+                update: Update::HashSet(_) | Update::HashSetEach(_),
+                ..
+            }) => (target, true),
+            _ => return None,
+        };
+        let (bucket, key) = checked_key(target.bucket, &target.key, &target.sort, &self.site)?;
+        let has_others = || self.site.routing.replicas_at(key.hash64(), bucket).len() > 1;
+        let may_join = bucket.conflict == Conflict::Lww && coordinates(&key, bucket, &self.site);
+        (may_join && !(must_be_alone && has_others())).then_some(key)
+    }
+
+    /// Runs the writes of the turn. What is too much for one tick waits for the next, which is due at once.
+    pub(super) fn run_turn_writes(&mut self, storage: Option<&mut (dyn AtHand + '_)>) {
+        if self.turn_writes.writes.is_empty() {
+            return;
+        }
+        let due = self.turn_writes.due();
+        let TurnWrites { mut writes, mut keys } = std::mem::take(&mut self.turn_writes);
+        let (mut left, mut others) = (writes.drain(..due), Vec::new());
+        if let Some(storage) = storage {
+            let mut batch = Batch::to_stamp(&self.site);
+            self.site.open_write_batches();
+            for keys in keys[..due].chunks(PREFETCHED_WRITES) {
+                storage.look_ahead(keys);
+                for (key, write) in keys.iter().zip(&mut left) {
+                    others.extend(self.add_to_batch(&mut batch, key, write, storage));
+                }
+            }
+            self.local_replica.commit_batch(&mut batch, &mut self.site);
+            self.site.send_write_batches();
+        }
+        for write in others.into_iter().chain(left) {
+            self.begin(write.origin, write.command, write.deadline, RunsAt::Anywhere);
+        }
+        keys.drain(..due);
+        self.turn_writes = TurnWrites { writes, keys };
+    }
+
+    /// Begins a write as a part of the batch. Hands it back if it needs the ordinary path.
+    fn add_to_batch(
+        &mut self,
+        batch: &mut Batch,
+        key: &RecordKey,
+        write: TurnWrite,
+        storage: &mut dyn AtHand,
+    ) -> Option<TurnWrite> {
+        let Some((id, bucket)) = self.admit_to_batch(batch, key, &write.command) else {
+            return Some(write);
+        };
+        let (origin, deadline) = (write.origin, write.deadline);
+        let alone = |done| Some(Operation::WriteAlone(WriteAlone { origin, done }));
+        let operation = match write.command {
+            Command::Put(put) if !is_alone(&bucket, key, put.options.write.unwrap_or(bucket.w), &self.site) => {
+                let putting = self.put_in_batch(batch, Meta { id, origin, deadline }, (key, bucket), put, storage);
+                putting.map(|putting| Operation::Put(Box::new(putting)))
+            }
+            Command::Put(ref put) if let Some(done) = self.put_alone(batch, id, (key, &bucket), put, storage) => {
+                alone(done)
+            }
+            Command::Update(ref update)
+                if let Some(done) = self.update_alone(batch, id, (key, &bucket), update, storage) =>
+            {
+                alone(done)
+            }
+            _ => {
+                self.operations.remove(id);
+                return Some(write);
+            }
+        };
+        self.keep_operation(id, operation, deadline);
+        None
+    }
+
+    /// An id for the write's operation, and its bucket, if this node can stamp and commit the write now.
+    fn admit_to_batch(&mut self, batch: &Batch, key: &RecordKey, command: &Command) -> Option<(OpId, Arc<Bucket>)> {
+        let site = &self.site;
+        let bucket = site.bucket(key.bucket())?;
+        let space = Space::of_write(matches!(command, Command::Put(put) if put.action.frees_space()));
+        let epoch = site.routing.epoch_at(site.routing.place_of(key));
+        // The ring may have changed since the write arrived.
+        let is_taken = coordinates(key, &bucket, site)
+            && !self.waits_for_ring(command)
+            && can_stamp_promptly(command, site)
+            && self.local_replica.takes_at_once(batch, key, epoch, space, site);
+        Some((is_taken.then(|| self.operations.reserve(OPERATIONS_MAX))??, bucket))
+    }
+
+    /// Starts a put that has other replicas; `None` if it was over at once.
+    fn put_in_batch(
+        &mut self,
+        batch: &mut Batch,
+        meta: Meta,
+        (key, bucket): (&RecordKey, Arc<Bucket>),
+        put: Put,
+        storage: &mut dyn AtHand,
+    ) -> Option<Putting> {
+        let (key, replicas) = (key.clone(), self.site.routing.replicas_of(key));
+        let plan = CheckedTarget { bucket, key, replicas };
+        Putting::start_at_hand(meta, put, plan, &mut self.site, |plan, put, site| {
+            (self.local_replica).stamp_at_hand(batch, meta.id, (&plan.key, &plan.bucket), put, site, storage)
+        })
+    }
+
+    fn put_alone(
+        &mut self,
+        batch: &mut Batch,
+        op: OpId,
+        (key, bucket): (&RecordKey, &Bucket),
+        put: &Put,
+        storage: &mut dyn AtHand,
+    ) -> Option<Done> {
+        let put = alone::to_stamp(put, bucket, &self.site)?;
+        match (self.local_replica).stamp_at_hand(batch, op, (key, bucket), put, &mut self.site, storage)? {
+            Changed::New {
+                stamped: Stamped::Timestamp(timestamp),
+                ..
+            } => Some(Done::Put(timestamp.hlc)),
+            _ => unreachable!("a last-writer-wins record is stamped with a timestamp"),
+        }
+    }
+
+    /// Computes an `HSET` on the latest records, durable or not. Its commit follows theirs, so it is answered only when
+    /// they are durable too.
+    fn update_alone(
+        &mut self,
+        batch: &mut Batch,
+        op: OpId,
+        (head, bucket): (&RecordKey, &Bucket),
+        command: &UpdateKey,
+        storage: &mut dyn AtHand,
+    ) -> Option<Done> {
+        let (site, want) = (&mut self.site, keyspace::want_of(&command.update));
+        let place = site.routing.place_of(head);
+        let part = PartId {
+            placement: site.routing.ring().placement_of(bucket.id)?,
+            partition: place.0,
+        };
+        let quorums = [
+            command.options.read.unwrap_or(bucket.r),
+            command.options.write.unwrap_or(bucket.w),
+        ];
+        let may_run = quorums.into_iter().all(|size| is_alone(bucket, head, size, site))
+            && site.replica_states.is_complete(place)
+            && (site.handovers)
+                .waits_until(part, site.routing.epoch_at(place).0, site.now.time)
+                .is_none()
+            && site.locks.may_share(head.group())
+            && validate::one_step(&want).is_ok();
+        let ReadWant::Records { keys, .. } = may_run.then(|| keyspace::records_wanted(head, &want))? else {
+            return None;
+        };
+        let mut gathered = Gathered {
+            partition_cleared_at: self.local_replica.cleared_at(head),
+            ..Gathered::default()
+        };
+        let (mut found, mut bytes) = (SmallVec::<[_; 2]>::new(), 0);
+        for key in &keys {
+            let record = self.local_replica.latest(key, bucket, storage)?;
+            if let Some(record) = &record {
+                bytes += record.weight();
+                gathered.absorb(key, record);
+            }
+            found.push(record);
+        }
+        let wall = site.expiry_wall();
+        if bytes > GATHER_BYTES_MAX || keyspace::second_read(&command.update, &gathered, wall).is_some() {
+            return None;
+        }
+        let mut timestamps = Timestamps::above(gathered.highest(), site);
+        let applied = keyspace::apply(
+            &command.update,
+            &gathered,
+            wall,
+            bucket.value_bytes_max,
+            &mut timestamps,
+        )
+        .ok()?;
+        let mut rewrites = SmallVec::<[_; 2]>::new();
+        for (sort, registers) in applied.writes {
+            let key = head.with_sort_key(&sort);
+            // An update that names a field twice writes it twice.
+            let latest = &mut found[keys.binary_search(&key).ok()?];
+            let change = Change::Registers(Registers { base: None, registers });
+            let Changed::New { record: new, .. } = apply::apply(&key, change, latest.as_ref(), site) else {
+                return None;
+            };
+            let old = latest.replace(Arc::clone(&new));
+            rewrites.push(Rewrite { key, old, new });
+        }
+        if rewrites.is_empty() {
+            return None;
+        }
+        self.local_replica.add_to_batch(batch, op, bucket, rewrites, site);
+        let (reply, group) = (applied.reply, Bytes::copy_from_slice(head.group()));
+        site.locks.share(group.clone(), op);
+        Some(Done::Update(Box::new(Updated { reply, group, op })))
+    }
+
+    /// Merges a peer's writes. Those that can't share the commit are handled as if each had come by itself.
+    pub(super) fn on_write_batch(&mut self, from: NodeId, batch: WriteBatch, storage: Option<&mut dyn AtHand>) {
+        let WriteBatch { sessions, mut writes } = batch;
+        let is_open = self.accepts_session(&sessions) && !self.site.is_unsettled;
+        if let Some(storage) = storage.filter(|_| is_open) {
+            let (mut batch, replica, site) = (Batch::to_merge(from), &mut self.local_replica, &mut self.site);
+            let mut is_merged = Vec::with_capacity(writes.len());
+            for writes in writes.chunks(PREFETCHED_WRITES) {
+                storage.look_ahead(&Vec::from_iter(writes.iter().map(|write| write.key.clone())));
+                is_merged.extend(
+                    writes
+                        .iter()
+                        .map(|write| replica.merge_at_hand(&mut batch, write, site, storage)),
+                );
+            }
+            replica.commit_batch(&mut batch, site);
+            let mut is_merged = is_merged.into_iter();
+            writes.retain(|_| is_merged.next().flatten().is_none());
+        }
+        for write in writes {
+            self.on_write(from, write.alone(sessions.clone()));
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Starts the operation for a command: here, or as a forward to the replica that should run it.
+
+use crate::available::coordinator::forward::Forwarding;
+use crate::available::coordinator::lifecycle::Meta;
+use crate::available::coordinator::{Operation, put_checks, validate};
+use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
+use crate::base::id::{NodeId, OpId};
+use crate::base::limits::OPERATIONS_MAX;
+use crate::base::time::Time;
+use crate::model::command::Command;
+use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::quorum::Replica;
+use crate::node::Node;
+use crate::site::local::{Origin, RunsAt};
+
+impl Node {
+    /// Begins a command whose outcome goes to `origin`: here, or at a replica if this node may not run it.
+    pub(super) fn begin(&mut self, origin: Origin, command: Command, deadline: Time, runs_at: RunsAt) {
+        if let Command::Call(call) = command {
+            return self.consistent.call(origin, call, deadline, &mut self.site);
+        }
+        if runs_at == RunsAt::Anywhere && self.waits_for_ring(&command) {
+            return self.postponed.push((origin, Box::new(command), deadline));
+        }
+        let operations_max = match origin {
+            Origin::Client(_) | Origin::Bulk(_) | Origin::Forwarder(..) => OPERATIONS_MAX,
+            // The items of an admitted batch are admitted too, as long as ids can tell them apart.
+            Origin::Child(..) | Origin::CoordinatorTask(..) | Origin::Part(..) | Origin::Nobody => usize::MAX,
+        };
+        let Some(id) = self.operations.reserve(operations_max) else {
+            self.site.stats.busy += 1;
+            let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
+            self.site.finish(origin, Outcome::Failed(failure));
+            return;
+        };
+        let meta = Meta { id, origin, deadline };
+        let forward_to = match runs_at {
+            RunsAt::Anywhere => self.replicas_to_forward_to(&command),
+            RunsAt::Here | RunsAt::Fallback => None,
+        };
+        let operation = match forward_to {
+            Some(replicas) => Forwarding::start(meta, command, &replicas, &mut self.site)
+                .map(|begun| Operation::Forward(Box::new(begun))),
+            None => Operation::start(meta, command, runs_at, &mut self.site),
+        };
+        self.keep_operation(id, operation, deadline);
+    }
+
+    /// Keeps an operation that has begun under its reserved id, or frees the id if it was over at once.
+    pub(super) fn keep_operation(&mut self, id: OpId, operation: Option<Operation>, deadline: Time) {
+        match operation {
+            Some(operation) => {
+                self.operations.insert(id, operation);
+                self.site.deadlines.insert(deadline, id);
+            }
+            None => self.operations.remove(id),
+        }
+    }
+
+    /// The replicas to try for a write, if this node is not the one to run it. An invalid command runs here, so that
+    /// its client gets the error.
+    fn replicas_to_forward_to(&self, command: &Command) -> Option<Vec<Replica>> {
+        let site = &self.site;
+        if let Command::Put(put) = command {
+            let replicas = put_checks::replicas_of(put, site)?;
+            if replicas.iter().any(|replica| replica.node == site.id) && can_stamp(command, replicas, site) {
+                return None;
+            }
+            let plan = put_checks::plan_of(put, site).ok()?;
+            return Some(plan.replicas.to_vec());
+        }
+        let (target, _) = command.write()?;
+        let plan = validate::plan(target, site).ok()?;
+        let is_able = plan.replicas.iter().any(|replica| replica.node == site.id) && is_able_to_stamp(command, site);
+        let can_run = |node: &NodeId| {
+            if *node == site.id {
+                is_able
+            } else {
+                site.peers.is_up(*node)
+            }
+        };
+        let replicas = plan.replicas.iter().map(|replica| replica.node).filter(can_run);
+        let first = replicas.min_by_key(|&node| drawback_of(node, site));
+        (first != Some(site.id)).then(|| plan.replicas.to_vec())
+    }
+}

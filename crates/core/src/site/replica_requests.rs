@@ -1,0 +1,176 @@
+//! The reads and writes that an operation asks of replicas and fallbacks. The local replica is asked through the step's
+//! queue and the others by message, and all answers come as the same events.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::base::features;
+use crate::base::id::{Epoch, NodeId};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::Time;
+use crate::cluster::routing::Routing;
+use crate::model::causality::Record;
+use crate::model::key::RecordKey;
+use crate::model::read::ReadWant;
+use crate::model::storage::Space;
+use crate::protocol::message::{Attempt, BATCHED_ATTEMPT, BatchedWrite, Message, Read, WriteBatch, WriteRecords};
+use crate::site::change::{Change, PutToStamp};
+use crate::site::local::Local;
+use crate::site::write_batches::WriteBatches;
+use crate::site::{Site, WRITE_ATTEMPTS_MAX};
+
+impl Site {
+    /// A number for the next read of an operation: different from that of its last 65,000 reads, and from those of its
+    /// own writes, which count from 1.
+    pub(crate) fn next_attempt(&mut self) -> u16 {
+        self.attempts = self.attempts.wrapping_add(1).max(WRITE_ATTEMPTS_MAX + 1);
+        self.attempts
+    }
+
+    /// Sends the same read to several replicas; each answer comes as `Event::Read`.
+    pub(crate) fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
+        let Attempt { op, number, epoch } = self.as_planned(attempt, |routing| routing.epoch_of(want));
+        if to.contains(&self.id) {
+            let attempt = Attempt { op, number, epoch };
+            self.local.push_back(Local::Read(attempt, want.clone()));
+        }
+        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
+        if !others.is_empty() {
+            // Only point reads are timed: how long a range takes says more of its length than of the peer.
+            if matches!(want, ReadWant::Records { .. }) {
+                for &node in &others {
+                    self.circuits.on_asked(node, op, number, self.now.time);
+                }
+            }
+            self.send(
+                &others,
+                Message::Read(Read {
+                    op,
+                    attempt: number,
+                    epoch,
+                    want: want.clone(),
+                }),
+            );
+        }
+    }
+
+    /// Asks replicas to merge records; with an operation, each answer comes as `Event::Wrote`.
+    pub(crate) fn ask_merge(
+        &mut self,
+        to: &[NodeId],
+        write: Option<Attempt>,
+        records: Vec<(RecordKey, Arc<Record>)>,
+        space: Space,
+    ) {
+        let write = write.map(|attempt| self.of_write(attempt, &records));
+        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
+        if to.contains(&self.id) {
+            self.local.push_back(Local::Merge(write, records.clone(), space));
+        }
+        if let (Some(batches), Some(attempt), [(key, record)]) = (&mut self.write_batches, write, &records[..])
+            && attempt.number == BATCHED_ATTEMPT
+        {
+            for node in others {
+                let write = BatchedWrite {
+                    op: attempt.op,
+                    epoch: attempt.epoch,
+                    space,
+                    key: key.clone(),
+                    record: Arc::clone(record),
+                };
+                batches.add(node, write);
+            }
+        } else if !others.is_empty() {
+            let sessions = self.sessions_of(&others);
+            let (number, epoch) = write.map_or_else(Default::default, |attempt| (attempt.number, attempt.epoch));
+            self.send(
+                &others,
+                Message::Write(WriteRecords {
+                    op: write.map(|attempt| attempt.op),
+                    attempt: number,
+                    epoch,
+                    sessions,
+                    fallback_for: None,
+                    space,
+                    records,
+                }),
+            );
+        }
+    }
+
+    /// Until [`Self::send_write_batches`], what puts ask other replicas to merge is collected, if all nodes take
+    /// batches.
+    pub(crate) fn open_write_batches(&mut self) {
+        let is_on = self.routing.ring().cluster().has_feature(features::WRITE_BATCHES);
+        self.write_batches = is_on.then(WriteBatches::default);
+    }
+
+    pub(crate) fn send_write_batches(&mut self) {
+        for (to, writes) in self.write_batches.take().unwrap_or_default().into_messages() {
+            let sessions = self.sessions_of(&to);
+            self.send(&to, Message::WriteBatch(WriteBatch { sessions, writes }));
+        }
+    }
+
+    fn sessions_of(&self, nodes: &[NodeId]) -> SmallVec<[(NodeId, u64); 3]> {
+        nodes.iter().map(|&node| (node, self.peers.session_of(node))).collect()
+    }
+
+    /// Asks a fallback to store hints for an unreachable replica; the answer comes as `Event::Wrote`.
+    pub(crate) fn ask_to_keep(
+        &mut self,
+        fallback: NodeId,
+        replica: NodeId,
+        attempt: Attempt,
+        records: Vec<(RecordKey, Arc<Record>)>,
+        space: Space,
+    ) {
+        let attempt = self.of_write(attempt, &records);
+        let write = WriteRecords {
+            op: Some(attempt.op),
+            attempt: attempt.number,
+            epoch: attempt.epoch,
+            sessions: SmallVec::from_slice(&[(fallback, self.peers.session_of(fallback))]),
+            fallback_for: Some(replica),
+            space,
+            records,
+        };
+        self.send(&[fallback], Message::Write(write));
+    }
+
+    /// Asks the local replica to make changes; the answer comes as `Event::Changed` when they are stamped and as
+    /// `Event::Wrote` when they are durable (or if the store took none of them).
+    pub(crate) fn ask_change(
+        &mut self,
+        attempt: Attempt,
+        changes: Vec<(RecordKey, Change)>,
+        space: Space,
+        deadline: Time,
+    ) {
+        let attempt = self.of_write(attempt, &changes);
+        self.local.push_back(Local::Change(attempt, changes, space, deadline));
+    }
+
+    fn of_write<T>(&self, attempt: Attempt, records: &[(RecordKey, T)]) -> Attempt {
+        self.as_planned(attempt, |routing| {
+            let place = records.first().map(|record| routing.place_of(&record.0));
+            place.map_or(attempt.epoch, |place| routing.epoch_at(place))
+        })
+    }
+
+    /// Returns `attempt` unchanged: a request must name the partition's epoch (its version in the ring) that it was
+    /// planned with. Only the simulator's planted bug puts in the newest epoch that the node knows.
+    fn as_planned(&self, attempt: Attempt, newest: impl FnOnce(&Routing) -> Epoch) -> Attempt {
+        if active(Mutant::EpochOfNode) {
+            let epoch = newest(&self.routing);
+            return Attempt { epoch, ..attempt };
+        }
+        attempt
+    }
+
+    /// Asks this node to stamp a put on its hint for `replica`; the answers come as for [`Self::ask_change`].
+    pub(crate) fn ask_stamp_for(&mut self, replica: NodeId, attempt: Attempt, key: RecordKey, put: Box<PutToStamp>) {
+        self.local.push_back(Local::StampFor(replica, attempt, key, put));
+    }
+}

@@ -1,0 +1,253 @@
+//! The plain writes of a turn share a commit and a message, and give the same answers as they do one by one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use torc_core::base::id::{NodeId, RequestId};
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{Record, Value};
+use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey};
+use torc_core::model::keyspace::{Update, UpdateReply};
+use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::model::quorum::QuorumSize;
+use torc_core::protocol::effect::Input;
+use torc_core::protocol::message::Message;
+
+use crate::cluster::{Cluster, REDIS, target};
+
+fn set(key: &str, value: &str, w: Option<u8>) -> Command {
+    Command::Put(Put {
+        target: target(REDIS, key),
+        action: PutAction::Value(Value::plain(Bytes::copy_from_slice(value.as_bytes())), Ttl::Never),
+        context: PutContext::Blind,
+        request: None,
+        options: Options {
+            write: w.map(QuorumSize::Count),
+            ..Options::default()
+        },
+    })
+}
+
+fn update(key: &str, update: Update) -> Command {
+    Command::Update(UpdateKey {
+        target: target(REDIS, key),
+        update,
+        options: Options::default(),
+    })
+}
+
+fn pairs(fields: &[&'static str]) -> Vec<(Bytes, Bytes)> {
+    (0..)
+        .zip(fields)
+        .map(|(at, field)| (Bytes::from(*field), Bytes::from(format!("{at}"))))
+        .collect()
+}
+
+fn hset(key: &str, fields: &[&'static str]) -> Command {
+    update(key, Update::HashSet(pairs(fields)))
+}
+
+fn lending(mut cluster: Cluster) -> (Cluster, NodeId) {
+    cluster.lends_disks = true;
+    let first = cluster.names[0];
+    (cluster, first)
+}
+
+/// Begins the commands within one turn, and ends it. Nothing is delivered.
+fn turn(cluster: &mut Cluster, node: NodeId, commands: impl IntoIterator<Item = Command>) -> Vec<RequestId> {
+    let ids = commands
+        .into_iter()
+        .map(|command| cluster.begin(node, command))
+        .collect();
+    cluster.end_turn(node);
+    ids
+}
+
+fn sets(count: usize, w: Option<u8>) -> Vec<Command> {
+    (0..count).map(|number| set(&format!("key {number}"), "v", w)).collect()
+}
+
+fn are_written(cluster: &mut Cluster, ids: &[RequestId]) -> bool {
+    ids.iter()
+        .all(|id| matches!(cluster.outcome(*id), Some(Outcome::Written(_))))
+}
+
+fn number(outcome: Option<Outcome>) -> i64 {
+    match outcome {
+        Some(Outcome::Updated(UpdateReply::Integer(number), _)) => number,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_peer() {
+    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let before = cluster.commits;
+    let ids = turn(&mut cluster, node, sets(20, Some(3)));
+    let batches = cluster
+        .wire
+        .iter()
+        .filter_map(|(.., envelope)| match &envelope.message {
+            Message::WriteBatch(batch) => Some(batch.writes.len()),
+            Message::Write(_) => Some(1),
+            _ => None,
+        });
+    assert_eq!(Vec::from_iter(batches), [20, 20]);
+    cluster.deliver();
+    assert!(are_written(&mut cluster, &ids));
+    assert_eq!(cluster.commits - before, 3);
+    assert!(
+        cluster
+            .disks
+            .values()
+            .all(|disk| disk.records == cluster.disks[&node].records)
+    );
+    assert!(cluster.nodes.values().all(|node| node.in_flight() == 0));
+}
+
+#[test]
+fn a_tick_leaves_what_is_too_much_work_for_the_next() {
+    let (mut cluster, node) = lending(Cluster::upgraded(1, 16));
+    let ids = Vec::from_iter(sets(2_500, None).into_iter().map(|set| cluster.begin(node, set)));
+    cluster.step(node, Input::Tick);
+    assert_eq!(ids.iter().filter(|id| cluster.is_answered(**id)).count(), 2_048);
+    cluster.end_turn(node);
+    assert!(are_written(&mut cluster, &ids));
+}
+
+#[test]
+fn no_batch_is_sent_while_a_member_might_not_read_it() {
+    let (mut cluster, node) = lending(Cluster::new(3));
+    let ids = turn(&mut cluster, node, sets(5, Some(3)));
+    assert!(
+        cluster
+            .wire
+            .iter()
+            .all(|(.., envelope)| !matches!(envelope.message, Message::WriteBatch(_)))
+    );
+    cluster.deliver();
+    assert!(are_written(&mut cluster, &ids));
+}
+
+#[test]
+fn each_put_of_a_batch_waits_for_its_own_quorum_of_durable_copies() {
+    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let last = cluster.names[2];
+    cluster.stalled = vec![last];
+    let ids = turn(&mut cluster, node, [set("two", "v", Some(2)), set("all", "v", Some(3))]);
+    cluster.deliver();
+    assert_eq!(
+        [cluster.is_answered(ids[0]), cluster.is_answered(ids[1])],
+        [true, false]
+    );
+    cluster.sync(last);
+    cluster.deliver();
+    assert!(are_written(&mut cluster, &ids));
+}
+
+#[test]
+fn a_replica_whose_store_fails_acknowledges_nothing_of_a_batch() {
+    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    cluster.failing = vec![cluster.names[2]];
+    let ids = turn(&mut cluster, node, sets(3, Some(3)));
+    cluster.deliver();
+    for id in ids {
+        let outcome = cluster.outcome(id);
+        assert!(
+            matches!(&outcome, Some(Outcome::Failed(it)) if it.certainty == Certainty::Unknown),
+            "{outcome:?}"
+        );
+    }
+}
+
+/// The peer holds a write that was acknowledged earlier, and that the coordinator has missed.
+#[test]
+fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not() {
+    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    assert!(matches!(
+        cluster.ask_at_hand(node, set("key 1", "earlier", Some(3))),
+        Some(Outcome::Written(_))
+    ));
+    let (name, peer) = (cluster.name(REDIS, "key 1"), cluster.names[1]);
+    let held = cluster
+        .disks
+        .get_mut(&peer)
+        .and_then(|disk| disk.records.get_mut(&name));
+    let Record::Lww(record) = Arc::make_mut(held.expect("it was written")) else {
+        panic!("the bucket is last-writer-wins")
+    };
+    (record.timestamp.hlc, record.timestamp.dot.actor.node) = (Hlc::at(Wall(cluster.now.wall.0 + 50)), peer);
+    let ids = turn(&mut cluster, node, sets(3, Some(3)));
+    cluster.deliver();
+    assert!(are_written(&mut cluster, &ids));
+    assert_eq!(cluster.get(peer, REDIS, "key 1").siblings[0].value.data, "v");
+    assert!(
+        cluster
+            .disks
+            .values()
+            .all(|disk| disk.records == cluster.disks[&node].records)
+    );
+}
+
+#[test]
+fn a_record_that_is_not_at_hand_takes_the_ordinary_path_at_either_end() {
+    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    for (at, key) in [(0, "key 0"), (1, "key 1")] {
+        let (name, node) = (cluster.name(REDIS, key), cluster.names[at]);
+        cluster.disks.get_mut(&node).expect("a disk").uncached.insert(name);
+    }
+    let ids = turn(&mut cluster, node, sets(3, Some(3)));
+    cluster.deliver();
+    assert!(are_written(&mut cluster, &ids));
+    assert!(
+        cluster
+            .disks
+            .values()
+            .all(|disk| disk.records == cluster.disks[&node].records)
+    );
+}
+
+#[test]
+fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
+    let commands = [
+        hset("hash", &["a"]),
+        hset("hash", &["a", "b", "b"]),
+        update("hash", Update::HashSetEach(pairs(&["b", "c", "c"]))),
+        set("string", "v", None),
+        hset("string", &["a"]),
+        update("hash", Update::Del),
+        hset("hash", &["c"]),
+        set("hash", "v", None),
+        hset("", &["a"]),
+    ];
+    let (mut slow, (mut quick, node)) = (Cluster::new(1), lending(Cluster::new(1)));
+    for command in commands {
+        let slowly = slow.ask(node, command.clone());
+        assert_eq!(quick.ask_at_hand(node, command.clone()), Some(slowly), "{command:?}");
+    }
+    assert_eq!(quick.disks[&node].records, slow.disks[&node].records);
+    assert_eq!(quick.nodes[&node].in_flight(), 0);
+}
+
+/// The `DEL` scans the store, which does not show the fields before their commit.
+#[test]
+fn hsets_build_on_each_other_before_their_commit_and_another_update_waits_for_them() {
+    let (mut cluster, node) = lending(Cluster::new(1));
+    cluster.stalled = vec![node];
+    let before = cluster.commits;
+    let mut ids = turn(&mut cluster, node, [hset("hash", &["a"]), hset("hash", &["a", "b"])]);
+    ids.extend(turn(&mut cluster, node, [hset("hash", &["b"])]));
+    ids.extend(turn(
+        &mut cluster,
+        node,
+        [update("hash", Update::Del), hset("hash", &["a"])],
+    ));
+    assert!(ids.iter().all(|id| !cluster.is_answered(*id)));
+    cluster.stalled.clear();
+    cluster.sync(node);
+    assert_eq!(
+        Vec::from_iter(ids.iter().map(|id| number(cluster.outcome(*id)))),
+        [1, 1, 0, 1, 1]
+    );
+    assert_eq!((cluster.commits - before, cluster.nodes[&node].in_flight()), (4, 0));
+}
