@@ -1,5 +1,5 @@
-//! The servers that tasks run: Redis, etcd, dynalite or this tree's own Torc, on free ports with a folder of its own,
-//! ended when dropped.
+//! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when
+//! dropped.
 
 use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
@@ -76,8 +76,6 @@ pub enum Kind {
     TorcDevSecured,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
-    /// dynalite, with its tables in memory.
-    Dynalite,
 }
 
 impl Kind {
@@ -97,7 +95,7 @@ pub struct Server {
     arguments: Vec<String>,
     base_port: u16,
     children: Vec<Child>,
-    /// Where its nodes speak the Redis protocol; those of etcd: gRPC; dynalite: DynamoDB's.
+    /// Where its nodes speak the Redis protocol; those of etcd: gRPC.
     pub addresses: Vec<String>,
     /// Where the nodes of `torc dev` speak HTTP.
     pub http: Vec<String>,
@@ -197,17 +195,11 @@ impl Server {
         self.base_port + 9
     }
 
-    /// Where its nodes speak DynamoDB's protocol.
+    /// Where the nodes of `torc dev` speak DynamoDB's protocol.
     pub fn dynamodb(&self) -> Vec<String> {
-        let offset = match self.kind {
-            Kind::Dynalite => 0,
-            _ if self.http.is_empty() => 4,
-            // The first node of `torc dev` is ten ports up.
-            _ => 14,
-        };
-        let nodes = (0..).take(self.addresses.len());
+        let nodes = (1..).take(self.http.len());
         nodes
-            .map(|node| format!("127.0.0.1:{}", self.base_port + 10 * node + offset))
+            .map(|node| format!("127.0.0.1:{}", self.base_port + 10 * node + 4))
             .collect()
     }
 
@@ -265,7 +257,6 @@ impl Server {
         match self.kind {
             Kind::Redis => self.launch_redis(self.base_port, &self.folder.clone())?,
             Kind::ThreeEtcd => self.launch_etcd()?,
-            Kind::Dynalite => self.launch_dynalite()?,
             Kind::Torc => self.launch_torc("shards = 1")?,
             Kind::TorcWithin(mib) => self.launch_torc(&format!("shards = 1\nmemory_max = \"{mib}MiB\""))?,
             Kind::TorcDev
@@ -302,23 +293,6 @@ impl Server {
             self.add(logged(&mut command, &folder.join("etcd.log"))?, "etcd", port)?;
         }
         Ok(())
-    }
-
-    fn launch_dynalite(&mut self) -> anyhow::Result<()> {
-        let (mut command, port) = (Command::new(&self.program), self.base_port);
-        command.args([
-            "--host",
-            "127.0.0.1",
-            "--port",
-            &port.to_string(),
-            "--createTableMs",
-            "0",
-        ]);
-        self.add(
-            logged(&mut command, &self.folder.join("dynalite.log"))?,
-            "dynalite",
-            port,
-        )
     }
 
     fn launch_torc(&mut self, more: &str) -> anyhow::Result<()> {
@@ -391,7 +365,6 @@ impl Server {
                 Kind::ThreeEtcd => Client::new()
                     .json("GET", &format!("http://{address}/health"), None)
                     .is_ok(),
-                Kind::Dynalite => TcpStream::connect(address).is_ok(),
                 // It answers no PING without a key, and `torc dev` has waited for it.
                 Kind::TorcDevSecured => true,
                 _ => answers(address),

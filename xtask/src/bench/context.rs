@@ -24,7 +24,7 @@ pub struct Bench {
 }
 
 impl Bench {
-    /// The disk's rate, for a part whose servers `torc bench` does not fill.
+    /// The disk's rate, as `torc bench` measures it.
     pub fn disk(&self) -> anyhow::Result<Disk> {
         let server = Server::start(Kind::Torc, &self.program, &self.fresh("disk")?, Durability::Always)?;
         let generator = Generator {

@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: Torc against Valkey, Redis, Kvrocks, etcd and dynalite at the same durability, and what its own
+//! `cargo xtask bench`: Torc against Valkey, Redis, Kvrocks and etcd at the same durability, and what its own
 //! mechanisms cost. [`options::Part`] lists the parts; each has a file or folder in `parts/`.
 //!
 //! Runs alternate between the servers, so that a machine that slows down slows all; what is compared are medians. Every
@@ -25,7 +25,7 @@ use self::context::{Bench, KEYS};
 use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
-use self::parts::{counts, dynamodb, etcd, level, security, single, size, upkeep, ycsb};
+use self::parts::{counts, etcd, level, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
@@ -128,7 +128,6 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
             Part::Etcd => etcd::measure(bench, disks, &mut results.etcd)?,
             Part::Watches => etcd::watches::measure(bench, disks, &mut results.watches)?,
             Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),
-            Part::Dynamodb => dynamodb::measure(root, bench, options.table_items, disks, &mut results.dynamodb)?,
             Part::Size => size::measure(bench, disks, &mut results.size)?,
             Part::Counts => counts::measure(bench, &mut results.counts)?,
         }

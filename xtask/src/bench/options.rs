@@ -64,9 +64,6 @@ pub struct Options {
     /// The cgroup below which ycsb and size make their own, with the memory controller [default: that of this task].
     #[arg(long, value_name = "DIR")]
     pub(super) cgroup: Option<PathBuf>,
-    /// Items of the large table in the part `dynamodb`.
-    #[arg(long, default_value_t = 10_000_000)]
-    pub(super) table_items: u64,
     #[command(flatten)]
     pub(super) size: SizeOptions,
     /// The kinds of short-lived keys in level.
@@ -98,8 +95,6 @@ pub(super) enum Part {
     Watches,
     /// What keys and TLS cost one node, and Valkey.
     Security,
-    /// The DynamoDB port against dynalite and against INCR, many tables, and a large one.
-    Dynamodb,
     /// One node with a hundred million keys, and a cluster with twenty million. Only `--only` runs it.
     Size,
     /// Instructions, cache misses, allocations and logged bytes, under callgrind. Only `--only` runs it.

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::measuring::load::Disk;
-use super::parts::{counts, dynamodb, etcd, level, security, single, size, upkeep, ycsb};
+use super::parts::{counts, etcd, level, security, single, size, upkeep, ycsb};
 
 /// All that was measured, as written to the JSON file.
 #[derive(Debug, Default, Serialize)]
@@ -36,8 +36,6 @@ pub struct Results {
     pub watches: Option<etcd::watches::Watches>,
     /// The cost of keys and TLS.
     pub security: Option<security::Costs>,
-    /// The DynamoDB port.
-    pub dynamodb: Option<dynamodb::Port>,
     /// Far more keys than memory holds.
     pub size: Option<size::Size>,
     /// Instructions, cache misses, allocations and logged bytes.
@@ -85,9 +83,6 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(security) = &results.security {
         security.append(&mut text);
-    }
-    if let Some(port) = &results.dynamodb {
-        port.append(&mut text);
     }
     if let Some(size) = &results.size {
         size.append(&mut text);

@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 
+use self::tools::Tools;
 use crate::children;
 use crate::server::{self, Durability, Kind, Server};
-pub use tools::Tools;
 
 const SUITE_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 const SEED_TIME_MAX: Duration = Duration::from_secs(120);

@@ -53,10 +53,6 @@ impl Tools {
         Ok(Self { root, sources, folder })
     }
 
-    pub fn dynalite(&self) -> PathBuf {
-        self.folder.join("node/node_modules/.bin/dynalite")
-    }
-
     /// The source package of the installed moto: its wheel has no tests.
     pub fn unpack_moto(&self) -> anyhow::Result<PathBuf> {
         let list = std::fs::read_to_string(self.sources.join("pypi.txt"))?;

@@ -38,25 +38,6 @@ pub struct Disk {
     pub fdatasync_p99_us: f64,
 }
 
-/// What one run measured.
-#[derive(Debug, Clone, Serialize)]
-pub struct Measurement {
-    /// Throughput.
-    pub operations_per_second: f64,
-    /// Server CPU time of one operation.
-    pub server_cpu_us: f64,
-    /// The generator's CPU time for one operation.
-    pub client_cpu_us: f64,
-    /// Latency.
-    pub p50_us: f64,
-    /// Latency.
-    pub p99_us: f64,
-    /// Latency.
-    pub p99_9_us: f64,
-    /// Most memory of the server, ever.
-    pub peak_memory_bytes: u64,
-}
-
 #[derive(Deserialize)]
 struct Report {
     disk: Option<Disk>,

@@ -1,7 +1,6 @@
 //! The benchmarks themselves, one for each value of `--only`.
 
 pub mod counts;
-pub mod dynamodb;
 pub mod etcd;
 pub mod level;
 pub mod security;

@@ -2,17 +2,16 @@
 //! every run.
 
 use anyhow::{bail, ensure};
-use serde_json::json;
 use torc_testkit::http::Http;
 use torc_testkit::resp::{self, Reply};
 use torc_testkit::wire;
 
 use super::callgrind::WAIT_TIME_MAX;
+use super::items::{self, Series};
 use crate::base::draw::Draw;
 use crate::bench::context::KEYS;
 use crate::bench::entrants::Mode;
 use crate::bench::options::Case;
-use crate::bench::parts::dynamodb::{self, load::Template};
 
 const VALUE_BYTES: usize = 100;
 /// Values are cut from a text of this length.
@@ -64,7 +63,7 @@ impl Data {
     /// The keys, elements or items, before `--scale`.
     pub fn keys(self) -> u64 {
         match self {
-            Self::Items => dynamodb::PARTITIONS,
+            Self::Items => items::COUNT,
             // Each takes a command of its own to fill.
             Self::ManyHashes => KEYS / 10,
             _ => KEYS,
@@ -108,7 +107,7 @@ pub struct Load {
     protocol: Protocol,
     draw: Draw,
     text: String,
-    get_item: Template,
+    item_reads: Series,
 }
 
 impl Load {
@@ -122,7 +121,7 @@ impl Load {
             protocol,
             draw,
             text,
-            get_item: dynamodb::get(),
+            item_reads: Series::new(),
         }
     }
 
@@ -157,7 +156,7 @@ impl Load {
             if case.writes() {
                 self.write(number, &mut batch);
             } else if self.protocol == Protocol::Dynamodb {
-                batch.add(self.get_item.with(number));
+                batch.add(&self.item_reads.get_item(number));
             } else {
                 batch.add_command(&["GET", &self.name(number)]);
             }
@@ -168,19 +167,15 @@ impl Load {
     fn write(&mut self, number: u64, batch: &mut Batch) {
         let name = self.name(number);
         match self.data {
-            Data::Items if self.protocol == Protocol::Dynamodb => batch.add(self.put_item().with(number)),
+            Data::Items if self.protocol == Protocol::Dynamodb => {
+                // Each write has another text, because Torc does not write an item that is unchanged.
+                batch.add(&Series::new().put_item(number, &self.value()));
+            }
             Data::Strings | Data::Items => batch.add_command(&["SET", &name, &self.value()]),
             Data::Counters => batch.add_command(&["INCR", &name]),
             Data::ManyHashes => batch.add_command(&["HSET", &name, "f", &self.value()]),
             Data::OneHash | Data::OneSortedSet => self.write_many(&[number], batch),
         }
-    }
-
-    /// Each has another text, because Torc does not write an item that is unchanged.
-    fn put_item(&mut self) -> Template {
-        let mut item = dynamodb::item(0);
-        item["text"]["S"] = self.value().into();
-        Template::dynamodb("PutItem", &json!({"TableName": dynamodb::SMALL_TABLE, "Item": item}), 0)
     }
 
     /// One command that writes all of these.
@@ -219,8 +214,8 @@ impl Load {
 }
 
 impl Batch {
-    fn add(&mut self, request: &[u8]) {
-        self.bytes.extend_from_slice(request);
+    fn add(&mut self, request: &str) {
+        self.bytes.extend_from_slice(request.as_bytes());
         self.requests += 1;
     }
 

@@ -7,6 +7,7 @@ mod callgrind;
 mod ceilings;
 mod clock;
 mod figures;
+mod items;
 mod load;
 mod logs;
 mod profile;

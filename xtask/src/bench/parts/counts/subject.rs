@@ -13,6 +13,7 @@ use torc_testkit::process;
 use super::callgrind::{Callgrind, WAIT_TIME_MAX};
 use super::clock::Clock;
 use super::figures::Figures;
+use super::items;
 use super::load::{Batch, Caller, Data, Load, Protocol, Setup};
 use super::logs::{Format, LogEnd};
 use crate::base::retry::retry_for;
@@ -20,7 +21,6 @@ use crate::bench::context::Bench;
 use crate::bench::entrants::Mode;
 use crate::bench::measuring::connection::Connection;
 use crate::bench::options::Case;
-use crate::bench::parts::dynamodb;
 use crate::bench::rival::Rival;
 use crate::client::Client;
 use crate::leader::Leader;
@@ -369,8 +369,8 @@ fn address(port: u16) -> String {
 fn create_table(client: &Client, address: &str) -> anyhow::Result<()> {
     retry_for(WAIT_TIME_MAX, || {
         // An attempt that has timed out may have made the table.
-        let created = client.dynamodb(address, "CreateTable", &dynamodb::table(dynamodb::SMALL_TABLE));
-        let described = client.dynamodb(address, "DescribeTable", &json!({"TableName": dynamodb::SMALL_TABLE}));
+        let created = client.dynamodb(address, "CreateTable", &items::table());
+        let described = client.dynamodb(address, "DescribeTable", &json!({"TableName": items::TABLE}));
         let is_active = described.is_ok_and(|answer| answer["Table"]["TableStatus"] == "ACTIVE");
         ensure!(is_active, "the table is not active: {created:?}");
         Ok(())
