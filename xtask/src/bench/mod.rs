@@ -4,7 +4,6 @@
 //! Runs alternate between the servers, so that a machine that slows down slows all; what is compared are medians. Every
 //! result stands beside the disk's fdatasync rate; directories in memory are refused.
 
-mod chart;
 mod context;
 mod entrants;
 mod measuring;
@@ -31,7 +30,7 @@ use crate::server;
 
 const FOLDER: &str = "target/bench";
 
-/// Builds, measures, prints, and writes `bench.json`, `bench.md` and `single.svg` into `target/bench`.
+/// Builds, measures, prints, and writes `bench.json` and `bench.md` into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let bench = prepare(root, options)?;
     let (folder, pace) = (root.join(FOLDER), options.common_pace());
@@ -48,16 +47,10 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     std::fs::create_dir_all(&folder)?;
     let text = results::markdown(&results);
     println!("\n{text}");
-    let files = [
-        ("bench.json", Some(serde_json::to_string_pretty(&results)?)),
-        ("bench.md", Some(text)),
-        ("single.svg", results.single.as_ref().and_then(single::Single::chart)),
-    ];
-    for (name, content) in files {
-        if let Some(content) = content {
-            std::fs::write(folder.join(name), content)?;
-            println!("written: {}", folder.join(name).display());
-        }
+    let json = serde_json::to_string_pretty(&results)?;
+    for (name, content) in [("bench.json", json), ("bench.md", text)] {
+        std::fs::write(folder.join(name), content)?;
+        println!("written: {}", folder.join(name).display());
     }
     measured
 }

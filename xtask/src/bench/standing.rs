@@ -12,7 +12,7 @@ use super::rival::Rival;
 #[derive(Debug, Serialize)]
 pub struct Standing {
     pub case: String,
-    pub pipeline: u64,
+    pipeline: u64,
     torc: Runs,
     others: Vec<Runs>,
     /// The index in `others` of the server whose rate is the denominator of the ratios.
@@ -51,11 +51,6 @@ impl Standing {
         }
     }
 
-    /// Torc's rate over the reference's: above 1 is better.
-    pub fn ratio(&self) -> Option<f64> {
-        Some(self.torc.rate() / self.reference()?.rate())
-    }
-
     /// One line, for whoever waits for the tables.
     pub fn progress(&self) -> String {
         format!(
@@ -66,6 +61,11 @@ impl Standing {
             self.torc.median.cpu_us,
             decimal(self.ratio())
         )
+    }
+
+    /// Torc's rate over the reference's: above 1 is better.
+    fn ratio(&self) -> Option<f64> {
+        Some(self.torc.rate() / self.reference()?.rate())
     }
 
     fn cpu_ratio(&self) -> Option<f64> {
@@ -82,7 +82,7 @@ impl Standing {
 }
 
 /// The cases and the lengths of pipelines, each once and in the order in which they were measured.
-pub fn axes(standings: &[Standing]) -> (Vec<&str>, Vec<u64>) {
+fn axes(standings: &[Standing]) -> (Vec<&str>, Vec<u64>) {
     let (mut cases, mut pipelines) = (Vec::new(), Vec::new());
     for standing in standings {
         if !cases.contains(&standing.case.as_str()) {
@@ -95,12 +95,12 @@ pub fn axes(standings: &[Standing]) -> (Vec<&str>, Vec<u64>) {
     (cases, pipelines)
 }
 
-pub fn find<'a>(standings: &'a [Standing], case: &str, pipeline: u64) -> Option<&'a Standing> {
+fn find<'a>(standings: &'a [Standing], case: &str, pipeline: u64) -> Option<&'a Standing> {
     let mut standings = standings.iter();
     standings.find(|standing| standing.case == case && standing.pipeline == pipeline)
 }
 
-pub fn pipeline_name(pipeline: u64) -> String {
+fn pipeline_name(pipeline: u64) -> String {
     match pipeline {
         1 => "one at a time".to_owned(),
         _ => format!("pipelines of {pipeline}"),

@@ -9,7 +9,6 @@ use anyhow::Context;
 use clap::ValueEnum;
 use serde::Serialize;
 
-use crate::bench::chart;
 use crate::bench::context::{Bench, KEYS};
 use crate::bench::entrants::{Entrant, Mode, Role};
 use crate::bench::measuring::load::Disk;
@@ -134,9 +133,5 @@ impl Single {
             self.reference
         );
         standing::append(text, &self.standings);
-    }
-
-    pub fn chart(&self) -> Option<String> {
-        chart::draw(&format!("Torc's rate over that of {}", self.reference), &self.standings)
     }
 }
