@@ -3,4 +3,3 @@
 pub mod draw;
 pub mod not_run;
 pub mod retry;
-pub mod svg;

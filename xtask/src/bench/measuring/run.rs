@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::comparison::{median, spread};
 use super::cpu::{self, Reading};
+use super::statistics::{median, spread};
 use crate::server::Server;
 
 /// How long a part measures.

@@ -4,3 +4,4 @@ pub mod mark;
 pub mod plot;
 pub mod report;
 pub mod sample;
+mod svg;

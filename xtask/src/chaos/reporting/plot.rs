@@ -2,7 +2,7 @@
 
 use super::report::Report;
 use super::sample::Sample;
-use crate::base::svg::{BLUE, GREY, RED, Svg};
+use super::svg::{BLUE, GREY, RED, Svg};
 
 const WIDTH: f64 = 1_200.0;
 const LEFT: f64 = 80.0;

@@ -15,8 +15,8 @@ use serde::Serialize;
 
 use self::subject::{Subject, USER, VALUE_BYTES};
 use crate::bench::context::{Bench, KEYS};
-use crate::bench::measuring::comparison::median;
 use crate::bench::measuring::cpu::Reading;
+use crate::bench::measuring::statistics::median;
 use crate::children;
 use crate::packages::tools::{self, Tool};
 
