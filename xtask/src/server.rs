@@ -121,7 +121,7 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "release").map(|()| root.join("target/release/torc"))
 }
 
-/// Builds `torc` as packages have it, which takes much longer: for measurements.
+/// Builds `torc` as packages have it.
 pub fn build_as_shipped(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "dist").map(|()| root.join("target/dist/torc"))
 }

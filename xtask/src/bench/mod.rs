@@ -83,9 +83,7 @@ fn prepare(root: &Path, options: &Options) -> anyhow::Result<Bench> {
     let before = options.before.as_ref().map(found).transpose()?;
     let program = match &options.program {
         Some(program) => found(program)?,
-        // The ceilings are for this profile, which builds much sooner.
-        None if options.wants(Part::Counts) => server::build(root)?,
-        None => server::build_as_shipped(root)?,
+        None => server::build(root)?,
     };
 
     let data = options.dir.clone().unwrap_or_else(|| root.join(FOLDER).join("data"));

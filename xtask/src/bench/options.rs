@@ -31,7 +31,7 @@ pub struct Options {
     /// One part alone.
     #[arg(long, value_enum)]
     only: Option<Part>,
-    /// Measure this `torc` instead of one that is built now with the profile `dist`, or `release` for counts.
+    /// Measure this `torc` instead of one that is built now with the profile `release`.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
     /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security.
