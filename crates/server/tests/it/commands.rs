@@ -6,43 +6,40 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Settings, TORC, done, err, torc, torc_with};
 
-#[test]
-fn put_get_delete_and_list_do_what_a_person_expects() {
-    let cluster = Cluster::of_three();
-    assert_eq!(done(&torc(&cluster, &["put", "default", "k", "one"])), "");
+pub fn put_get_delete_and_list_do_what_a_person_expects(cluster: &Cluster) {
+    cluster.make_bucket("basics", "{}");
+    assert_eq!(done(&torc(cluster, &["put", "basics", "k", "one"])), "");
     assert_eq!(
-        done(&torc(&cluster, &["get", "default", "k"])),
+        done(&torc(cluster, &["get", "basics", "k"])),
         "one",
         "no newline into a pipe"
     );
     // It fetches the context first: a person overwrites what is there.
-    done(&torc(&cluster, &["put", "default", "k", "two"]));
-    assert_eq!(done(&torc(&cluster, &["get", "default", "k"])), "two");
-    done(&torc_with(&cluster, 1, &["put", "default", "piped"], b"from\0stdin\n"));
-    assert_eq!(done(&torc(&cluster, &["get", "default", "piped"])), "from\0stdin\n");
+    done(&torc(cluster, &["put", "basics", "k", "two"]));
+    assert_eq!(done(&torc(cluster, &["get", "basics", "k"])), "two");
+    done(&torc_with(cluster, 1, &["put", "basics", "piped"], b"from\0stdin\n"));
+    assert_eq!(done(&torc(cluster, &["get", "basics", "piped"])), "from\0stdin\n");
 
-    let told = done(&torc(&cluster, &["put", "default", "k", "three", "--json"]));
+    let told = done(&torc(cluster, &["put", "basics", "k", "three", "--json"]));
     let told: Value = serde_json::from_str(&told).expect("JSON");
     assert!(told["context"].is_string() && told["answered"].is_string(), "{told}");
 
-    done(&torc(&cluster, &["put", "default", "k", "s1", "--sort-key", "a"]));
-    done(&torc(&cluster, &["put", "default", "k", "s2", "--sort-key", "b"]));
-    assert_eq!(done(&torc(&cluster, &["list", "default", "k", "--prefix", "b"])), "b\n");
-    let all = done(&torc(&cluster, &["list", "default"]));
+    done(&torc(cluster, &["put", "basics", "k", "s1", "--sort-key", "a"]));
+    done(&torc(cluster, &["put", "basics", "k", "s2", "--sort-key", "b"]));
+    assert_eq!(done(&torc(cluster, &["list", "basics", "k", "--prefix", "b"])), "b\n");
+    let all = done(&torc(cluster, &["list", "basics"]));
     assert_eq!(all.lines().count(), 4, "{all}");
 
-    assert_eq!(done(&torc(&cluster, &["delete", "default", "k"])), "");
-    let gone = torc(&cluster, &["get", "default", "k"]);
+    assert_eq!(done(&torc(cluster, &["delete", "basics", "k"])), "");
+    let gone = torc(cluster, &["get", "basics", "k"]);
     assert_eq!(gone.status.code(), Some(1));
     assert!(err(&gone).starts_with("torc: not_found"), "{gone:?}");
 }
 
-#[test]
-fn output_that_a_full_disk_loses_is_a_failure_and_a_closed_pipe_is_none() {
-    let cluster = Cluster::of_three();
-    done(&torc(&cluster, &["put", "default", "k", "value"]));
+pub fn output_that_a_full_disk_loses_is_a_failure_and_a_closed_pipe_is_none(cluster: &Cluster) {
+    done(&torc(cluster, &["put", "default", "output", "value"]));
     let get_into = |stdout: Stdio| {
-        let words = ["--addr", &cluster[0].http_address(), "get", "default", "k"];
+        let words = ["--addr", &cluster[0].http_address(), "get", "default", "output"];
         Command::new(TORC)
             .args(words)
             .stdout(stdout)
@@ -60,21 +57,18 @@ fn output_that_a_full_disk_loses_is_a_failure_and_a_closed_pipe_is_none() {
 }
 
 /// Names were printed percent-encoded, which `torc get` does not take.
-#[test]
-fn a_name_that_is_listed_can_be_read() {
-    let cluster = Cluster::of_three();
+pub fn a_name_that_is_listed_can_be_read(cluster: &Cluster) {
+    cluster.make_bucket("names", "{}");
     let name = "50 % of a/b: \u{fc}";
-    done(&torc(&cluster, &["put", "default", name, "v"]));
-    let listed = done(&torc(&cluster, &["list", "default"]));
+    done(&torc(cluster, &["put", "names", name, "v"]));
+    let listed = done(&torc(cluster, &["list", "names"]));
     assert_eq!(listed, format!("{name}\n"));
-    assert_eq!(done(&torc(&cluster, &["get", "default", listed.trim_end()])), "v");
+    assert_eq!(done(&torc(cluster, &["get", "names", listed.trim_end()])), "v");
 }
 
-#[test]
-fn an_export_of_nothing_says_what_can_be_exported() {
-    let cluster = Cluster::of_three();
+pub fn an_export_of_nothing_says_what_can_be_exported(cluster: &Cluster) {
     for command in ["export", "import"] {
-        let refused = torc(&cluster, &[command]);
+        let refused = torc(cluster, &[command]);
         assert_eq!(refused.status.code(), Some(2));
         assert!(err(&refused).contains("--all <DIR>"), "{refused:?}");
     }
@@ -98,53 +92,49 @@ fn a_put_and_a_delete_say_how_many_answers_their_read_waits_for() {
     }
 }
 
-#[test]
-fn siblings_are_shown_and_a_put_merges_them() {
-    let cluster = Cluster::of_three();
-    done(&torc(&cluster, &["put", "default", "k", "red", "--blind"]));
-    done(&torc(&cluster, &["put", "default", "k", "blue", "--blind"]));
-    let both = torc(&cluster, &["get", "default", "k"]);
+pub fn siblings_are_shown_and_a_put_merges_them(cluster: &Cluster) {
+    done(&torc(cluster, &["put", "default", "colour", "red", "--blind"]));
+    done(&torc(cluster, &["put", "default", "colour", "blue", "--blind"]));
+    let both = torc(cluster, &["get", "default", "colour"]);
     assert_eq!(both.status.code(), Some(1), "{both:?}");
     assert!(err(&both).contains("red") && err(&both).contains("blue"), "{both:?}");
-    let told: Value = serde_json::from_str(&done(&torc(&cluster, &["get", "default", "k", "--json"]))).expect("JSON");
+    let told: Value =
+        serde_json::from_str(&done(&torc(cluster, &["get", "default", "colour", "--json"]))).expect("JSON");
     assert_eq!(told["siblings"].as_array().map(Vec::len), Some(2));
-    done(&torc(&cluster, &["put", "default", "k", "purple"]));
-    assert_eq!(done(&torc(&cluster, &["get", "default", "k"])), "purple");
+    done(&torc(cluster, &["put", "default", "colour", "purple"]));
+    assert_eq!(done(&torc(cluster, &["get", "default", "colour"])), "purple");
 
     let inspected: Value =
-        serde_json::from_str(&done(&torc(&cluster, &["inspect", "default", "k", "--json"]))).expect("JSON");
+        serde_json::from_str(&done(&torc(cluster, &["inspect", "default", "colour", "--json"]))).expect("JSON");
     assert_eq!(inspected["homes"].as_array().map(Vec::len), Some(3), "{inspected}");
 }
 
 /// `put` fetches the key's context unless told otherwise, so a retry without one was another write: refused as
 /// `request_id_reused` although nothing was changed in it.
-#[test]
-fn a_retry_with_a_request_id_says_what_it_replaces_and_is_applied_once() {
-    let cluster = Cluster::start(&Settings::default());
+pub fn a_retry_with_a_request_id_says_what_it_replaces_and_is_applied_once(cluster: &Cluster) {
     let put = |more: &[&str]| {
         let words = [
-            &["put", "default", "k", "v", "--request-id", "order-1", "--json"][..],
+            &["put", "default", "retried", "v", "--request-id", "order-1", "--json"][..],
             more,
         ];
-        torc(&cluster, &words.concat())
+        torc(cluster, &words.concat())
     };
     assert_eq!(put(&[]).status.code(), Some(2), "it would not be the same write again");
     let first = done(&put(&["--blind"]));
     assert_eq!(done(&put(&["--blind"])), first);
     let told: Value = serde_json::from_str(&first).expect("JSON");
     let context = told["context"].as_str().expect("a context");
-    let delete = ["delete", "default", "k", "--request-id", "order-2", "--json"];
-    assert_eq!(torc(&cluster, &delete).status.code(), Some(2));
+    let delete = ["delete", "default", "retried", "--request-id", "order-2", "--json"];
+    assert_eq!(torc(cluster, &delete).status.code(), Some(2));
     let delete = [&delete[..], &["--context", context]].concat();
-    assert_eq!(done(&torc(&cluster, &delete)), done(&torc(&cluster, &delete)));
+    assert_eq!(done(&torc(cluster, &delete)), done(&torc(cluster, &delete)));
 }
 
-#[test]
-fn a_listing_takes_a_quorum() {
-    let cluster = Cluster::start(&Settings::default());
-    done(&torc(&cluster, &["put", "default", "k", "v", "--sort-key", "s"]));
-    for words in [&["list", "default"][..], &["list", "default", "k"]] {
-        let list = |more: &[&str]| torc(&cluster, &[words, more].concat());
+pub fn a_listing_takes_a_quorum(cluster: &Cluster) {
+    cluster.make_bucket("listed", "{}");
+    done(&torc(cluster, &["put", "listed", "k", "v", "--sort-key", "s"]));
+    for words in [&["list", "listed"][..], &["list", "listed", "k"]] {
+        let list = |more: &[&str]| torc(cluster, &[words, more].concat());
         let all = done(&list(&[]));
         for more in [&["--r", "all"][..], &["--consistency", "strong"]] {
             assert_eq!(done(&list(more)), all);
@@ -154,18 +144,17 @@ fn a_listing_takes_a_quorum() {
     }
 }
 
-#[test]
-fn long_work_answers_in_json() {
-    let cluster = Cluster::start(&Settings::default());
-    done(&torc(&cluster, &["put", "default", "k", "v"]));
+pub fn long_work_answers_in_json(cluster: &Cluster) {
+    cluster.make_bucket("exported", "{}");
+    done(&torc(cluster, &["put", "exported", "k", "v"]));
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let file = folder.path().join("export.jsonl");
     let file = file.to_str().expect("a path of text");
     for words in [
-        &["export", "default", "--json", "--output", file][..],
-        &["import", "default", "--json", file],
+        &["export", "exported", "--json", "--output", file][..],
+        &["import", "exported", "--json", file],
     ] {
-        let told = torc(&cluster, words);
+        let told = torc(cluster, words);
         assert_eq!((done(&told).as_str(), err(&told).as_str()), ("{\"records\":1}\n", ""));
     }
 }
@@ -242,10 +231,8 @@ fn exit_codes_tell_refused_from_wrong_usage_from_unknown() {
     assert!(err(&unreachable).contains("is the node running"), "{unreachable:?}");
 }
 
-#[test]
-fn bucket_cluster_and_status_say_what_is_there() {
-    let cluster = Cluster::of_three();
-    let buckets = done(&torc(&cluster, &["bucket", "list"]));
+pub fn bucket_cluster_and_status_say_what_is_there(cluster: &Cluster) {
+    let buckets = done(&torc(cluster, &["bucket", "list"]));
     for name in ["default", "redis", "strong"] {
         assert!(buckets.contains(name), "{buckets}");
     }
@@ -254,19 +241,19 @@ fn bucket_cluster_and_status_say_what_is_there() {
         1,
         "`strong` has no last writer: {buckets}"
     );
-    assert!(!done(&torc(&cluster, &["bucket", "show", "strong"])).contains("lww"));
+    assert!(!done(&torc(cluster, &["bucket", "show", "strong"])).contains("lww"));
     let shown: Value =
-        serde_json::from_str(&done(&torc(&cluster, &["bucket", "show", "default", "--json"]))).expect("JSON");
+        serde_json::from_str(&done(&torc(cluster, &["bucket", "show", "default", "--json"]))).expect("JSON");
     assert_eq!(
         (&shown["conflict"], &shown["n"]),
         (&"siblings".into(), &3.into()),
         "{shown}"
     );
-    let status = done(&torc(&cluster, &["cluster", "status"]));
+    let status = done(&torc(cluster, &["cluster", "status"]));
     for name in ["n1", "n2", "n3"] {
         assert!(status.contains(name), "{status}");
     }
-    let status: Value = serde_json::from_str(&done(&torc(&cluster, &["status", "--json"]))).expect("JSON");
+    let status: Value = serde_json::from_str(&done(&torc(cluster, &["status", "--json"]))).expect("JSON");
     for part in [
         "hints",
         "dirty_ranges",

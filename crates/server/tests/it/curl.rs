@@ -1,11 +1,11 @@
-//! curl on every row of docs/reference/http.md: what a person types, against three nodes.
+//! curl on every row of docs/reference/http.md: what a person types.
 
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Node, eventually};
+use crate::harness::{Cluster, Node, Settings, eventually};
 
 /// What curl printed of one exchange.
 struct Shown {
@@ -60,9 +60,7 @@ fn curl(node: &Node, words: &[&str], path: &str) -> Shown {
     }
 }
 
-#[test]
-fn one_key_is_written_read_and_deleted() {
-    let cluster = Cluster::of_three();
+pub fn one_key_is_written_read_and_deleted(cluster: &Cluster) {
     let [one, two, three] = &cluster.nodes[..] else {
         panic!("three nodes")
     };
@@ -122,9 +120,8 @@ fn one_key_is_written_read_and_deleted() {
     );
 }
 
-#[test]
-fn lists_batches_and_inspection_show_what_is_there() {
-    let cluster = Cluster::of_three();
+pub fn lists_batches_and_inspection_show_what_is_there(cluster: &Cluster) {
+    cluster.make_bucket("people", "{}");
     let [one, two, three] = &cluster.nodes[..] else {
         panic!("three nodes")
     };
@@ -132,11 +129,11 @@ fn lists_batches_and_inspection_show_what_is_there() {
         curl(
             one,
             &["-X", "PUT", "-d", sort],
-            &format!("/v1/kv/default/user%3A1?sort={sort}&w=3"),
+            &format!("/v1/kv/people/user%3A1?sort={sort}&w=3"),
         )
         .expect(204);
     }
-    let page = curl(two, &[], "/v1/kv/default?key=user%3A1&limit=2").expect(200).json();
+    let page = curl(two, &[], "/v1/kv/people?key=user%3A1&limit=2").expect(200).json();
     let sorts = |page: &Value| -> Vec<String> {
         let items = page["items"].as_array().expect("items").iter();
         items
@@ -145,7 +142,7 @@ fn lists_batches_and_inspection_show_what_is_there() {
     };
     assert_eq!(sorts(&page), ["name", "town"]);
     let next = page["next"].as_str().expect("a cursor");
-    let rest = curl(three, &[], &format!("/v1/kv/default?key=user%3A1&start={next}"))
+    let rest = curl(three, &[], &format!("/v1/kv/people?key=user%3A1&start={next}"))
         .expect(200)
         .json();
     assert_eq!((sorts(&rest), &rest["next"]), (vec!["zip".to_owned()], &Value::Null));
@@ -153,7 +150,7 @@ fn lists_batches_and_inspection_show_what_is_there() {
     // Keys are paged by cursor; a page may be empty before the end.
     let (mut found, mut start) = (Vec::new(), String::new());
     for _ in 0..20 {
-        let page = curl(one, &[], &format!("/v1/keys/default?limit=1{start}"))
+        let page = curl(one, &[], &format!("/v1/keys/people?limit=1{start}"))
             .expect(200)
             .json();
         found.extend(sorts(&page));
@@ -162,8 +159,8 @@ fn lists_batches_and_inspection_show_what_is_there() {
     }
     assert_eq!(found, ["name", "town", "zip"]);
 
-    let operations = r#"{"operations":[{"op":"put","bucket":"default","key":"a","value":"aGk="},
-        {"op":"get","bucket":"default","key":"a"},{"op":"get","bucket":"nosuch","key":"a"}],"r":"quorum","w":2}"#;
+    let operations = r#"{"operations":[{"op":"put","bucket":"people","key":"a","value":"aGk="},
+        {"op":"get","bucket":"people","key":"a"},{"op":"get","bucket":"nosuch","key":"a"}],"r":"quorum","w":2}"#;
     let typed = ["-X", "POST", "-H", "Content-Type: application/json", "-d", operations];
     let results = curl(two, &typed, "/v1/batch").expect(200).json()["results"].clone();
     assert_eq!(
@@ -176,7 +173,7 @@ fn lists_batches_and_inspection_show_what_is_there() {
         "the operations on one key run in order: {results}"
     );
 
-    let inspected = curl(three, &[], "/v1/inspect/default/a").expect(200).json();
+    let inspected = curl(three, &[], "/v1/inspect/people/a").expect(200).json();
     let replicas = inspected["homes"].as_array().expect("homes");
     assert_eq!(replicas.len(), 3, "{inspected}");
     assert!(
@@ -190,9 +187,7 @@ fn lists_batches_and_inspection_show_what_is_there() {
     assert_eq!(taken_apart["kind"], "dots", "{taken_apart}");
 }
 
-#[test]
-fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
-    let cluster = Cluster::of_three();
+pub fn the_cluster_its_buckets_and_each_node_tell_about_themselves(cluster: &Cluster) {
     let [one, two, three] = &cluster.nodes[..] else {
         panic!("three nodes")
     };
@@ -209,7 +204,6 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
         (&"lww".into(), &"available".into(), &3.into())
     );
     curl(two, &[], "/v1/buckets/nosuch").expect(404);
-    curl(two, &["-X", "PUT", "-d", "{}"], "/v1/buckets/carts").expect(201);
 
     eventually("all three are alive for one another", Duration::from_secs(10), || {
         let cluster = curl(three, &[], "/v1/cluster").expect(200).json();
@@ -224,21 +218,6 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
     assert!(rings.iter().all(|ring| *ring == rings[0]), "{rings:?}");
     assert_eq!(rings[0]["homes"].as_array().map(Vec::len), Some(3));
     assert_eq!(curl(two, &[], "/v1/status").expect(200).json()["name"], "n2");
-
-    let faults = curl(
-        one,
-        &["-X", "POST", "-d", r#"{"fsync":"slow","fsync_ms":7}"#],
-        "/v1/faults",
-    )
-    .expect(200)
-    .json();
-    assert_eq!(
-        (&faults["fsync"], &faults["fsync_ms"]),
-        (&"slow".into(), &7.into()),
-        "{faults}"
-    );
-    curl(one, &["-X", "POST", "-d", r#"{"colour":"red"}"#], "/v1/faults").expect(400);
-    curl(one, &["-X", "POST", "-d", "{}"], "/v1/faults").expect(200);
 
     assert_eq!(curl(one, &[], "/healthz").expect(200).json()["status"], "ok");
     assert_eq!(curl(one, &[], "/readyz").expect(200).json()["status"], "ready");
@@ -279,4 +258,31 @@ fn the_cluster_its_buckets_and_each_node_tell_about_themselves() {
             .is_some_and(|message| message.contains("colour")),
         "{unknown}"
     );
+}
+
+pub fn a_bucket_is_made(cluster: &Cluster) {
+    curl(&cluster[1], &["-X", "PUT", "-d", "{}"], "/v1/buckets/carts").expect(201);
+}
+
+#[test]
+fn faults_are_set_and_healed() {
+    let cluster = Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    });
+    let one = &cluster[0];
+    let faults = curl(
+        one,
+        &["-X", "POST", "-d", r#"{"fsync":"slow","fsync_ms":7}"#],
+        "/v1/faults",
+    )
+    .expect(200)
+    .json();
+    assert_eq!(
+        (&faults["fsync"], &faults["fsync_ms"]),
+        (&"slow".into(), &7.into()),
+        "{faults}"
+    );
+    curl(one, &["-X", "POST", "-d", r#"{"colour":"red"}"#], "/v1/faults").expect(400);
+    curl(one, &["-X", "POST", "-d", "{}"], "/v1/faults").expect(200);
 }

@@ -119,9 +119,7 @@ fn sealed(bucket: &str, context: &ClientContext) -> String {
     token::encode(context, &Seals::public().of_key(bucket, b"k").over(b""))
 }
 
-#[test]
-fn a_cursor_that_no_page_gave_is_refused_and_the_node_lives() {
-    let cluster = Cluster::of_three();
+pub fn a_cursor_that_no_page_gave_is_refused_and_the_node_lives(cluster: &Cluster) {
     for cursor in ["AQAAAAABAAAAAAAAAABhAAE", "AP__AAAAAQAAAAAAAAAAYQAB", "AA"] {
         let refused = cluster[0].get(&format!("/v1/keys/default?start={cursor}"));
         assert_eq!(refused.expect(400).json()["error"], "bad_request");
@@ -184,9 +182,7 @@ fn forged_contexts_move_no_clock_and_make_no_node_doubt_itself() {
     }
 }
 
-#[test]
-fn a_wrong_command_is_answered_and_the_connection_goes_on_but_a_protocol_error_ends_it() {
-    let cluster = Cluster::of_three();
+pub fn a_wrong_command_is_answered_and_the_connection_goes_on_but_a_protocol_error_ends_it(cluster: &Cluster) {
     let mut resp = cluster[0].resp();
     let reply = resp.call("NOSUCHCOMMAND a b");
     assert!(

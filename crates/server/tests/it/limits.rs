@@ -22,9 +22,7 @@ fn assert_too_large(answer: &crate::harness::Answer, code: &str, limit: usize, a
     assert_eq!(error["outcome"], "not_applied", "{error}");
 }
 
-#[test]
-fn values_from_nothing_to_the_limit_are_kept_and_one_byte_more_is_refused_by_name() {
-    let cluster = Cluster::of_three();
+pub fn values_from_nothing_to_the_limit_are_kept_and_one_byte_more_is_refused_by_name(cluster: &Cluster) {
     for length in [0, 1, 100, 9_999, 65_536, VALUE_MAX - 1, VALUE_MAX] {
         let value: Vec<u8> = (0..length).map(|at| (at * 31 % 251) as u8).collect();
         cluster[0]
@@ -39,10 +37,13 @@ fn values_from_nothing_to_the_limit_are_kept_and_one_byte_more_is_refused_by_nam
 
     let mut resp = cluster[0].resp();
     let most = vec![b'x'; VALUE_MAX];
-    assert_eq!(resp.try_call(&[b"SET", b"v", &most]).expect("a reply"), Reply::ok());
-    assert_eq!(resp.call("STRLEN v"), Reply::Integer(VALUE_MAX as i64));
+    assert_eq!(
+        resp.try_call(&[b"SET", b"largest", &most]).expect("a reply"),
+        Reply::ok()
+    );
+    assert_eq!(resp.call("STRLEN largest"), Reply::Integer(VALUE_MAX as i64));
     let refused = resp
-        .try_call(&[b"SET", b"v", &vec![b'x'; VALUE_MAX + 1]])
+        .try_call(&[b"SET", b"largest", &vec![b'x'; VALUE_MAX + 1]])
         .expect("a reply");
     assert!(
         matches!(&refused, Reply::Error(text) if text.starts_with("TOOLARGE")),
@@ -53,9 +54,8 @@ fn values_from_nothing_to_the_limit_are_kept_and_one_byte_more_is_refused_by_nam
 
 /// A connection that is closed over bytes that nobody has read is reset, and a client that sends first and reads
 /// afterwards then meets a broken pipe instead of the answer.
-#[test]
-fn a_client_that_sends_on_after_a_refusal_still_gets_the_answer() {
-    let node = &Cluster::of_three()[0];
+pub fn a_client_that_sends_on_after_a_refusal_still_gets_the_answer(cluster: &Cluster) {
+    let node = &cluster[0];
     let far_too_much = vec![7; 16 * VALUE_MAX];
     let answer = node.ask("PUT", "/v1/kv/default/big", &[], &far_too_much);
     assert_too_large(&answer, "value_too_large", VALUE_MAX, far_too_much.len());
@@ -75,9 +75,7 @@ fn a_client_that_sends_on_after_a_refusal_still_gets_the_answer() {
     );
 }
 
-#[test]
-fn keys_up_to_their_limits_are_kept_and_one_byte_more_is_refused_by_name() {
-    let cluster = Cluster::of_three();
+pub fn keys_up_to_their_limits_are_kept_and_one_byte_more_is_refused_by_name(cluster: &Cluster) {
     let (key, sort) = ("k".repeat(KEY_MAX), "s".repeat(SORT_MAX));
     cluster[0]
         .ask("PUT", &format!("/v1/kv/default/{key}?sort={sort}"), &[], b"v")

@@ -63,6 +63,7 @@ mod security;
 mod setup;
 mod setup_nodes;
 mod shards;
+mod shared_clusters;
 mod slips;
 mod split_buckets;
 mod time_to_live;

@@ -35,13 +35,13 @@ fn a_repeated_write_is_answered_as_the_first_time_at_any_node_and_after_a_restar
     );
 }
 
-#[test]
-fn an_id_stands_for_one_value_of_one_key() {
-    let cluster = Cluster::of_three();
-    cluster[0].ask("PUT", "/v1/kv/default/a?w=3", &[ID], b"tea").expect(204);
+pub fn an_id_stands_for_one_value_of_one_key(cluster: &Cluster) {
+    cluster[0]
+        .ask("PUT", "/v1/kv/default/first?w=3", &[ID], b"tea")
+        .expect(204);
     for node in &cluster.nodes {
         let other = node
-            .ask("PUT", "/v1/kv/default/a?w=3", &[ID], b"coffee")
+            .ask("PUT", "/v1/kv/default/first?w=3", &[ID], b"coffee")
             .expect(409)
             .json();
         assert_eq!(
@@ -51,12 +51,14 @@ fn an_id_stands_for_one_value_of_one_key() {
         );
     }
     cluster[1]
-        .ask("PUT", "/v1/kv/default/b?w=3", &[ID], b"coffee")
+        .ask("PUT", "/v1/kv/default/second?w=3", &[ID], b"coffee")
         .expect(204);
-    assert_eq!(cluster[2].get("/v1/kv/default/a?r=3").expect(200).text(), "tea");
-    assert_eq!(cluster[2].get("/v1/kv/default/b?r=3").expect(200).text(), "coffee");
+    assert_eq!(cluster[2].get("/v1/kv/default/first?r=3").expect(200).text(), "tea");
+    assert_eq!(cluster[2].get("/v1/kv/default/second?r=3").expect(200).text(), "coffee");
     let nonsense = [("torc-request-id", "no spaces")];
-    cluster[0].ask("PUT", "/v1/kv/default/c", &nonsense, b"v").expect(400);
+    cluster[0]
+        .ask("PUT", "/v1/kv/default/third", &nonsense, b"v")
+        .expect(400);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! A node reads its standard input and stops when the test's process is gone.
 
 pub mod browser;
+mod checks;
 mod cluster;
 mod command;
 mod dev;
@@ -18,6 +19,7 @@ pub mod wire;
 use std::time::{Duration, Instant};
 
 pub use browser::Browser;
+pub use checks::Check;
 pub use cluster::{Cluster, Settings};
 pub use command::{done, err, on_a_terminal, torc, torc_with};
 pub use dev::Dev;
