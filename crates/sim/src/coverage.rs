@@ -1,5 +1,5 @@
-//! Coverage of the runs about split buckets: which of the situations that endanger a transaction or a split a run has
-//! met. Seeds that pass say nothing about a situation that none of them meets.
+//! Coverage: which of the situations that endanger a transaction, a split or an operator's order a run has met. Seeds
+//! that pass say nothing about a situation that none of them meets.
 //!
 //! In a *split*, a parent Raft group hands some of its hash slots to a new child group. A *rescue* re-founds a group
 //! that has lost its majority from a survivor's log. A *watch* reads the *feed*, a bucket's recent changes.
@@ -55,6 +55,14 @@ pub enum Situation {
     /// A backup of a bucket that was never flushed is loaded and compared.
     Restore,
     RestoreAfterFlush,
+    /// An order has removed a node that seemed dead, and that still runs.
+    RunningNodeRemoved,
+    /// A peer that has not heard of such a removal takes the node for a reachable member.
+    RemovedNodeReached,
+    /// The only member of a cluster has secured it without an operator.
+    SecuredAlone,
+    /// Such a node's command is refused, because another node has joined first.
+    JoinOvertakesSecuring,
 }
 
 /// What the survivors of a rescue lack.
@@ -165,6 +173,14 @@ impl Situation {
                 Self::RescueForgetsGroup,
             ],
             RunKind::Split => Self::of_split_buckets(),
+            RunKind::Moves | RunKind::Consistent => vec![Self::RunningNodeRemoved, Self::RemovedNodeReached],
+            RunKind::Access | RunKind::AccessWithDowngrades => {
+                vec![
+                    Self::RunningNodeRemoved,
+                    Self::SecuredAlone,
+                    Self::JoinOvertakesSecuring,
+                ]
+            }
             _ => Vec::new(),
         }
     }

@@ -16,7 +16,7 @@ pub struct Report {
     pub steps: u64,
     /// What was broken, if anything.
     pub violation: Option<Violation>,
-    /// The situations that the run has met. Empty unless it is about a split bucket.
+    /// The situations that the run has met.
     pub met: BTreeSet<Situation>,
     /// The last steps of each node, if a text trace was kept.
     pub last_steps: Vec<Vec<String>>,

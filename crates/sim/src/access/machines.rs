@@ -2,12 +2,11 @@
 //! them, wipes them and starts them again. The cluster group (the Raft group that decides on members and users) always
 //! keeps its majority, since re-founding it after a loss may undo any decision.
 
-use torc_core::base::id::{CLUSTER_GROUP, NodeId};
-use torc_core::cluster::Command;
-use torc_core::protocol::effect::Input;
+use torc_core::base::id::CLUSTER_GROUP;
 use torc_core::raft::{Head, MemberId};
 
 use crate::rng::Rng;
+use crate::workloads::live_removal::{LiveRemoval, RemovalProgress};
 use crate::world::World;
 use crate::world::handshakes::Transport;
 use crate::world::lifecycle::Death;
@@ -16,19 +15,20 @@ use crate::world::membership::Standing;
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 93;
 const VOTERS_MIN: usize = 3;
+/// The host of the first member.
+const FOUNDER: usize = 0;
 
 #[derive(Debug)]
 pub(super) struct Machines {
     rng: Rng,
-    /// The member that is being removed.
-    doomed: Option<NodeId>,
+    removal: Option<LiveRemoval>,
 }
 
 impl Machines {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             rng: Rng::new(seed, STREAM),
-            doomed: None,
+            removal: None,
         }
     }
 
@@ -65,9 +65,12 @@ impl Machines {
     }
 
     /// Begins to remove a host's node. The host keeps running, or is down for a while and comes back with its disk.
+    /// It must learn of its removal unaided.
     pub(super) fn remove(&mut self, host: usize, world: &mut World) {
         if world.ring.members().len() > VOTERS_MIN && self.can_lose_one(world) {
-            self.doomed = world.running_id(host);
+            if world.running_id(host).is_some_and(|id| world.ring.member(id).is_some()) {
+                self.removal = Some(LiveRemoval::begin(host, world));
+            }
             if self.rng.percent(60) {
                 world.kill(host, Death::Process, self.rng.between(500_000, 15_000_000));
             }
@@ -80,21 +83,27 @@ impl Machines {
         }
     }
 
-    /// Proposes the pending removal again. A host that has learned of its removal may be started again, with an empty
-    /// disk.
+    /// Advances the pending removal, and orders it at one more host. A host that has learned of its removal may be
+    /// started again, with an empty disk. Spare hosts start once the founder takes only TLS, so that their joins race
+    /// with its securing.
     pub(super) fn tend(&mut self, world: &mut World) {
         let host = self.rng.index(world.hosts.len());
-        self.doomed.take_if(|id| world.ring.cluster().was_removed(*id));
-        if let Some(id) = self.doomed {
-            world.step(host, Input::Propose(Box::new(Command::Remove(id))));
+        if let Some(removal) = &mut self.removal {
+            removal.order_at(host, world);
+            if removal.advance(world) == RemovalProgress::Removed {
+                self.removal = None;
+            }
         }
-        if world.hosts[host].standing == Standing::Gone && self.rng.percent(50) {
-            world.add(host);
+        let is_founder_ready = world.is_awake(FOUNDER) && world.hosts[FOUNDER].transport == Transport::TlsOnly;
+        match world.hosts[host].standing {
+            Standing::Gone if self.rng.percent(50) => world.add(host),
+            Standing::Spare if is_founder_ready => world.add(host),
+            Standing::Gone | Standing::Spare | Standing::Wanted | Standing::GivenUp => {}
         }
     }
 
     pub(super) fn is_removing(&self) -> bool {
-        self.doomed.is_some()
+        self.removal.is_some()
     }
 
     /// True if all members run and agree on the voters, and the group can lose one of those.

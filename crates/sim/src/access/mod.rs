@@ -1,6 +1,8 @@
 //! Simulation of access control. While faults strike (the *hostile* phase), an operator takes an unencrypted cluster to
 //! TLS node by node, *secures* it (gives it a certificate authority, so that it may have users), changes its users, and
 //! removes and wipes nodes. Then the faults stop, and the cluster must end up secured, with the same users everywhere.
+//!
+//! Some runs begin with one node, which must secure its cluster without the operator.
 
 mod checkers;
 mod clients;
@@ -167,6 +169,7 @@ impl AccessRun {
         self.machines.tend(&mut self.world);
         for host in 0..self.world.hosts.len() {
             self.requests.advance(host, &mut self.world)?;
+            self.requests.secure_alone(host, &mut self.world)?;
         }
         clients::send_batch(self.requests.drawn, &mut self.rng, &self.world)
     }

@@ -1,20 +1,22 @@
 //! An operator's requests to secure the cluster and to change users. Each is an order that a host runs as a server
-//! does, and copies of its commands come again much later.
+//! does, and copies of its commands come again much later. A node that is alone gives itself the order to secure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use torc_core::access::{Access, Authority, Change, Grant};
-use torc_core::cluster::Command;
-use torc_core::orders::{ChangeEvent, ChangeOrder, securing_command};
+use torc_core::cluster::{Answer, Command, Refusal};
+use torc_core::orders::{ChangeEvent, ChangeOrder, Failure, is_due_to_secure_alone, securing_command};
 use torc_core::protocol::effect::Input;
 
 use crate::access::checkers::securing;
 use crate::access::secrets;
 use crate::checkers::Violation;
+use crate::coverage::Situation;
 use crate::rng::Rng;
 use crate::workloads::orders::{Progress, Running};
 use crate::world::World;
+use crate::world::handshakes::Transport;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 92;
@@ -35,10 +37,12 @@ const GRANTS: [&str; 12] = [
     "admin",
 ];
 
-/// What the operator asks for.
+/// What an order is to do.
 #[derive(Debug)]
 enum Request {
     Secure(Authority),
+    /// As `Secure`, but no operator has asked for it.
+    SecureAlone(Authority),
     Change(Change),
 }
 
@@ -83,12 +87,32 @@ impl Requests {
         };
         self.drawn += 1;
         let (order, request) = match cluster.access() {
+            // The operator leaves a lone node to itself, so the run fails unless that secures the cluster.
+            None if cluster.living().count() == 1 => return Ok(()),
             None => (ChangeOrder::once(), Request::Secure(secrets::authority(self.drawn))),
             Some(access) => match self.draw_change(access) {
                 Some(change) => (ChangeOrder::of_users(change.clone()), Request::Change(change)),
                 None => return Ok(()),
             },
         };
+        self.begin(host, order, request, world)
+    }
+
+    /// A host begins to secure its cluster if it is due to do so alone, as a server does. Call it periodically: that
+    /// repeats an order that has failed.
+    pub(super) fn secure_alone(&mut self, host: usize, world: &mut World) -> Result<(), Violation> {
+        let this = &world.hosts[host];
+        let is_tls_only = this.transport == Transport::TlsOnly;
+        let is_due = (this.node.as_ref()).is_some_and(|node| is_due_to_secure_alone(node.ring(), is_tls_only));
+        if !is_due || this.is_closed || this.is_paused || self.open.contains_key(&host) {
+            return Ok(());
+        }
+        self.drawn += 1;
+        let request = Request::SecureAlone(secrets::authority(self.drawn));
+        self.begin(host, ChangeOrder::once(), request, world)
+    }
+
+    fn begin(&mut self, host: usize, order: ChangeOrder, request: Request, world: &mut World) -> Result<(), Violation> {
         let order = Running::new(host, order, world);
         self.open.insert(host, Open { request, order });
         self.advance(host, world)
@@ -129,13 +153,19 @@ impl Requests {
             let command = match open.order.poll(world) {
                 Progress::Waiting => break,
                 Progress::Reported(ChangeEvent::Build) => build(&open.request, host, world),
-                Progress::Reported(ChangeEvent::Ended(_)) | Progress::Died => None,
+                Progress::Reported(ChangeEvent::Ended(result)) => {
+                    world.coverage.met.extend(situation_of(&open.request, result));
+                    None
+                }
+                Progress::Died => None,
             };
             let Some(command) = command else {
                 return Ok(());
             };
-            if matches!(command, Command::Secure { .. }) {
-                securing::check(host, world)?;
+            match open.request {
+                Request::Secure(_) => securing::check(host, world)?,
+                Request::SecureAlone(_) => securing::check_unasked(host, world)?,
+                Request::Change(_) => {}
             }
             world
                 .trace
@@ -156,11 +186,20 @@ impl Requests {
     }
 }
 
+/// What the end of an order adds to the coverage.
+fn situation_of(request: &Request, result: Result<Answer, Failure>) -> Option<Situation> {
+    match (request, result) {
+        (Request::SecureAlone(_), Ok(_)) => Some(Situation::SecuredAlone),
+        (Request::SecureAlone(_), Err(Failure::Refused(Refusal::Stale))) => Some(Situation::JoinOvertakesSecuring),
+        _ => None,
+    }
+}
+
 /// The command for a request, unless the host objects to it.
 fn build(request: &Request, host: usize, world: &World) -> Option<Command> {
     let node = world.hosts[host].node.as_ref()?;
     match request {
-        Request::Secure(authority) => {
+        Request::Secure(authority) | Request::SecureAlone(authority) => {
             let link_to = |member| world.link_security(host, member);
             securing_command(node.ring().cluster(), None, link_to, authority.clone()).ok()
         }

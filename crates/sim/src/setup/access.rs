@@ -9,6 +9,10 @@ use crate::setup::{FaultKind, Setup};
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 90;
+/// The stream that decides whether a run begins with one node. It leaves the saved seeds their several nodes.
+const ALONE_STREAM: u64 = 97;
+/// The runs that begin with one node, in percent.
+const ALONE_PERCENT: u64 = 15;
 /// Names that are prefixes of one another, so that a grant which matches too much shows.
 pub(crate) const BUCKETS: [&str; 4] = ["carts", "carts-old", "shop", "shop-eu"];
 
@@ -19,17 +23,28 @@ pub struct AccessPlan {
     pub gap_us_max: u64,
     /// Nodes go back to plain links at any time, also while the cluster is being secured.
     pub has_late_downgrades: bool,
+    /// The number of spare hosts. They join a lone founder at about the time that it secures its cluster.
+    pub spares: usize,
 }
 
 impl Setup {
     pub(crate) fn make_access(&mut self) {
         use FaultKind as F;
         let mut rng = Rng::new(self.seed, STREAM);
+        let gap_us_max = rng.pick(&[100_000, 300_000, 600_000]);
+        let hosts = rng.pick(&[3, 4, 4, 5, 6]);
+        let mut alone = Rng::new(self.seed, ALONE_STREAM);
+        let (nodes, spares) = if alone.percent(ALONE_PERCENT) {
+            (1, alone.pick(&[0, hosts - 1, hosts - 1]))
+        } else {
+            (hosts, 0)
+        };
         self.access = Some(AccessPlan {
-            gap_us_max: rng.pick(&[100_000, 300_000, 600_000]),
+            gap_us_max,
             has_late_downgrades: self.kind == RunKind::AccessWithDowngrades,
+            spares,
         });
-        (self.nodes, self.dcs, self.partitions) = (rng.pick(&[3, 4, 4, 5, 6]), 1, 1);
+        (self.nodes, self.dcs, self.partitions) = (nodes, 1, 1);
         let bucket = |(id, name)| Bucket::available(BucketId(id), name, Conflict::Siblings);
         self.buckets = (1..).zip(BUCKETS).map(bucket).collect();
         let network = [F::Cut, F::Disconnect, F::SlowPeer];

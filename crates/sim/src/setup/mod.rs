@@ -7,7 +7,7 @@ pub(crate) mod access;
 pub(crate) mod consistent;
 mod delayed_writes;
 pub mod kinds;
-pub(crate) mod ring_changes;
+pub mod ring_changes;
 
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::{BACKLOG_BYTES_MAX, RUNNING_MAX_DEFAULT, SHORT_ANSWER_BYTES_MAX};
@@ -316,6 +316,7 @@ impl Setup {
         }
         if kind.is_consistent() {
             setup.make_consistent();
+            setup.favour_giving_up();
             return setup;
         }
         if Rng::new(seed, 8).percent(RESTARTS_PERCENT) {
@@ -325,6 +326,7 @@ impl Setup {
             setup.forget_clocks();
         }
         setup.change_ring();
+        setup.favour_giving_up();
         setup.delay_writes();
         setup
     }

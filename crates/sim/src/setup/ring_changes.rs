@@ -1,4 +1,4 @@
-//! The ring changes of a run: the part of the setup that [`crate::workloads::operator`] carries out. The *ring* says
+//! The ring changes of a run: the part of the setup that `workloads::operator` carries out. The *ring* says
 //! which nodes are members, and which of them hold each partition's n replicas.
 
 use torc_core::base::id::BucketId;
@@ -14,6 +14,10 @@ use crate::setup::{FaultKind, Setup, draw_network};
 /// The numbers of two separate random streams, so that these choices shift no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
+/// The stream that decides whether a run favours [`Action::GiveUp`]. It leaves the runs of the saved seeds unchanged.
+const GIVING_UP_STREAM: u64 = 284;
+/// About how long the failure detectors take to call a host dead that is cut off, in microseconds.
+const CALLED_DEAD_US: u64 = 15_000_000;
 /// The n that checkers assume in runs in which n changes. Quorums given by name (`one`, `quorum`, `all`) that overlap
 /// at this n overlap at every other.
 const ANY_COPIES: u8 = 5;
@@ -134,6 +138,21 @@ impl Setup {
         }
     }
 
+    /// Aims some runs at the removal of a running node. In others it is rare, and since the node must first seem dead,
+    /// it mostly comes when clients have ended.
+    pub(crate) fn favour_giving_up(&mut self) {
+        let is_favoured = matches!(self.kind, RunKind::Moves | RunKind::Consistent)
+            && Rng::new(self.seed, GIVING_UP_STREAM).percent(40);
+        let may_give_up = |plan: &&mut RingPlan| plan.actions.contains(&Action::GiveUp);
+        if is_favoured && let Some(plan) = self.ring.as_mut().filter(may_give_up) {
+            // No host is given up where a bucket may shrink to one replica, and seldom one of a small cluster.
+            plan.actions.retain(|action| *action != Action::Resize);
+            plan.actions.extend([Action::GiveUp; 2]);
+            self.nodes = self.nodes.max(5);
+            self.hostile_us += CALLED_DEAD_US;
+        }
+    }
+
     /// Makes many writes miss a replica, and pauses anti-entropy. Then no repair hides the bug of a move that reads too
     /// few replicas.
     fn let_copies_differ(&mut self) {
@@ -214,7 +233,8 @@ impl Setup {
     /// The number of hosts, spare ones included.
     #[must_use]
     pub(crate) fn hosts(&self) -> usize {
-        self.nodes + self.ring.as_ref().map_or(0, |plan| plan.spares)
+        let of_ring = self.ring.as_ref().map_or(0, |plan| plan.spares);
+        self.nodes + of_ring + self.access.map_or(0, |plan| plan.spares)
     }
 
     /// The n by which checkers tell whether a bucket's quorums overlap. Where it changes, clients name their quorums,

@@ -5,6 +5,8 @@ pub(crate) mod abandoned_keys;
 pub(crate) mod closed_loop;
 pub(crate) mod hot_key;
 pub(crate) mod key_value;
+pub(crate) mod live_removal;
+mod member_orders;
 pub(crate) mod operator;
 pub(crate) mod orders;
 pub(crate) mod redis;

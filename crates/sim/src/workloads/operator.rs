@@ -2,24 +2,25 @@
 //! strike. It also does what a cluster can't do alone: it removes lost nodes, and *rescues* (founds again) the
 //! cluster's Raft group if that has lost its majority.
 //!
-//! Leaves, removals and rescues are the core's orders, as at a server. Its other commands stand for a planner's, or for
-//! requests that nobody repeats: each is proposed once, and many get lost. The *calm* is the time after the faults have
-//! stopped. A *planner* runs on the leader, and decides which replicas move.
-
-use std::collections::BTreeMap;
+//! Leaves, removals, new capacities and rescues are the core's orders, as at a server. Its other commands stand for a
+//! planner's, or for requests that nobody repeats: each is proposed once, and many get lost. The *calm* is the time
+//! after the faults have stopped. A *planner* runs on the leader, and decides which replicas move.
 
 use torc_core::base::id::NodeId;
 use torc_core::base::time::Time;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{ChangeRequest, Command, Copies, Objection, Obstacle, Part, PartId, Phase, Planner, Replicas};
+use torc_core::cluster::{Command, Copies, Obstacle, Part, PartId, Phase, Planner, Replicas};
 use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::quorum::QuorumSize;
-use torc_core::orders::{ChangeEvent, ChangeOrder, RescueEvent, RescueOrder, RescuePlanning};
+use torc_core::orders::{RescueEvent, RescueOrder, RescuePlanning};
 use torc_core::protocol::effect::Input;
 
+use crate::coverage::Situation;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::setup::ring_changes::{Action, RingPlan};
+use crate::workloads::live_removal::{LiveRemoval, RemovalProgress};
+use crate::workloads::member_orders::MemberOrders;
 use crate::workloads::orders::{Progress, Running};
 use crate::workloads::scratch;
 use crate::world::World;
@@ -38,7 +39,7 @@ const REST_GAP_US: (u64, u64) = (20_000_000, 300_000_000);
 /// How long the host is away that [`Operator::catch`] stops, in microseconds: longer than tombstone GC takes.
 const CAUGHT_US: u64 = 230_000_000;
 
-/// How long a removed node may go on running in the calm, in microseconds.
+/// How long a node that was removed or given up may go on running in the calm, in microseconds.
 const RETURN_US: u64 = 10_000_000;
 
 #[derive(Debug)]
@@ -48,8 +49,11 @@ pub(crate) struct Operator {
     rng: Rng,
     /// By host.
     planners: Vec<Planner>,
-    /// The leave or removal that each host is working on.
-    departures: BTreeMap<usize, OpenDeparture>,
+    orders: MemberOrders,
+    /// The removal of the host that was given up.
+    removal: Option<LiveRemoval>,
+    /// The friend of the last host that was given up.
+    friend: Friend,
     /// The operator begins no rescue while it waits for another.
     rescue: Option<OpenRescue>,
     /// [`Self::catch`] has struck, which it does once in a run.
@@ -59,21 +63,14 @@ pub(crate) struct Operator {
     until_us: u64,
 }
 
-/// How a member goes.
-#[derive(Clone, Copy, Debug)]
-enum Departure {
-    /// It hands over its replicas, unless the cluster has changed since the operator saw this epoch.
-    Leave { seen: u64 },
-    /// It is lost, and is removed at once.
-    Remove,
-}
-
-#[derive(Debug)]
-struct OpenDeparture {
-    member: NodeId,
-    departure: Departure,
-    request: ChangeRequest,
-    order: Running<ChangeOrder>,
+/// The one peer that reaches a host again while that is being removed, and that hears late of the removal.
+#[derive(Clone, Copy, Debug, Default)]
+struct Friend {
+    host: usize,
+    /// How much later the cluster group's messages reach it, in microseconds.
+    late_us: u64,
+    /// It stays that late until then, so that no later message brings it the news sooner.
+    late_until_us: u64,
 }
 
 #[derive(Debug)]
@@ -92,7 +89,9 @@ impl Operator {
         Self {
             rng: Rng::new(world.setup.seed, STREAM),
             planners: world.hosts.iter().map(|_| Planner::default()).collect(),
-            departures: BTreeMap::new(),
+            orders: MemberOrders::default(),
+            removal: None,
+            friend: Friend::default(),
             rescue: None,
             has_caught: false,
             may_lose: true,
@@ -110,6 +109,7 @@ impl Operator {
             let is_late = self.rng.percent(35) && !leads(host, world);
             world.hosts[host].hears_late_us = u64::from(is_late) * self.rng.below(plan.late_us_max);
         }
+        self.delay_friend(world);
         if world.now_us >= self.idle_until_us
             && let Some(command) = self.draw(&plan, world)
         {
@@ -155,18 +155,15 @@ impl Operator {
                 world.add(spare);
             }
             Action::Leave if self.may_go(host, world) => {
-                // Half of the leaves skip the order's checks, as one does that races with another change.
-                if expected.is_multiple_of(2) {
-                    return Some(change_request(vec![(world.hosts[host].id, 0)], world));
-                }
-                self.order_departure(world.hosts[host].id, Departure::Leave { seen: expected }, world);
+                let asked = self.pick_running(world)?;
+                self.orders.leave(asked, world.hosts[host].id, world);
             }
             Action::Lose | Action::GiveUp if !self.may_lose => {}
             // The ring after the next rescue could have a lower version than one that only this host knows, and the
             // checkers follow the highest.
-            Action::Lose if world.is_rescued && !world.is_ring_known_beside(host) => {}
+            Action::Lose | Action::GiveUp if world.is_rescued && !world.is_ring_known_beside(host) => {}
             Action::Lose if self.may_go(host, world) => world.destroy(host),
-            Action::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.cut_off(host, world),
+            Action::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.give_up(host, world),
             Action::Leave | Action::Lose | Action::GiveUp => {}
         }
         None
@@ -189,18 +186,47 @@ impl Operator {
         holders.contains(&host) && others.count() > 0 && !is_spared && world.standing(Standing::GivenUp).count() == 0
     }
 
-    /// Cuts a host off, to be removed while it still runs. One peer may still reach it, and hears late of its removal.
-    fn cut_off(&mut self, host: usize, world: &mut World) {
-        world
-            .trace
-            .event(world.now_us, host, || "is cut off and given up".into());
+    /// Cuts a host off, to be removed while it still runs. Only its link to one friend comes back with the removal.
+    fn give_up(&mut self, host: usize, world: &mut World) {
+        world.trace.event(world.now_us, host, || "is given up".into());
         world.hosts[host].standing = Standing::GivenUp;
-        let friend = self.rng.index(world.hosts.len());
-        world.hosts[friend].hears_late_us = self.rng.below(5_000_000);
-        for peer in (0..world.hosts.len()).filter(|peer| ![host, friend].contains(peer)) {
+        self.friend = Friend {
+            host: self.rng.index(world.hosts.len()),
+            late_us: self.rng.below(5_000_000),
+            late_until_us: 0,
+        };
+        for peer in (0..world.hosts.len()).filter(|peer| ![host, self.friend.host].contains(peer)) {
             world.network.sever(host, peer);
-            world.disconnect(host, peer);
         }
+        self.removal = Some(LiveRemoval::begin(host, world));
+    }
+
+    fn advance_removal(&mut self, world: &mut World) {
+        match self.removal.as_mut().map(|removal| removal.advance(world)) {
+            // Nothing would end a delay that begins in the calm.
+            Some(RemovalProgress::Reconnected) if world.now_us < self.until_us => {
+                self.friend.late_until_us = world.now_us + self.friend.late_us;
+                self.delay_friend(world);
+            }
+            Some(RemovalProgress::Removed) => self.removal = None,
+            Some(RemovalProgress::Reconnected | RemovalProgress::Waiting) | None => {}
+        }
+    }
+
+    fn delay_friend(&self, world: &mut World) {
+        if world.now_us < self.friend.late_until_us {
+            world.hosts[self.friend.host].hears_late_us = self.friend.late_us;
+        }
+    }
+
+    /// Switches off the hosts that were given up. The cluster group may have no majority without such a host, and may
+    /// be rescued only once that is gone for good.
+    fn switch_off_given_up(&mut self, world: &mut World) {
+        for host in Vec::from_iter(world.standing(Standing::GivenUp)) {
+            world.destroy(host);
+        }
+        self.removal = None;
+        world.end_isolation();
     }
 
     /// A plan for about half of the partitions.
@@ -260,32 +286,6 @@ impl Operator {
         }
     }
 
-    /// Gives a random host the order of `torc cluster leave` or `torc cluster remove`, unless it has one already.
-    fn order_departure(&mut self, member: NodeId, departure: Departure, world: &mut World) {
-        let host = self
-            .pick_running(world)
-            .filter(|host| !self.departures.contains_key(host));
-        let name = world.ring.cluster().member(member).map(|known| known.name.to_string());
-        let Some((host, name)) = host.zip(name) else {
-            return;
-        };
-        let mut request = ChangeRequest::default();
-        match departure {
-            Departure::Leave { .. } => request.leave.push(name),
-            Departure::Remove => request.remove.push(name),
-        }
-        let order = Running::new(host, ChangeOrder::of_members(request.clone()), world);
-        let mut open = OpenDeparture {
-            member,
-            departure,
-            request,
-            order,
-        };
-        if open.advance(world) {
-            self.departures.insert(host, open);
-        }
-    }
-
     /// Asks a host for the plan of a rescue, if the operator would agree to what the host offers now.
     fn begin_rescue(&mut self, host: usize, world: &mut World) {
         let node = world.hosts[host].node.as_ref().filter(|_| self.rescue.is_none());
@@ -300,7 +300,7 @@ impl Operator {
     /// planners and removes lost nodes.
     pub(crate) fn tend(&mut self, world: &mut World) {
         world.schedule(world.now_us + TEND_US, Event::Outside(Alarm::Tend));
-        self.departures.retain(|_, open| open.advance(world));
+        self.orders.advance(world);
         self.rescue = self.rescue.take().and_then(|open| open.advance(world));
         if world.now_us < world.setup.hostile_us {
             scratch::ask(&mut self.rng, world);
@@ -316,6 +316,10 @@ impl Operator {
         world.dial();
         (0..world.hosts.len()).for_each(|host| self.run_planner(host, world));
         self.repair(world);
+        self.advance_removal(world);
+        if is_removed_node_reached(world) {
+            world.coverage.met.insert(Situation::RemovedNodeReached);
+        }
     }
 
     /// Sets a trap for tombstone GC. Shortly before clients delete their keys, a host that is no replica of what it
@@ -356,6 +360,10 @@ impl Operator {
 
     /// Lost nodes are removed. In the calm, removed ones are switched off, and a change that can't end is taken back.
     fn repair(&mut self, world: &mut World) {
+        let is_return_over = world.now_us > self.until_us + RETURN_US;
+        if is_return_over {
+            self.switch_off_given_up(world);
+        }
         let lost = world.standing(Standing::Gone).chain(world.standing(Standing::GivenUp));
         if let Some(host) = lost.filter(|host| !world.is_removed(*host)).min() {
             if self.rng.percent(25) {
@@ -367,10 +375,7 @@ impl Operator {
             return;
         }
         for host in 0..world.hosts.len() {
-            if world.is_removed(host)
-                && world.hosts[host].standing != Standing::Gone
-                && world.now_us > self.until_us + RETURN_US
-            {
+            if is_return_over && world.is_removed(host) && world.hosts[host].standing != Standing::Gone {
                 world.destroy(host);
             }
         }
@@ -378,52 +383,22 @@ impl Operator {
             world.ring.cluster().phase(),
             Phase::Aborted | Phase::Blocked(Obstacle::TooFewNodes { .. })
         );
-        if is_stuck && self.rng.percent(25) {
-            let capacities = world.ring.members().iter().map(|member| (member.id, 1)).collect();
-            self.propose(change_request(capacities, world), world);
+        if is_stuck
+            && self.rng.percent(25)
+            && let Some(asked) = self.pick_running(world)
+        {
+            self.orders.reset_capacities(asked, world);
         }
     }
 
+    /// Orders the removal of a host's node at a random host.
     fn remove(&mut self, host: usize, world: &mut World) {
-        let member = world.hosts[host].id;
-        if world.hosts[host].standing == Standing::Gone {
-            self.order_departure(member, Departure::Remove, world);
-        } else {
-            // No order removes a node that a peer still reaches. This command stands for one that was built while the
-            // node seemed dead.
-            self.propose(Command::Remove(member), world);
-        }
-    }
-}
-
-impl OpenDeparture {
-    /// Runs the order until it waits. False once it is over.
-    fn advance(&mut self, world: &mut World) -> bool {
-        loop {
-            match self.order.poll(world) {
-                Progress::Waiting => return true,
-                Progress::Reported(ChangeEvent::Build) => match self.build(world) {
-                    Some(command) => self.order.on_built(command, world),
-                    None => return false,
-                },
-                Progress::Reported(ChangeEvent::Ended(_)) | Progress::Died => return false,
-            }
-        }
-    }
-
-    fn build(&self, world: &World) -> Option<Command> {
-        // The operator has judged a leave by the members of that epoch, and they may be fewer now.
-        if let Departure::Leave { seen } = self.departure {
-            world.ring.cluster().expect(seen).ok()?;
-        }
-        let node = world.hosts[self.order.host].node.as_ref()?;
-        let preview = self.request.preview(node.ring().cluster(), &node.liveness_view());
-        match (preview, self.departure) {
-            (Ok(preview), _) => Some(preview.command),
-            // No wait ends this objection, as when no member would be left to hold data. An operator would add a node
-            // first, but the run may have no spare host, and must come to rest.
-            (Err(Objection::Refused(_)), Departure::Remove) => Some(Command::Remove(self.member)),
-            (Err(_), _) => None,
+        let Some(asked) = self.pick_running(world) else {
+            return;
+        };
+        match self.removal.as_mut().filter(|removal| removal.host == host) {
+            Some(removal) => removal.order_at(asked, world),
+            None => self.orders.remove(asked, world.hosts[host].id, world),
         }
     }
 }
@@ -461,13 +436,13 @@ impl OpenRescue {
     }
 }
 
-fn change_request(capacities: Vec<(NodeId, u32)>, world: &World) -> Command {
-    Command::ChangeRequest {
-        expected: world.ring.epoch().number,
-        capacities,
-        removed: Vec::new(),
-        awaited: 0,
-    }
+/// True if a host that was given up runs although it was removed, and some peer would still ask it.
+fn is_removed_node_reached(world: &World) -> bool {
+    let mut removed = world.standing(Standing::GivenUp).filter(|host| world.is_removed(*host));
+    removed.any(|host| {
+        let mut nodes = world.hosts.iter().filter_map(|other| other.node.as_ref());
+        (world.running_id(host)).is_some_and(|id| nodes.any(|peer| peer.id() != id && peer.is_reachable(id)))
+    })
 }
 
 /// The fewest replicas that a bucket may be given. Nobody can repair the only copy of a record, so runs that damage

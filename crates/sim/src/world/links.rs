@@ -46,6 +46,26 @@ impl World {
         }
     }
 
+    /// Breaks all connections of a host, and lets it open none until [`Self::end_isolation`].
+    pub(crate) fn isolate(&mut self, host: usize) {
+        self.trace.event(self.now_us, host, || "is isolated".into());
+        self.network.isolated = Some(host);
+        for peer in (0..self.hosts.len()).filter(|peer| *peer != host) {
+            self.disconnect(host, peer);
+        }
+    }
+
+    /// The isolated host, if there is one, connects to the peers from which nothing else keeps it.
+    pub(crate) fn end_isolation(&mut self) {
+        let Some(host) = self.network.isolated.take() else {
+            return;
+        };
+        self.trace.event(self.now_us, host, || "is no longer isolated".into());
+        for peer in (0..self.hosts.len()).filter(|peer| *peer != host) {
+            self.connect(host, peer);
+        }
+    }
+
     pub(super) fn on_link(&mut self, news: LinkNews) {
         let LinkNews {
             host,

@@ -33,6 +33,8 @@ pub(crate) struct Network {
     pub pages_late_us: u64,
     /// Pairs that can't connect.
     severed: BTreeSet<(usize, usize)>,
+    /// A host that can connect to no other. The operator's work, so it outlasts the end of any fault.
+    pub isolated: Option<usize>,
     /// How much longer each host's messages take, in microseconds.
     slow_us: Vec<u64>,
     rng: Rng,
@@ -50,6 +52,7 @@ impl Network {
             group_cuts: BTreeMap::new(),
             pages_late_us: 0,
             severed: BTreeSet::new(),
+            isolated: None,
             slow_us: vec![0; hosts],
             rng: Rng::new(seed, 2),
         }
@@ -107,7 +110,7 @@ impl Network {
     /// True if two hosts can't connect.
     #[must_use]
     pub(crate) fn is_severed(&self, a: usize, b: usize) -> bool {
-        self.severed.contains(&(a.min(b), a.max(b)))
+        self.isolated.is_some_and(|host| host == a || host == b) || self.severed.contains(&(a.min(b), a.max(b)))
     }
 
     /// No cut, loss, duplicate or tail latency from now on.

@@ -2,6 +2,7 @@
 
 mod claims;
 mod contexts;
+mod coverage;
 mod gossip;
 mod kinds;
 mod replay;

@@ -1,0 +1,43 @@
+//! Runs meet the situations of operators' orders. Only long sweeps check the whole coverage; these tests show sooner
+//! that a change has made a situation impossible. Each ends at the first seed that meets its situation.
+
+use torc_sim::coverage::Situation;
+use torc_sim::run::run;
+use torc_sim::setup::Setup;
+use torc_sim::setup::kinds::RunKind;
+use torc_sim::setup::ring_changes::Action;
+
+/// Many times as many as it takes on average.
+const SEEDS_MAX: u64 = 2_000;
+
+/// Runs those seeds of a kind whose setup fits, until one meets the situation. All of them must be clean.
+fn is_met(situation: Situation, kind: RunKind, fits: fn(&Setup) -> bool) {
+    let seeds = (kind.seed(0)..kind.seed(SEEDS_MAX)).filter(|seed| fits(&Setup::draw(*seed)));
+    for seed in seeds {
+        let report = run(seed, 0);
+        assert_eq!(report.violation, None, "cargo xtask repro {seed}");
+        if report.met.contains(&situation) {
+            return;
+        }
+    }
+    panic!("no run of {kind:?} has met {situation:?}");
+}
+
+#[test]
+fn a_node_that_stays_alone_secures_its_cluster() {
+    is_met(Situation::SecuredAlone, RunKind::Access, |setup| {
+        setup.nodes == 1 && setup.access.is_some_and(|plan| plan.spares == 0)
+    });
+}
+
+#[test]
+fn an_order_removes_a_node_that_still_runs() {
+    is_met(Situation::RunningNodeRemoved, RunKind::Access, |setup| setup.nodes > 3);
+}
+
+#[test]
+fn a_peer_that_hears_late_of_a_removal_reaches_the_removed_node() {
+    is_met(Situation::RemovedNodeReached, RunKind::Consistent, |setup| {
+        setup.nodes >= 5 && (setup.ring.as_ref()).is_some_and(|plan| plan.actions.contains(&Action::GiveUp))
+    });
+}
