@@ -86,10 +86,10 @@ async fn unchecked(tx: &Tx, eviction: impl Future<Output = bool>) -> bool {
         if is_coordinated || state.root.restored.is_loading() || state.awaits_slots() || state.has_lost_split() {
             return true;
         }
-        std::mem::replace(&mut state.write_set.is_unchecked, true)
+        std::mem::replace(&mut state.write_set.access.is_unchecked, true)
     };
     let is_done = eviction.await;
-    tx.state().write_set.is_unchecked = was_unchecked;
+    tx.state().write_set.access.is_unchecked = was_unchecked;
     is_done
 }
 
@@ -101,15 +101,15 @@ fn size_above_limit(tx: &Tx) -> Option<u64> {
 async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
     let eviction = tx.context().size.eviction;
     let bytes_max = tx.state().bytes_max();
-    let trims_work_max = tx.state().write_set.trims_work + PIPELINE_WORK / 2;
+    let trims_work_max = tx.state().write_set.work.on_trims + PIPELINE_WORK / 2;
     while let Some(bytes) = size_above_limit(tx) {
         tx.settle();
         if tx.should_yield() {
-            tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
+            tx.state().write_set.room.is_exhausted = eviction == Eviction::Never;
             return EvictionOutcome::Unfinished;
         }
         // The sweep of a sorted set frees so little at a time that large writes would outrun it.
-        let is_sweep_slow = tx.state().write_set.trims_work >= trims_work_max;
+        let is_sweep_slow = tx.state().write_set.work.on_trims >= trims_work_max;
         // The elements of deleted keys and trimmed ones count until they are swept. A *note* is a stored reminder for
         // the sweep to delete such elements.
         if has_notes(tx) && !is_sweep_slow {
@@ -118,7 +118,7 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
             }
             // A transaction has locked the next note's slot, perhaps for a whole outage. Tolerate a tenth too much.
             if bytes - bytes_max <= bytes_max / 10 {
-                tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
+                tx.state().write_set.room.is_exhausted = eviction == Eviction::Never;
                 break;
             }
         }
@@ -133,7 +133,7 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
             if is_sweep_slow {
                 return EvictionOutcome::BehindTrims;
             }
-            tx.state().write_set.is_out_of_room = !victims.are_more_to_come;
+            tx.state().write_set.room.is_exhausted = !victims.are_more_to_come;
             break;
         }
     }
@@ -145,7 +145,7 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
 async fn catch_up(tx: &Tx) -> bool {
     let has_spent = |budget: Budget| {
         let write_set = &tx.state().write_set;
-        write_set.work >= budget.work || write_set.written_bytes() >= budget.written_bytes
+        write_set.work.done >= budget.work || write_set.written_bytes() >= budget.written_bytes
     };
     while size_above_limit(tx).is_some() && has_notes(tx) && !has_spent(SWEEP_BUDGET) && follow_notes_now(tx).await {
         tx.settle();
@@ -154,7 +154,7 @@ async fn catch_up(tx: &Tx) -> bool {
     while let Some(bytes) = size_above_limit(tx) {
         tx.settle();
         if has_spent(CATCH_UP_BUDGET) {
-            tx.state().write_set.is_out_of_room = eviction == Eviction::Never;
+            tx.state().write_set.room.is_exhausted = eviction == Eviction::Never;
             return false;
         } else if follow_latest_note(tx).await {
             continue;
@@ -163,7 +163,7 @@ async fn catch_up(tx: &Tx) -> bool {
         let victims = victims(tx, eviction, bytes).await;
         evict(tx, victims.keys, bytes - bytes_max);
         if tx.state().own_keys() == keys {
-            tx.state().write_set.is_out_of_room = !victims.are_more_to_come;
+            tx.state().write_set.room.is_exhausted = !victims.are_more_to_come;
             break;
         }
     }

@@ -134,7 +134,7 @@ impl Database {
     /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
     pub fn begin_sweep(&mut self, context: JobContext) {
         self.start(None, context, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
-        self.tx.state().write_set.is_unchecked = true;
+        self.tx.state().write_set.access.is_unchecked = true;
     }
 
     /// In a split bucket: takes the recovery actions that the group's leader should run.
@@ -175,7 +175,7 @@ impl Database {
             },
         };
         self.running = None;
-        let is_stopped = self.tx.state().write_set.obstacle.is_some();
+        let is_stopped = self.tx.state().write_set.access.obstacle.is_some();
         let result = if is_stopped { Err(Error::OutOfReach) } else { result };
         let ending = result.unwrap_or_else(|error| {
             self.refuse(error);
@@ -248,13 +248,13 @@ impl Database {
         // The next job reuses the memory.
         state.write_set.writes = write_set.writes;
         if write_set.may_write {
-            state.trims.writers_work = state.trims.writers_work.saturating_add(write_set.work);
-            state.backlog.on_writer(write_set.work);
+            state.trims.writers_work = state.trims.writers_work.saturating_add(write_set.work.done);
+            state.backlog.on_writer(write_set.work.done);
         } else if self.call.is_none() {
             let root = state.root;
-            state.backlog.on_piece(write_set.work, &root);
+            state.backlog.on_piece(write_set.work.done, &root);
         }
-        signals.extend(write_set.plain_signals);
+        signals.extend(write_set.signals.plain);
         let is_coordinated = state.scope.held_locks().is_some();
         if is_coordinated {
             // The groups apply a transaction's writes, and put them into their feeds, in the order of their names.
@@ -271,15 +271,15 @@ impl Database {
             state.stored_root = Some(state.root);
             writes.push((names::ROOT, Some(state.root.encode())));
         }
-        let is_timed_out = !write_set.waits.is_empty();
+        let is_timed_out = !write_set.signals.waits.is_empty();
         // A pipeline that has some replies just ends early. Only a job without any is blocked or redirected.
-        let obstacle = write_set.obstacle.filter(|_| write_set.replies.is_empty());
+        let obstacle = write_set.access.obstacle.filter(|_| write_set.replies.is_empty());
         let ending = match (ending, self.call) {
             (Some(ending), _) => ending,
             (None, None) => Ending::Swept { is_more: false },
             (None, Some(_)) if !write_set.is_new => Ending::Stale,
             (None, Some(_)) if let Some(Obstacle::Locked(slot)) = obstacle => Ending::Blocked(state.await_slot(slot)),
-            (None, Some(_)) if is_timed_out && state.context.may_wait => Ending::Waits(write_set.waits),
+            (None, Some(_)) if is_timed_out && state.context.may_wait => Ending::Waits(write_set.signals.waits),
             (None, Some(call)) => {
                 let CallId { caller, lane, number } = call.id;
                 self.last_replies_bytes = write_set.replies.len();
@@ -326,10 +326,10 @@ impl Database {
             ending,
             writes,
             signals,
-            published: write_set.published,
+            published: write_set.signals.published,
             deleted: write_set.deleted,
             is_provisional: write_set.is_provisional,
-            wakes_all: write_set.wakes_all,
+            wakes_all: write_set.signals.wakes_all,
             jobs: write_set.jobs,
         }
     }

@@ -41,7 +41,7 @@ pub(crate) async fn run(language: Rc<impl Language>, tx: Rc<Tx>, call: CallId, j
         // If eviction has not made room, its work stays on the job's account. A pipeline then ends after its first
         // command, so that writers don't outrun eviction.
         if has_room {
-            (state.write_set.work, state.write_set.work_at_pause) = (0, 0);
+            state.write_set.work.forgive();
         }
     }
     if !job.body().is_empty() {

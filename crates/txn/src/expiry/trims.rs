@@ -35,7 +35,7 @@ impl Trim {
         let mut state = tx.state();
         state.trims.aborts.remove(&self.id);
         state.trims.was_aborted = false;
-        state.write_set.trims_work += state.write_set.work - work_before;
+        state.write_set.work.on_trims += state.write_set.work.done - work_before;
         (is_more && !active(Mutant::TrimSweptOnce)).then(|| state.note_trim(self))
     }
 }

@@ -88,7 +88,7 @@ async fn read(tx: &Tx, from: Position, reply: &mut Vec<u8>) -> std::result::Resu
     }
     let records = tx.records(Topic::BUCKET, from, PAGE_RECORDS_MAX).await?;
     if records.is_last && records.records.is_empty() {
-        tx.state().write_set.waits.push(FEED_SIGNAL);
+        tx.state().write_set.signals.waits.push(FEED_SIGNAL);
     }
     records.encode(reply);
     Ok(())

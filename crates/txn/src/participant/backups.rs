@@ -47,7 +47,7 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
     let (slots, revision) = (tx.slots(), tx.last_revision());
     let mut closed = tx.state().closed();
     if revision <= after {
-        tx.state().write_set.waits.push(FEED_SIGNAL);
+        tx.state().write_set.signals.waits.push(FEED_SIGNAL);
     }
     let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
     'pages: while next.revision <= closed {

@@ -73,7 +73,7 @@ pub(crate) fn raise(tx: &Tx, revision: u64) {
         memo.changed.set(memo.changed(state.root.revision));
         memo.raised.set(revision);
         state.root.revision = revision;
-        state.write_set.plain_signals.push(FEED_SIGNAL);
+        state.write_set.signals.plain.push(FEED_SIGNAL);
         if active(Mutant::CloseUnlogged) {
             state.stored_root = Some(state.root);
         }

@@ -149,14 +149,14 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
     } else if own.covers(slots.bounds()) {
         group.locks.request(wanted, node, now_ms)
     } else {
-        group.locks.release(txn, &mut state.write_set.plain_signals);
+        group.locks.release(txn, &mut state.write_set.signals.plain);
         // The coordinator changes its map on this reply, so the handover must be committed first.
         state.write_set.is_provisional = active(Mutant::MovedBeforeCommit);
         return Err(Reply::Moved(own.end));
     };
     match obstacle {
-        Some(slot) if state.context.may_wait => state.write_set.waits.push(group.locks.signal_of(slot)),
-        Some(_) => group.locks.release(txn, &mut state.write_set.plain_signals),
+        Some(slot) if state.context.may_wait => state.write_set.signals.waits.push(group.locks.signal_of(slot)),
+        Some(_) => group.locks.release(txn, &mut state.write_set.signals.plain),
         None => {
             let lock = Lock {
                 ticket,
@@ -218,7 +218,7 @@ pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
 pub(crate) fn wait(state: &mut State, held: LockHandle, signals: Vec<Bytes>) -> Reply {
     state.write_set.is_provisional = true;
     if confirm(state, held) == Reply::Done {
-        state.write_set.waits = signals;
+        state.write_set.signals.waits = signals;
     }
     Reply::Done
 }

@@ -49,7 +49,7 @@ impl Effects {
             }
             self.signals
                 .into_iter()
-                .for_each(|signal| state.write_set.signal(signal));
+                .for_each(|signal| state.write_set.signals.signal_key(signal));
         }
         for (name, record) in self.writes {
             if name.starts_with(names::TOPIC_CHANGES) {
@@ -68,7 +68,7 @@ impl Effects {
         if self.is_of_bucket && may_align && follows_rescue && state.is_unaligned() {
             state.group().stored.aligned_min = state.context.revision_min;
             state.save_group();
-            state.write_set.wakes_all = true;
+            state.write_set.signals.wakes_all = true;
         }
         Ok(())
     }

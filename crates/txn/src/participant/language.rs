@@ -30,7 +30,7 @@ impl Language for GroupLanguage {
         tx.state().scope.group().ok_or(Error::Unreadable)?;
         {
             let state = &mut *tx.state();
-            state.write_set.is_unchecked = true;
+            state.write_set.access.is_unchecked = true;
             // A prepared transaction must be applied whatever its size. Its coordinator has kept it within the limits.
             state.context.limits.writes_bytes = usize::MAX;
         }

@@ -42,7 +42,7 @@ impl State {
         let mut expired = Vec::from_iter(group.locks.abandoned(now_ms));
         let lost_nodes = std::mem::take(&mut group.locks.lost_nodes);
         let is_over = |claim: &Claim| claim.until_ms <= now_ms || lost_nodes.contains(&claim.asker.node);
-        group.locks.end_claims(is_over, &mut self.write_set.plain_signals);
+        group.locks.end_claims(is_over, &mut self.write_set.signals.plain);
         for (&txn, lock) in &mut group.locks.held {
             let silent_ms = now_ms.saturating_sub(lock.heard_ms);
             match lock.prepared {
@@ -58,7 +58,7 @@ impl State {
             }
         }
         for txn in expired {
-            group.locks.release(txn, &mut self.write_set.plain_signals);
+            group.locks.release(txn, &mut self.write_set.signals.plain);
         }
         group
             .recovery_actions

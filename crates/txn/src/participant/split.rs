@@ -257,7 +257,7 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
     state.end_passing_locks();
     state.unlock(held.txn);
     state.save_group();
-    state.write_set.wakes_all = !active(Mutant::WaiterStays);
+    state.write_set.signals.wakes_all = !active(Mutant::WaiterStays);
     state.write_set.is_provisional |= active(Mutant::HandedBeforeCommit);
     Ok(handed(state, handover))
 }
@@ -389,7 +389,7 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
         state.note_fork(inheritance.slots.first, fork);
     }
     state.save_group();
-    state.write_set.wakes_all = true;
+    state.write_set.signals.wakes_all = true;
     Ok(())
 }
 
@@ -402,7 +402,7 @@ pub(crate) fn take_mapped_slots(state: &mut State) -> Reply {
         // The group may have received records of slots that a later split has moved on.
         group.narrow(mapped.end);
         state.save_group();
-        state.write_set.wakes_all = true;
+        state.write_set.signals.wakes_all = true;
     }
     Reply::Done
 }

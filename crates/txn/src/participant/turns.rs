@@ -30,7 +30,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: Q
         state.unlock(wanted.txn);
         if queues && state.context.may_wait {
             let signal = state.await_slot(slot);
-            state.write_set.waits.push(signal);
+            state.write_set.signals.waits.push(signal);
         }
         return Reply::OutOfTurn;
     }
@@ -92,7 +92,7 @@ fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u
             state.group().locks.waiters.insert(txn, waiter);
             // End as blocked, not as waiting. A waiting job tells the queue that its key is empty, which would stop the
             // signal from waking others.
-            state.write_set.obstacle = Some(Obstacle::Locked(slot));
+            state.write_set.access.obstacle = Some(Obstacle::Locked(slot));
         }
         Some(_) => state.unlock(txn),
         // If this fails, the next attempt asks for the lock.
@@ -126,7 +126,7 @@ fn park(state: &mut State, waiter: Waiter, position: QueuePosition) {
     state.unlock(waiter.wanted.txn);
     state.end_claims(position.rank);
     state.group().locks.waiters.insert(waiter.wanted.txn, waiter);
-    state.write_set.waits = position.signals;
+    state.write_set.signals.waits = position.signals;
 }
 
 /// One of these slots in which an earlier client claims a key that has elements.

@@ -16,9 +16,9 @@ use crate::state::scope::Scope;
 
 impl State {
     pub(crate) fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
-        let obstacle = obstacle.filter(|_| !self.write_set.is_unchecked);
-        self.write_set.obstacle = self.write_set.obstacle.or(obstacle);
-        self.write_set.obstacle.is_none()
+        let obstacle = obstacle.filter(|_| !self.write_set.access.is_unchecked);
+        self.write_set.access.obstacle = self.write_set.access.obstacle.or(obstacle);
+        self.write_set.access.obstacle.is_none()
     }
 
     pub(crate) fn check_bucket(&mut self, need: Need) -> Result<()> {
@@ -56,7 +56,7 @@ impl State {
                 let is_allowed = self.check_bucket(Need::Bucket).is_ok();
                 // What the sweep writes in the shared spaces is the group's own progress, which does not count as a
                 // change of the shared records.
-                if is_allowed && !self.write_set.is_unchecked && is_shared(name) {
+                if is_allowed && !self.write_set.access.is_unchecked && is_shared(name) {
                     self.stamp();
                 }
             }
@@ -67,7 +67,7 @@ impl State {
     /// Cuts a range that spans several slots at the first slot that the job can't read. Returns the new end, if it has
     /// cut the range.
     pub(crate) fn cut_to_reach(&mut self, range: &mut Range) -> Option<Name> {
-        if !self.root.is_split || self.write_set.is_unchecked {
+        if !self.root.is_split || self.write_set.access.is_unchecked {
             return None;
         }
         let Owner::Slot(first) = names::owner_of(&range.start) else {
@@ -79,7 +79,7 @@ impl State {
         let goes_beyond = |slot: u16| slot < SLOTS && names::at_slot(&range.start, slot) < range.end;
         let is_wide = is_by_place && goes_beyond(first + 1);
         // A long scan of keys would always meet some lock, so after its first page it queues for all slots.
-        let is_walk = is_of_heads && std::mem::replace(&mut self.write_set.has_scanned_heads, true);
+        let is_walk = is_of_heads && std::mem::replace(&mut self.write_set.access.has_scanned_heads, true);
         let obstacle = self
             .scope
             .obstacle_at(first, LockMode::Shared)

@@ -30,7 +30,7 @@ impl State {
     /// Takes the job's signals, each once and in order. A key that no longer has the signalled type wakes nobody: the
     /// jobs that wait there would fail.
     pub(crate) fn take_signals(&mut self) -> Vec<Bytes> {
-        let (mut signals, mut seen) = (std::mem::take(&mut self.write_set.signals), BTreeSet::new());
+        let (mut signals, mut seen) = (std::mem::take(&mut self.write_set.signals.of_keys), BTreeSet::new());
         signals.retain(|signal| {
             let head = self
                 .write_set

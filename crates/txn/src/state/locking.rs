@@ -45,7 +45,7 @@ impl State {
 
     pub(crate) fn end_claims(&mut self, rank: Rank) {
         let group = self.scope.group_mut().expect("the job runs in a group");
-        (group.locks).end_claims(|claim| claim.rank == rank, &mut self.write_set.plain_signals);
+        (group.locks).end_claims(|claim| claim.rank == rank, &mut self.write_set.signals.plain);
     }
 
     /// Keeps a blocking job within the group from writing the head of a key that an earlier client has claimed.
@@ -73,7 +73,7 @@ impl State {
 
     pub(crate) fn unlock(&mut self, txn: TxnId) {
         let group = self.scope.group_mut().expect("the job runs in a group");
-        group.locks.release(txn, &mut self.write_set.plain_signals);
+        group.locks.release(txn, &mut self.write_set.signals.plain);
     }
 
     /// Ends all passing locks (those of readers that block no writer), because the records that their jobs read are

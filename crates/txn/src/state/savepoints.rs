@@ -12,9 +12,7 @@ impl State {
             mark: write_set.writes.mark(),
             root: self.root,
             replies_bytes: write_set.replies.len(),
-            signals: write_set.signals.len(),
-            published: write_set.published.len(),
-            told_bytes: write_set.told_bytes,
+            signals: write_set.signals.mark(),
             expired: write_set.expired.len(),
             events: write_set.events.len(),
             deleted: write_set.deleted,
@@ -45,7 +43,7 @@ impl State {
 
     /// Makes all that the job has done so far safe from an abort.
     pub(crate) fn settle(&mut self) {
-        if self.write_set.obstacle.is_some() {
+        if self.write_set.access.obstacle.is_some() {
             return;
         }
         self.keep_all();
@@ -79,11 +77,8 @@ impl State {
         };
         let write_set = &mut self.write_set;
         write_set.writes.undo(savepoint.mark);
-        write_set.signals.truncate(savepoint.signals);
-        write_set.published.truncate(savepoint.published);
-        write_set.told_bytes = savepoint.told_bytes;
+        write_set.signals.undo(savepoint.signals);
         write_set.events.truncate(savepoint.events);
         write_set.deleted = savepoint.deleted;
-        write_set.waits.clear();
     }
 }

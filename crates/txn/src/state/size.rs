@@ -31,7 +31,7 @@ impl State {
     #[inline]
     pub(crate) fn note_length(&mut self, name: &[u8], length: usize) {
         if self.counts_bytes() {
-            self.write_set.lengths.insert(self.scratch.copy(name), length);
+            self.write_set.room.lengths.insert(self.scratch.copy(name), length);
         }
     }
 
@@ -58,7 +58,8 @@ impl State {
         writes
             .filter(|(name, _)| names::has_weight(name, self.root.generation()) && is_among(name))
             .map(|(name, record)| {
-                weight(name, record.as_ref().map(Bytes::len)) - weight(name, self.write_set.lengths.get(name).copied())
+                weight(name, record.as_ref().map(Bytes::len))
+                    - weight(name, self.write_set.room.lengths.get(name).copied())
             })
             .sum()
     }

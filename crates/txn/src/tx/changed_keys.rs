@@ -48,7 +48,7 @@ impl Tx {
         let rest = changed.keys.range((cursor.number - changed.first.number) as usize..);
         let keys = Vec::from_iter(rest.take_while(fits).cloned());
         if keys.is_empty() {
-            state.write_set.waits.push(CHANGED_KEYS_SIGNAL);
+            state.write_set.signals.waits.push(CHANGED_KEYS_SIGNAL);
         }
         let number = cursor.number + keys.len() as u64;
         (

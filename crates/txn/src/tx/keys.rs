@@ -10,7 +10,8 @@ use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::names::{self, Name};
 use crate::model::root::GENERATIONS;
 use crate::model::slots::slot_of;
-use crate::state::job::write_set::{Traces, cost};
+use crate::state::job::work::cost;
+use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
 
 impl Tx {
@@ -256,6 +257,6 @@ impl Tx {
         if record.is_some() {
             self.note_use(key);
         }
-        self.state().write_set.work += cost(record);
+        self.state().write_set.work.done += cost(record);
     }
 }

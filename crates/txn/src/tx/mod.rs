@@ -26,13 +26,13 @@ use bytes::Bytes;
 
 use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
-use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES, PAUSE_WORK};
+use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES};
 use crate::model::names::{Name, mixed};
 use crate::model::notes::Trim;
 use crate::model::page::{Direction, Page, Range};
 use crate::model::step::{Given, Step};
 use crate::state::job::last_page::LastPage;
-use crate::state::job::write_set::cost;
+use crate::state::job::work::cost;
 use crate::state::leader::State;
 
 /// The running job's access to records.
@@ -108,7 +108,7 @@ impl Tx {
 
     /// Asks the driver for a record that [`State::find`] has not found.
     async fn load(&self, name: &Name) -> Option<Bytes> {
-        let wanted = if self.is_split() && self.state().write_set.obstacle.is_some() {
+        let wanted = if self.is_split() && self.state().write_set.access.obstacle.is_some() {
             Err(Error::OutOfReach)
         } else {
             Ok(Step::Get(name.clone()))
@@ -123,7 +123,7 @@ impl Tx {
     /// A page as it was before the job.
     async fn load_page(&self, mut range: Range) -> Page {
         let cut_at = self.state().cut_to_reach(&mut range);
-        let wanted = if self.state().write_set.obstacle.is_some() {
+        let wanted = if self.state().write_set.access.obstacle.is_some() {
             Err(Error::OutOfReach)
         } else {
             Ok(Step::Scan(range))
@@ -197,18 +197,13 @@ impl Tx {
     #[inline]
     fn count_work(&self, units: usize) -> bool {
         let State { write_set, context, .. } = &mut *self.state();
-        write_set.work += units;
-        write_set.work - write_set.work_at_pause >= PAUSE_WORK
-            || write_set.written_bytes() > context.limits.writes_bytes
+        write_set.work.done += units;
+        write_set.work.is_pause_due() || write_set.written_bytes() > context.limits.writes_bytes
     }
 
     /// Lets the node do other things.
     pub async fn pause(&self) {
-        {
-            let write_set = &mut self.state().write_set;
-            write_set.work = write_set.work.max(write_set.work_at_pause + PAUSE_WORK);
-            write_set.work_at_pause = write_set.work;
-        }
+        self.state().write_set.work.on_pause();
         self.ask(self.check_writes().map(|()| Step::Pause)).await;
     }
 
@@ -216,7 +211,7 @@ impl Tx {
     fn check_writes(&self) -> Result<()> {
         let state = self.state();
         let bytes_max = state.context.limits.writes_bytes;
-        if state.write_set.obstacle.is_some() {
+        if state.write_set.access.obstacle.is_some() {
             Err(Error::OutOfReach)
         } else if state.write_set.written_bytes() > bytes_max {
             Err(Error::WritesTooLarge { bytes_max })

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::model::error::{Error, Result};
 use crate::model::head::Kind;
-use crate::model::limits::{ITEM_BYTES, PIPELINE_BYTES, PIPELINE_WORK};
+use crate::model::limits::{PIPELINE_BYTES, PIPELINE_WORK};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
@@ -61,8 +61,8 @@ impl Tx {
     #[inline]
     pub fn should_yield(&self) -> bool {
         let State { write_set, scope, .. } = &*self.state();
-        let is_long =
-            write_set.replies.len() + write_set.written_bytes() >= PIPELINE_BYTES || write_set.work >= PIPELINE_WORK;
+        let is_long = write_set.replies.len() + write_set.written_bytes() >= PIPELINE_BYTES
+            || write_set.work.done >= PIPELINE_WORK;
         is_long || scope.held_locks().is_some()
     }
 
@@ -91,24 +91,22 @@ impl Tx {
 
     /// Wakes the jobs that wait for elements at this key.
     pub fn signal(&self, kind: Kind, key: &[u8]) {
-        self.state().write_set.signal(kind.signal(key));
+        self.state().write_set.signals.signal_key(kind.signal(key));
     }
 
     /// Lets the job wait for elements at this key, and then run again from its start. So it may write only what does no
     /// harm twice. Its replies are used only if its time to wait is over.
     pub fn wait_for(&self, kind: Kind, key: &[u8]) {
-        self.state().write_set.waits.push(kind.signal(key));
+        self.state().write_set.signals.waits.push(kind.signal(key));
     }
 
     /// Sends a message to a channel's subscribers, once the job's writes are committed.
     pub fn publish(&self, channel: Bytes, message: Bytes) {
-        let write_set = &mut self.state().write_set;
-        write_set.told_bytes += 2 * ITEM_BYTES + channel.len() + message.len();
-        write_set.published.push((channel, message));
+        self.state().write_set.signals.publish(channel, message);
     }
 
     /// How much [work](Tx::work) the job has done.
     pub fn work_done(&self) -> usize {
-        self.state().write_set.work
+        self.state().write_set.work.done
     }
 }

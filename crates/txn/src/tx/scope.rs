@@ -32,7 +32,11 @@ impl Tx {
         // Jobs without keys take a random slot, so that they don't all queue for the same lock.
         let first = key.map_or_else(|| own.first + self.random() as u16 % own.len().max(1), slot_of);
         let need = Need::Range(SlotRange { first, end: first + 1 });
-        self.state().write_set.obstacle.get_or_insert(Obstacle::Needs(need));
+        self.state()
+            .write_set
+            .access
+            .obstacle
+            .get_or_insert(Obstacle::Needs(need));
         Err(Error::OutOfReach)
     }
 

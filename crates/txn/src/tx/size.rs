@@ -72,7 +72,7 @@ impl Tx {
     /// True if operations that add data are refused: the bucket is above its size, and may evict nothing.
     #[inline]
     pub fn is_out_of_room(&self) -> bool {
-        let was_so = self.state().write_set.is_out_of_room;
+        let was_so = self.state().write_set.room.is_exhausted;
         was_so && (self.is_coordinated() || self.size_bytes() > Some(self.state().bytes_max()))
     }
 
@@ -84,11 +84,9 @@ impl Tx {
             return;
         }
         let (uses, hash, revision) = (&mut state.uses, state.root.hash(key), state.root.revision);
-        let used = &mut state.write_set.used;
-        if used.contains(&hash) {
+        if !state.write_set.room.is_new_use(hash) {
             return;
         }
-        *used = [hash, used[0]];
         if uses.recent.len() >= RECENT_KEYS_MAX
             || revision.saturating_sub(uses.replaced_at) > WRITES_PER_HALVING * state.root.keys
         {

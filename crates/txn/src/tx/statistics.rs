@@ -59,7 +59,7 @@ impl Tx {
 
 async fn count(tx: &Tx, root: Root, now_ms: u64) -> ExpiringKeys {
     let generation = root.generation();
-    let was_unchecked = std::mem::replace(&mut tx.state().write_set.is_unchecked, true);
+    let was_unchecked = std::mem::replace(&mut tx.state().write_set.access.is_unchecked, true);
     let index = NameRange {
         start: names::expiry(generation, now_ms, &[]),
         end: names::expiry(generation, u64::MAX, &[]),
@@ -76,7 +76,7 @@ async fn count(tx: &Tx, root: Root, now_ms: u64) -> ExpiringKeys {
             (keys, times) = (estimate as u64, sample.times);
         }
     }
-    tx.state().write_set.is_unchecked = was_unchecked;
+    tx.state().write_set.access.is_unchecked = was_unchecked;
     let sum: u128 = times.iter().copied().map(u128::from).sum();
     ExpiringKeys {
         root,

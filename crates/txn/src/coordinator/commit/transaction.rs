@@ -283,7 +283,7 @@ impl Transaction {
         }
         database.begin(CallId::default(), &self.job, context);
         database.tx.state().write_set.is_new = true;
-        database.tx.state().write_set.is_out_of_room = locks.is_out_of_room();
+        database.tx.state().write_set.room.is_exhausted = locks.is_out_of_room();
         let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
         while !link.is_cancelled() {
             self.coordinator.renew(locks);
