@@ -2,6 +2,7 @@
 //! canonical encoding, so encoded values can be compared and hashed byte by byte. Variable-length integers are LEB128.
 
 use smallvec::SmallVec;
+use torc_txn::codec::take_number;
 
 /// What a [`Cursor`] found wrong: the bytes end too early, or a number is not in its shortest form. Nothing more can be
 /// said about bytes that passed their checksum.
@@ -70,21 +71,18 @@ impl<'a> Cursor<'a> {
     }
 
     /// A LEB128 number in its shortest form.
+    #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, Malformed> {
-        let mut value = 0_u64;
-        for shift in (0..64).step_by(7) {
-            let byte = self.u8()?;
-            let bits = u64::from(byte & 0x7f);
-            if shift == 63 && bits > 1 {
-                return Err(Malformed);
-            }
-            value |= bits << shift;
-            if byte < 0x80 {
-                let is_shortest = byte != 0 || shift == 0;
-                return if is_shortest { Ok(value) } else { Err(Malformed) };
-            }
+        let whole = &self.bytes[self.at..];
+        let mut rest = whole;
+        let value = take_number(&mut rest).ok_or(Malformed)?;
+        let length = whole.len() - rest.len();
+        self.at += length;
+        // A last byte of zero is padding, and a tenth byte has room for one bit.
+        match (length, whole[length - 1]) {
+            (2.., 0) | (10, 2..) => Err(Malformed),
+            _ => Ok(value),
         }
-        Err(Malformed)
     }
 
     /// A count of items of at least `item_bytes` each: one that can't fit into what is left is refused before anything
@@ -170,6 +168,7 @@ mod tests {
             &[0xff, 0x80, 0x00],
             &[0x80; 10],
             &[0xff; 10],
+            &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 2],
             &[0x80],
             &[],
         ] {

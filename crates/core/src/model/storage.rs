@@ -8,6 +8,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use torc_txn::codec::take_number;
 pub use torc_txn::{Direction, TableUsage};
 
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, PartitionId, Place};

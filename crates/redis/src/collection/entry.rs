@@ -7,7 +7,7 @@
 //! The order has eight bytes, little-endian, since a search reads it most. The other numbers are of variable length.
 
 use bytes::Bytes;
-use torc_txn::codec::{put_number, skip_number, take_number};
+use torc_txn::codec::{put_number, take_number};
 
 use crate::limits::SHORT_TEXT_BYTES_MAX;
 
@@ -150,7 +150,7 @@ pub(super) fn take_front(rest: &mut &[u8]) -> Option<(u8, u64)> {
 #[inline]
 pub(super) fn skip_back(fields: u8, rest: &mut &[u8]) -> Option<()> {
     if fields & HAS_NOTE != 0 {
-        skip_number(rest)?;
+        take_number(rest)?;
     }
     for bit in [HAS_KEY, HAS_VALUE] {
         if fields & bit != 0 {

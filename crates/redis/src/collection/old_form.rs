@@ -53,7 +53,7 @@ fn convert_cell(rest: &mut &[u8], height: u8, out: &mut Vec<u8>) -> Option<u64> 
     let fields = *rest.split_off_first()?;
     out.push(fields);
     if fields & HAS_ORDER != 0 {
-        out.extend_from_slice(&take_long_number(rest)?.to_le_bytes());
+        out.extend_from_slice(&take_number(rest)?.to_le_bytes());
     }
     let back = *rest;
     skip_back(fields, rest)?;
@@ -65,32 +65,6 @@ fn convert_cell(rest: &mut &[u8], height: u8, out: &mut Vec<u8>) -> Option<u64> 
         0 => Some(1),
         _ => take_number(rest).filter(|count| *count > 0),
     }
-}
-
-/// Like [`take_number`], but it reads eight bytes at once. A hash has seven, and a score ten.
-#[inline]
-fn take_long_number(bytes: &mut &[u8]) -> Option<u64> {
-    let Some(&[front @ .., ninth, tenth]) = bytes.first_chunk::<10>() else {
-        return take_number(bytes);
-    };
-    let front = u64::from_le_bytes(front);
-    let last_bytes = !front & 0x8080_8080_8080_8080;
-    let (mut low, high, length) = if last_bytes != 0 {
-        let length = last_bytes.trailing_zeros() as usize / 8 + 1;
-        (front & (last_bytes ^ (last_bytes - 1)), 0, length)
-    } else if ninth < 0x80 {
-        (front, u64::from(ninth), 9)
-    } else if tenth < 0x80 {
-        (front, u64::from(ninth & 0x7f) | u64::from(tenth) << 7, 10)
-    } else {
-        return None;
-    };
-    // Each step joins neighbouring groups of bits: eight of 7 bits become four of 14, two of 28, and one of 56.
-    low = low & 0x007f_007f_007f_007f | (low & 0x7f00_7f00_7f00_7f00) >> 1;
-    low = low & 0x0000_3fff_0000_3fff | (low & 0x3fff_0000_3fff_0000) >> 2;
-    low = low & 0x0000_0000_0fff_ffff | (low & 0x0fff_ffff_0000_0000) >> 4;
-    *bytes = &bytes[length..];
-    Some(low | high << 56)
 }
 
 #[cfg(test)]
@@ -154,18 +128,6 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn a_long_number_is_read_like_any_other(mut bytes in any::<[u8; 12]>(), continued in 0..12usize) {
-            bytes[..continued].iter_mut().for_each(|byte| *byte |= 0x80);
-            for length in 0..=bytes.len() {
-                let (mut fast, mut plain) = (&bytes[..length], &bytes[..length]);
-                assert_eq!(
-                    take_long_number(&mut fast).map(|number| (number, fast.len())),
-                    take_number(&mut plain).map(|number| (number, plain.len()))
-                );
-            }
-        }
-
         #[test]
         fn no_damage_makes_a_search_or_an_edit_panic(
             which in 0..4usize,

@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use lsm_tree::{InternalValue, ValueType};
+use torc_core::model::storage::take_number;
 
 pub(super) struct BlobPointer {
     pub file: u64,
@@ -29,13 +30,8 @@ pub(super) fn pointer_of(entry: &InternalValue) -> Option<BlobPointer> {
     if entry.key.value_type != ValueType::Indirection {
         return None;
     }
-    let numbers = entry.value.split_inclusive(|byte| *byte < 0x80);
-    let of_digits = |digits: &[u8]| {
-        digits
-            .iter()
-            .rfold(0, |high, digit| high << 7 | u64::from(digit & 0x7f))
-    };
-    let mut numbers = numbers.map(of_digits).skip(1);
+    let mut rest = &entry.value[..];
+    let mut numbers = std::iter::from_fn(|| take_number(&mut rest)).skip(1);
     Some(BlobPointer {
         file: numbers.next()?,
         bytes: numbers.next()?,

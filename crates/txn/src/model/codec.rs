@@ -27,7 +27,7 @@ pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Takes what [`put_number`] wrote off the front.
+/// Takes what [`put_number`] wrote off the front. The core and the store read their LEB128 numbers with this too.
 #[inline]
 pub fn take_number(bytes: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
@@ -48,15 +48,10 @@ pub fn take_slice<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     bytes.split_off(..length)
 }
 
-/// Like [`take_number`], but discards the value, which is several times faster for a long number.
-#[inline]
+#[doc(hidden)]
+#[deprecated = "use `take_number`"]
 pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
-    let Some(front) = bytes.first_chunk() else {
-        return take_number(bytes).map(drop);
-    };
-    let last_bytes = !u128::from_le_bytes(*front) & u128::from_le_bytes([0x80; 16]);
-    let length = last_bytes.trailing_zeros() as usize / 8 + 1;
-    (length <= 10).then(|| *bytes = &bytes[length..])
+    take_number(bytes).map(drop)
 }
 
 impl<'a> Reader<'a> {
@@ -137,12 +132,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_is_skipped_exactly_where_it_can_be_read() {
-        for (length, after) in (0..20).flat_map(|length| [0, 1, 20].map(|after| (length, after))) {
-            let bytes = [vec![0x81; length], vec![1; after]].concat();
-            let (mut read, mut skipped) = (&bytes[..], &bytes[..]);
-            let left = take_number(&mut read).map(|_| read.len());
-            assert_eq!(skip_number(&mut skipped).map(|()| skipped.len()), left, "{bytes:?}");
+    fn a_number_ends_within_ten_bytes_and_within_its_input() {
+        for (continued, after) in (0..20).flat_map(|continued| [0, 1, 20].map(|after| (continued, after))) {
+            let bytes = [vec![0x81; continued], vec![1; after]].concat();
+            let mut rest = &bytes[..];
+            let left = take_number(&mut rest).map(|_| rest.len());
+            assert_eq!(left, after.checked_sub(1).filter(|_| continued < 10), "{bytes:?}");
         }
     }
 }
