@@ -331,7 +331,7 @@ impl Writer {
 
 /// Begins the next segment, with an empty memtable.
 fn begin(shared: &Shared, end_before: Position, memtable_bytes_max: usize) -> io::Result<Arc<Segment>> {
-    let (segment, memtable) = (shared.log.begin(end_before)?, Memtable::filtered(memtable_bytes_max));
+    let (segment, memtable) = (shared.log.begin(end_before)?, Memtable::sized_for(memtable_bytes_max));
     lock(&shared.unflushed).begin(IndexedSegment { segment, memtable });
     Ok(shared.log.newest())
 }

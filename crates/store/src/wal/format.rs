@@ -13,6 +13,7 @@ use bytes::{Buf, BufMut, Bytes};
 use torc_core::base::id::Token;
 use torc_core::model::causality::codec;
 use torc_core::model::storage::StoreReply;
+use twox_hash::XxHash3_64;
 
 /// A batch's header contains its own position, so a batch left in a recycled file is never taken for part of the log.
 /// It also says how far the log was durable before the batch was written: nothing below that can be torn.
@@ -79,13 +80,14 @@ impl Extent {
 /// damaged.
 pub(crate) const NO_RECORD: &[u8] = &[0];
 
-/// The CRC32C of a value within a Raft entry, with 1 in place of 0.
+/// The checksum of a value within a Raft entry: 32 bits of its XXH3, with 1 in place of 0. It is never stored. For
+/// values of some hundred bytes, CRC32C takes three times the instructions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct ValueSum(NonZeroU32);
 
 impl ValueSum {
     pub(crate) fn of(value: &[u8]) -> Self {
-        Self(NonZeroU32::new(crc_fast::crc32_iscsi(value)).unwrap_or(NonZeroU32::MIN))
+        Self(NonZeroU32::new(XxHash3_64::oneshot(value) as u32).unwrap_or(NonZeroU32::MIN))
     }
 
     /// Replaces `stored` with the stored form of a value that was read from the log, or with [`NO_RECORD`] if it is not

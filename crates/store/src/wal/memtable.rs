@@ -1,9 +1,15 @@
-//! The memtable: the *names* (storage keys) written to one WAL segment, in table order, each with the *extent*
-//! (position and length) of its latest value in the segment.
+//! The memtable: the *names* (storage keys) written to one WAL segment, each with the *extent* (position and length) of
+//! its latest value in the segment.
+//!
+//! A hash table finds a name, so a look-up or an overwrite touches three cache lines, where a B-tree takes seventeen.
+//! For scans and the flush, new names are also kept in a few sorted *runs*. Two runs of one length are merged, as in
+//! the logarithmic method of Bentley and Saxe.
 
-use std::collections::BTreeMap;
-use std::ops::Bound::{Excluded, Unbounded};
+use std::cmp::Ordering;
+use std::hash::{BuildHasher, RandomState};
 
+use hashbrown::HashTable;
+use itertools::Itertools;
 use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
@@ -13,33 +19,32 @@ use crate::wal::format::Extent;
 
 /// Names up to this length are stored inline, as in `RecordKey`.
 const IN_PLACE_BYTES: usize = 40;
-/// The memory of an entry, not counting a name that is too long to be inline: 80 bytes, in B-tree nodes that are a
-/// third empty.
-const ENTRY_BYTES: usize = 128;
+/// The memory of a name that is inline: its [`Entry`], its [`Place`], and its share of the hash table.
+const ENTRY_BYTES: usize = 104;
 /// A sample that exceeds this many names is halved.
 const SAMPLE_MAX: usize = 256;
 
-/// The filter has a word for this many names, so it passes about one absent name in a hundred.
-const NAMES_PER_WORD: usize = 4;
-/// The most names for which a filter is sized. A segment of very short records may have more; its filter then passes
-/// more absent names.
+/// The most names for which a hash table is sized in advance. A segment of very short records may have more.
 const NAMES_MAX: usize = 1 << 20;
+/// Entries are allocated so many at a time, so that none is ever moved.
+const CHUNK_ENTRIES: usize = 512;
+/// The newest run takes names by insertion until it has this many.
+const RUN_NAMES_MIN: usize = 64;
+/// Runs of this length are not merged, because readers wait meanwhile. Making one takes a few milliseconds.
+const RUN_NAMES_MAX: usize = 1 << 17;
 
 /// The storage key of a record, or of a piece of the node's metadata.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
 
-/// The map's key for a name: its first sixteen bytes as a number that sorts the same, and then the name. Those bytes
-/// include the hash of a record's key, so a search mostly compares numbers.
-fn ranked(name: &[u8]) -> (u128, Name) {
-    (sort_prefix(name), Name::from_slice(name))
-}
-
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Memtable {
-    extents: BTreeMap<(u128, Name), Extent>,
-    /// A blocked Bloom filter of the names, or empty. Most look-ups are for absent names, and the filter answers those
-    /// with one memory access where the tree needs six.
-    filter: Vec<u64>,
+    entries: Entries,
+    /// The number of each entry, by the hash of its name.
+    numbers: HashTable<u32>,
+    /// The seed of those hashes. It is random, so that clients can't choose names that collide.
+    seed: u64,
+    /// Each entry is in one run. No run is longer than the one before it.
+    runs: Vec<Vec<Place>>,
     /// Roughly how much memory the entries take.
     pub bytes: usize,
     /// How many of the entries are removals.
@@ -49,6 +54,24 @@ pub(crate) struct Memtable {
     halvings: u32,
 }
 
+#[derive(Debug)]
+struct Entry {
+    name: Name,
+    extent: Extent,
+}
+
+/// The entries, numbered in the order of their arrival.
+#[derive(Debug, Default)]
+struct Entries(Vec<Vec<Entry>>);
+
+/// An entry in a run.
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    /// The name's first sixteen bytes. They include the hash of a record's key, so they decide most comparisons.
+    prefix: (u64, u64),
+    number: u32,
+}
+
 /// Some of a memtable's names, chosen by their hashes.
 pub(crate) struct Sample {
     pub names: Vec<Name>,
@@ -56,25 +79,41 @@ pub(crate) struct Sample {
     pub weight: u64,
 }
 
+impl Default for Memtable {
+    fn default() -> Self {
+        Self::sized_for(0)
+    }
+}
+
 impl Memtable {
-    /// An empty memtable, with a Bloom filter sized for `bytes_max` of entries.
-    pub(crate) fn filtered(bytes_max: usize) -> Self {
+    /// An empty memtable whose hash table need not grow for `bytes_max` of entries, nor for the last batches of a
+    /// segment, which exceed that.
+    pub(crate) fn sized_for(bytes_max: usize) -> Self {
         Self {
-            filter: vec![0; (bytes_max / ENTRY_BYTES).min(NAMES_MAX) / NAMES_PER_WORD],
-            ..Self::default()
+            entries: Entries::default(),
+            numbers: HashTable::with_capacity((bytes_max / ENTRY_BYTES / 4 * 5).min(NAMES_MAX)),
+            seed: RandomState::new().hash_one(0),
+            runs: Vec::new(),
+            bytes: 0,
+            removals: 0,
+            sample: Vec::new(),
+            halvings: 0,
         }
     }
 
     /// Sets a name's latest extent.
     pub(crate) fn insert(&mut self, name: &[u8], extent: Extent) {
         self.removals += usize::from(extent.is_removal());
-        if let Some(before) = self.extents.insert(ranked(name), extent) {
+        let hash = XxHash3_64::oneshot_with_seed(self.seed, name);
+        if let Some(number) = self.find(hash, name) {
+            let before = std::mem::replace(&mut self.entries.at_mut(number).extent, extent);
             self.removals -= usize::from(before.is_removal());
             return;
         }
-        if let Some((word, bits)) = self.in_filter(name) {
-            self.filter[word] |= bits;
-        }
+        let number = self.entries.push(name, extent);
+        let hash_of = |number: &u32| XxHash3_64::oneshot_with_seed(self.seed, &self.entries.at(*number).name);
+        self.numbers.insert_unique(hash, number, hash_of);
+        self.add_to_runs(name, number);
         self.bytes += ENTRY_BYTES;
         if name.len() > IN_PLACE_BYTES {
             self.bytes += allocated_bytes(name.len());
@@ -90,11 +129,24 @@ impl Memtable {
         }
     }
 
-    /// The index of the name's word in the Bloom filter, and the name's bits in that word. `None` without a filter.
-    fn in_filter(&self, name: &[u8]) -> Option<(usize, u64)> {
-        let hash = XxHash3_64::oneshot(name);
-        let word = ((hash >> 32) as usize).checked_rem(self.filter.len())?;
-        Some((word, (0..4).fold(0, |bits, at| bits | 1 << (hash >> (6 * at) & 63))))
+    fn find(&self, hash: u64, name: &[u8]) -> Option<u32> {
+        let is_wanted = |number: &u32| self.entries.at(*number).name[..] == *name;
+        self.numbers.find(hash, is_wanted).copied()
+    }
+
+    fn add_to_runs(&mut self, name: &[u8], number: u32) {
+        let Self { entries, runs, .. } = self;
+        let mut run = runs
+            .pop_if(|run| run.len() < RUN_NAMES_MIN)
+            .unwrap_or_else(|| Vec::with_capacity(RUN_NAMES_MIN));
+        let prefix = prefix_of(name);
+        run.insert(entries.count_below(&run, name), Place { prefix, number });
+        while let Some(older) = runs.pop_if(|older| older.len() == run.len() && run.len() < RUN_NAMES_MAX) {
+            let mut merged = Vec::with_capacity(2 * run.len());
+            merged.extend(older.iter().merge_by(&run, |a, b| entries.order(a, b).is_lt()));
+            run = merged;
+        }
+        runs.push(run);
     }
 
     /// The sample is chosen by hash, not by count, since commits write their kinds of records in a fixed order.
@@ -110,32 +162,85 @@ impl Memtable {
     }
 
     pub(crate) fn get(&self, name: &[u8]) -> Option<Extent> {
-        if self
-            .in_filter(name)
-            .is_some_and(|(word, bits)| self.filter[word] & bits != bits)
-        {
-            return None;
-        }
-        self.extents.get(&ranked(name)).copied()
+        let number = self.find(XxHash3_64::oneshot_with_seed(self.seed, name), name)?;
+        Some(self.entries.at(number).extent)
     }
 
     /// The entries from `name` on, in order.
     pub(crate) fn from<'a>(&'a self, name: &[u8]) -> impl Iterator<Item = (&'a Name, Extent)> + use<'a> {
-        let extents = self.extents.range(ranked(name)..);
-        extents.map(|((_, name), extent)| (name, *extent))
+        let entries = &self.entries;
+        let rests = Vec::from_iter(self.runs.iter().map(|run| &run[entries.count_below(run, name)..]));
+        let places = (rests.into_iter()).kmerge_by(move |a: &&Place, b: &&Place| entries.order(a, b).is_lt());
+        places.map(move |place| entries.shown(place))
     }
 
     /// The names below `end`, the highest first.
     pub(crate) fn below<'a>(&'a self, end: Option<&[u8]>) -> impl Iterator<Item = (&'a Name, Extent)> + use<'a> {
-        let extents = self
-            .extents
-            .range((Unbounded, end.map_or(Unbounded, |end| Excluded(ranked(end)))));
-        extents.rev().map(|((_, name), extent)| (name, *extent))
+        let entries = &self.entries;
+        let count = |run: &[Place]| end.map_or(run.len(), |end| entries.count_below(run, end));
+        let fronts = Vec::from_iter(self.runs.iter().map(|run| run[..count(run)].iter().rev()));
+        let places = (fronts.into_iter()).kmerge_by(move |a: &&Place, b: &&Place| entries.order(a, b).is_gt());
+        places.map(move |place| entries.shown(place))
     }
+}
+
+impl Entries {
+    /// Adds an entry, and returns its number.
+    fn push(&mut self, name: &[u8], extent: Extent) -> u32 {
+        let open = self.0.pop_if(|chunk| chunk.len() < CHUNK_ENTRIES);
+        let mut chunk = open.unwrap_or_else(|| Vec::with_capacity(CHUNK_ENTRIES));
+        let number = self.0.len() * CHUNK_ENTRIES + chunk.len();
+        let name = Name::from_slice(name);
+        chunk.push(Entry { name, extent });
+        self.0.push(chunk);
+        u32::try_from(number).expect("a segment has fewer bytes than that")
+    }
+
+    fn at(&self, number: u32) -> &Entry {
+        &self.0[number as usize / CHUNK_ENTRIES][number as usize % CHUNK_ENTRIES]
+    }
+
+    fn at_mut(&mut self, number: u32) -> &mut Entry {
+        &mut self.0[number as usize / CHUNK_ENTRIES][number as usize % CHUNK_ENTRIES]
+    }
+
+    fn name(&self, place: &Place) -> &[u8] {
+        &self.at(place.number).name
+    }
+
+    fn shown(&self, place: &Place) -> (&Name, Extent) {
+        let Entry { name, extent } = self.at(place.number);
+        (name, *extent)
+    }
+
+    #[inline]
+    fn order(&self, a: &Place, b: &Place) -> Ordering {
+        a.prefix.cmp(&b.prefix).then_with(|| self.name(a).cmp(self.name(b)))
+    }
+
+    /// How many names of a run are below this one.
+    fn count_below(&self, run: &[Place], name: &[u8]) -> usize {
+        let prefix = prefix_of(name);
+        run.partition_point(|place| {
+            place
+                .prefix
+                .cmp(&prefix)
+                .then_with(|| self.name(place).cmp(name))
+                .is_lt()
+        })
+    }
+}
+
+/// The [`sort_prefix`] in two halves, since the alignment of a `u128` would make a [`Place`] a third larger.
+fn prefix_of(name: &[u8]) -> (u64, u64) {
+    let prefix = sort_prefix(name);
+    ((prefix >> 64) as u64, prefix as u64)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::collection::vec;
     use proptest::prelude::*;
 
@@ -148,10 +253,28 @@ mod tests {
         (0_usize..18, tail).prop_map(|(alike, tail)| [vec![7; alike], tail].concat())
     }
 
+    #[test]
+    fn a_large_memtable_has_few_runs_none_too_long_and_all_names_in_order() {
+        let (mut names, count) = (Memtable::default(), 2 * RUN_NAMES_MAX + 3 * RUN_NAMES_MIN + 5);
+        for number in 0..count as u64 {
+            let name = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+            names.insert(&name, Extent::stored(Position::first_of(1), 1));
+        }
+        let lengths = Vec::from_iter(names.runs.iter().map(Vec::len));
+        assert_eq!(
+            lengths,
+            [RUN_NAMES_MAX, RUN_NAMES_MAX, 2 * RUN_NAMES_MIN, RUN_NAMES_MIN, 5]
+        );
+        let all = Vec::from_iter(names.from(b"").map(|(name, _)| name));
+        assert!(all.len() == count && all.is_sorted_by(|a, b| a < b));
+        let used = count * (size_of::<Entry>() + size_of::<Place>()) + names.numbers.allocation_size();
+        assert!(used <= names.bytes, "{used} are counted as {}", names.bytes);
+    }
+
     proptest! {
         #[test]
-        fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..60), from in name()) {
-            let (mut names, mut model) = (Memtable::filtered(40 * ENTRY_BYTES), BTreeMap::new());
+        fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..600), from in name()) {
+            let (mut names, mut model) = (Memtable::sized_for(40 * ENTRY_BYTES), BTreeMap::new());
             for (length, name) in written.iter().enumerate() {
                 let extent = Extent::stored(Position::first_of(1), length as u32);
                 names.insert(name, extent);
