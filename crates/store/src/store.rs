@@ -14,7 +14,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    Apply, AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
+    Apply, AtHand, BootState, CleanMarker, Direction, Kept, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
     TableUsage, Write,
 };
 
@@ -72,7 +72,7 @@ pub struct Store {
     /// The budget of `cache` and those tables together.
     caches_bytes_max: u64,
     loads: Loads,
-    /// Owns the record to which `at_hand` last returned a reference, since the cache may drop or refuse that record.
+    /// Owns the record to which `at_hand` last returned a reference.
     lent: Option<Arc<Record>>,
     inline: InlineLoads,
     memory: MemoryRecords,
@@ -349,27 +349,24 @@ impl Store {
         let must_sync = durability == Durability::Synced;
         self.shared.queue.push(token, must_sync, |batch| {
             for write in are_in(StorageClass::Disk) {
-                match &write.record {
+                let extent = match &write.record {
                     Some(record) => batch.store(write.key.as_bytes(), |stored| codec::encode_into(record, stored)),
                     None => batch.remove(write.key.as_bytes()),
                 };
+                // Removals are not cached: few removed records are read again, and a million that expire would evict
+                // all others.
+                if is_cold || extent.is_removal() {
+                    self.cache.remove(&write.key);
+                } else {
+                    self.cache.put(&write.key, batch.stored_at(extent));
+                }
                 if write.key.is_partition_head() {
                     metadata::stored_head(write).write(batch);
                 }
+                self.loads.written(&write.key);
+                self.records_written += 1;
             }
         });
-        // Drop the lent record, so that the cache is its only owner and can overwrite it in place.
-        self.lent = None;
-        for write in are_in(StorageClass::Disk) {
-            // Removals are not cached: few removed records are read again, and a million that expire would evict all
-            // others.
-            match write.record.as_deref().filter(|_| !is_cold) {
-                Some(record) => self.cache.put(&write.key, record),
-                None => drop(self.cache.take(&write.key)),
-            }
-            self.loads.written(&write.key);
-            self.records_written += 1;
-        }
         None
     }
 
@@ -379,7 +376,7 @@ impl Store {
         self.raft_logs.apply(token, apply, &self.shared);
         for change in apply.entries.iter().flat_map(|(_, data)| records::changes_in(data)) {
             let key = records::key_of(apply.bucket, change.name);
-            self.cache.take(&key);
+            self.cache.remove(&key);
             self.loads.written(&key);
             self.records_written += 1;
         }
@@ -473,7 +470,7 @@ impl Store {
         }
         let FinishedLoad { cache_as, others } = self.loads.loaded(token).unwrap_or_default();
         match (cache_as, reply) {
-            (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.clone()),
+            (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.as_deref()),
             (Some(_), StoreReply::Failed(StoreError::Damaged)) => lock(&self.shared.stats).damaged_records += 1,
             _ => {}
         }
@@ -506,7 +503,7 @@ impl AtHand for Store {
         }
         if let Some(entry) = self.cache.get(key) {
             self.cache_hits += 1;
-            self.lent.clone_from(entry);
+            self.lent = entry;
             return Some(self.lent.as_ref());
         }
         if self.loads.is_under_way(key) {
@@ -515,13 +512,23 @@ impl AtHand for Store {
         self.lent = self.inline.load(&self.shared, key)?;
         self.cache_misses += 1;
         if self.cache.admits(key) {
-            self.cache.fill(key, self.lent.clone());
+            self.cache.fill(key, self.lent.as_deref());
         }
         Some(self.lent.as_ref())
     }
 
+    #[inline]
+    fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
+        if class == StorageClass::Memory {
+            return Some(self.memory.get(key).map(|record| Kept::Decoded(record)));
+        }
+        let stored = self.cache.stored(key).filter(|_| !self.shared.is_out_of_service())?;
+        self.cache_hits += 1;
+        Some(stored.map(Kept::Encoded))
+    }
+
     fn look_ahead(&self, keys: &[RecordKey]) {
-        self.cache.look_ahead(keys.iter());
+        self.cache.look_ahead(keys);
         let uncached = keys.iter().filter(|key| !self.cache.has(key));
         self.inline.read_ahead(&self.shared, uncached);
     }
@@ -540,7 +547,7 @@ impl AtHand for Store {
     }
 
     fn forget(&mut self, key: &RecordKey) {
-        self.cache.take(key);
+        self.cache.remove(key);
     }
 
     /// Each side may take what the other leaves, and half of the budget in any case. The tables always leave the cache

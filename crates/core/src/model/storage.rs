@@ -419,10 +419,23 @@ pub enum StoreError {
     OutOfService,
 }
 
+/// A record in the form in which a store has it in memory.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Kept<'a> {
+    Decoded(&'a Record),
+    /// As [`codec::encode`] makes it.
+    Encoded(&'a [u8]),
+}
+
 /// The records that a store can show without waiting.
 pub trait AtHand {
     /// `Some` with the record, or with its absence; `None` if finding out may take long, or if the store can't say.
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>>;
+
+    /// Like [`Self::at_hand`], but it neither copies nor loads a record.
+    fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
+        Some(self.at_hand(key, class)?.map(|record| Kept::Decoded(record)))
+    }
 
     /// These records will be asked for next. Only speed may depend on it.
     fn look_ahead(&self, _keys: &[RecordKey]) {}

@@ -11,16 +11,16 @@ use crate::available::coordinator::visible_values::{Shown, found, shown};
 use crate::available::replica::LocalReplica;
 use crate::base::id::BucketId;
 use crate::base::limits::{GATHER_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
-use crate::base::time::Now;
+use crate::base::time::{Hlc, Now, Wall};
 use crate::model::bucket::{Bucket, Conflict, Mode};
-use crate::model::causality::{Record, Value};
+use crate::model::causality::{LwwRecord, codec};
 use crate::model::command::{Command, Get, Options, Target, ViewKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Gathered, Want, records_wanted, view};
 use crate::model::outcome::Outcome;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
-use crate::model::storage::AtHand;
+use crate::model::storage::{AtHand, Kept};
 use crate::node::Node;
 use crate::site::Site;
 
@@ -59,7 +59,7 @@ impl Node {
         key: &[u8],
         options: &Options,
         storage: &'a mut impl AtHand,
-    ) -> Option<Option<&'a Value>> {
+    ) -> Option<Option<&'a [u8]>> {
         if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
             return None;
         }
@@ -90,16 +90,28 @@ fn string<'a>(
     local_replica: &LocalReplica,
     site: &Site,
     storage: &'a mut impl AtHand,
-) -> Option<Option<&'a Value>> {
+) -> Option<Option<&'a [u8]>> {
     let (bucket, key) = alone(bucket, key, &[], options.read, |bucket| bucket.r, site)?;
-    match local_replica.at_hand(&key, bucket, site, storage)?.map(AsRef::as_ref) {
+    if !local_replica.may_show_stored(&key, site) {
+        return None;
+    }
+    let (cleared_at, wall) = (local_replica.cleared_at(&key), site.expiry_wall());
+    match storage.kept(&key, bucket.storage)? {
         None => Some(None),
-        Some(Record::Lww(record)) => match shown(record, local_replica.cleared_at(&key), site.expiry_wall()) {
-            Shown::Nothing => Some(None),
-            Shown::Value(value) => Some(Some(value)),
-            Shown::HashHead => None,
-        },
-        Some(Record::Siblings(_)) => None,
+        Some(Kept::Decoded(record)) => string_in(record.as_lww()?, cleared_at, wall),
+        Some(Kept::Encoded(stored)) => {
+            let (record, value) = codec::lend_kept(stored)?;
+            Some(string_in(&record, cleared_at, wall)?.and(Some(value)))
+        }
+    }
+}
+
+/// The string that a record shows; `None` if it is a hash.
+fn string_in(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Option<&[u8]>> {
+    match shown(record, cleared_at, wall) {
+        Shown::Nothing => Some(None),
+        Shown::Value(value) => Some(Some(&value.data[..])),
+        Shown::HashHead => None,
     }
 }
 

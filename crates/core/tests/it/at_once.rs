@@ -92,7 +92,7 @@ fn a_string_shown_at_once_is_the_one_that_a_get_finds() {
     let node = cluster.names[0];
     for key in ["never", "value", "expired", "deleted", "twice", "cleared"] {
         let found = cluster.get(node, REDIS, key);
-        let value = found.siblings.first().map(|sibling| sibling.value.clone());
+        let value = found.siblings.first().map(|sibling| sibling.value.data.to_vec());
         assert_eq!(cluster.string_now(node, REDIS, key), Some(value), "{key}");
     }
     assert_eq!(

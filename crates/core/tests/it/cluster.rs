@@ -9,7 +9,7 @@ use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::routing::Routing;
 use torc_core::cluster::{self, Member, Snapshot};
 use torc_core::model::bucket::Bucket;
-use torc_core::model::causality::{ClientContext, Value};
+use torc_core::model::causality::ClientContext;
 use torc_core::model::command::{Command, Options, Request};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Found, Outcome};
@@ -392,7 +392,7 @@ impl Cluster {
     }
 
     /// The string that a node shows without a step.
-    pub fn string_now(&mut self, node: NodeId, bucket: BucketId, key: &str) -> Option<Option<Value>> {
+    pub fn string_now(&mut self, node: NodeId, bucket: BucketId, key: &str) -> Option<Option<Vec<u8>>> {
         let asked = self.nodes.get_mut(&node).expect("a node");
         let options = Options::default();
         let shown = asked.string_now(
@@ -402,7 +402,7 @@ impl Cluster {
             &options,
             self.disks.get_mut(&node).expect("a disk"),
         );
-        shown.map(|value| value.cloned())
+        shown.map(|value| value.map(<[u8]>::to_vec))
     }
 
     pub fn get(&mut self, node: NodeId, bucket: BucketId, key: &str) -> Found {

@@ -428,7 +428,7 @@ impl Host for Client {
         None
     }
 
-    fn show_now(&mut self, _: BucketId, _: &[u8], _: &Options, _: &mut dyn FnMut(Option<&Bytes>)) -> bool {
+    fn show_now(&mut self, _: BucketId, _: &[u8], _: &Options, _: &mut dyn FnMut(Option<&[u8]>)) -> bool {
         false
     }
 

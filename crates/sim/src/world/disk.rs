@@ -16,10 +16,10 @@ use torc_core::base::id::{NodeId, Place, Token};
 use torc_core::base::time::Hlc;
 use torc_core::consistent::records;
 use torc_core::model::bucket::{Durability, StorageClass};
-use torc_core::model::causality::Record;
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, LogChange, Meta, ReplicaState, StoreError, StoreOp,
+    AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, Kept, LogChange, Meta, ReplicaState, StoreError, StoreOp,
     StoreReply, TableUsage, Write,
 };
 
@@ -128,6 +128,8 @@ pub(crate) struct Disk {
     /// The damaged files. For a name in the range of one, only a record in memory can be read: the disk can't even say
     /// that the name is absent.
     corrupt: Vec<Corruption>,
+    /// The record that was last lent in its encoded form.
+    lent: Vec<u8>,
 }
 
 impl Default for Disk {
@@ -160,6 +162,7 @@ impl Default for Disk {
             has_lied: false,
             damaged: BTreeSet::new(),
             corrupt: Vec::new(),
+            lent: Vec::new(),
         }
     }
 }
@@ -167,6 +170,18 @@ impl Default for Disk {
 impl AtHand for Disk {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         self.cached(key, class)
+    }
+
+    /// As in the real store, only the records of memory buckets are kept decoded.
+    fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
+        if class == StorageClass::Memory {
+            return Some(self.cached(key, class)?.map(|record| Kept::Decoded(record)));
+        }
+        let encoded = self.cached(key, class)?.map(|record| codec::encode(record));
+        Some(encoded.map(|encoded| {
+            self.lent = encoded;
+            Kept::Encoded(&self.lent)
+        }))
     }
 
     fn share_cache(&mut self, _: TableUsage) -> u64 {

@@ -217,7 +217,7 @@ impl World {
             && get.target.sort.is_empty()
             && let Some(shown) = node.string_now(now, get.target.bucket, &get.target.key, &get.options, disk)
         {
-            let values = Vec::from_iter(found.siblings.iter().map(|sibling| &sibling.value));
+            let values = Vec::from_iter(found.siblings.iter().map(|sibling| &sibling.value.data[..]));
             assert!(
                 values == shown.as_slice() && !found.is_hash,
                 "{shown:?} is shown for {found:?}"

@@ -54,7 +54,7 @@ pub struct Faults {
 /// table. The block cache gets a quarter, and each of at most four memtables a sixteenth.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Budget {
-    /// For decoded records with their keys and bookkeeping. `memory` buckets take from this share; if they need more,
+    /// For cached records with their keys and bookkeeping. `memory` buckets take from this share; if they need more,
     /// the store is full.
     pub record_cache: u64,
     /// For cached blocks of tables.

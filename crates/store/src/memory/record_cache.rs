@@ -1,63 +1,50 @@
-//! The record cache: decoded records by key, absent ones included. Only the node's thread uses it, so it needs no lock.
-//! Entries are copied to their exact size first, since a slice of a read buffer would pin the whole buffer.
+//! The record cache: stored forms by the hashes of their keys, absent records included. Of two keys with one hash, only
+//! the later is cached. Only the node's thread uses the cache, so it needs no lock.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
-use std::hint::black_box;
+use std::borrow::Cow;
+use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 use std::sync::Arc;
 
-use bytes::Bytes;
+use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
-use quick_cache::{Equivalent, Weighter};
-use torc_core::model::causality::{Payload, Record};
+use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use twox_hash::XxHash3_64;
 
-use crate::base::allocation::allocated_bytes;
+use crate::memory::cached::Cached;
 
-/// What an entry costs beside its key's and record's own bytes: its slot, its place in the index, two allocations.
-const ENTRY_BYTES: u64 = 120;
-/// The memory that a record takes beyond `Record::weight`.
-const RECORD_BYTES: usize = 104;
+/// What an entry costs beside [`Cached::bytes`]: its slot, and its place in the index.
+const ENTRY_BYTES: u64 = 56;
 /// The expected size of an entry. It only determines the size of the cache's ghost list, in which it remembers recently
 /// evicted keys.
-const ENTRY_BYTES_EXPECTED: u64 = 512;
-/// About what the shortest entries cost. Capacity for that many is reserved up front: a hash table that grows is copied
-/// whole, and with a million entries that stalls the node for a tenth of a second. Unused capacity takes no memory.
-const ENTRY_BYTES_SHORT: u64 = 320;
+const ENTRY_BYTES_EXPECTED: u64 = 256;
+/// The least that an entry counts as. Capacity for that many is reserved up front: a hash table that grows is copied
+/// whole, and with a million entries that stalls the node for a tenth of a second. Unused slots take no memory.
+const ENTRY_BYTES_SHORT: u64 = 192;
 /// The size of a slot of the hash table. A slot stays in memory after its entry is evicted, which happens to most slots
 /// when long values replace short ones.
-const SLOT_BYTES: u64 = 96;
+const SLOT_BYTES: u64 = 40;
 /// Empty slots are counted in steps of this many.
 const EMPTY_SLOTS_STEP: usize = 4_096;
-
-pub(crate) type Entry = Option<Arc<Record>>;
 
 #[derive(Clone, Copy, Debug)]
 struct ByBytes;
 
-impl Weighter<RecordKey, Entry> for ByBytes {
-    fn weight(&self, key: &RecordKey, entry: &Entry) -> u64 {
+impl Weighter<u64, Cached> for ByBytes {
+    #[inline]
+    fn weight(&self, _: &u64, cached: &Cached) -> u64 {
         // With lighter entries, more would fit than the hash table has reserved room for.
-        weight_of(key, entry.as_deref()).max(ENTRY_BYTES_SHORT)
+        (ENTRY_BYTES + cached.bytes() as u64).max(ENTRY_BYTES_SHORT)
     }
 }
 
-/// Hashes a storage key, or passes on a hash that was computed before. Its seed is random, so a client can't know which
-/// keys collide.
-#[derive(Clone, Copy)]
-struct NameHasher(u64);
+/// Passes on a hash that was computed before.
+#[derive(Default)]
+struct Prehashed(u64);
 
-impl BuildHasher for NameHasher {
-    type Hasher = Self;
-
-    fn build_hasher(&self) -> Self {
-        *self
-    }
-}
-
-impl Hasher for NameHasher {
-    fn write(&mut self, name: &[u8]) {
-        self.0 = XxHash3_64::oneshot_with_seed(self.0, name);
+impl Hasher for Prehashed {
+    fn write(&mut self, _: &[u8]) {
+        unreachable!("the cache's keys are numbers");
     }
 
     fn write_u64(&mut self, hash: u64) {
@@ -69,21 +56,10 @@ impl Hasher for NameHasher {
     }
 }
 
-/// A key for prefetching: it matches the first entry that may have this hash. It only touches the entry's storage key,
-/// which the real look-up will compare.
-#[derive(Hash)]
-struct Hashed(u64);
-
-impl Equivalent<RecordKey> for Hashed {
-    fn equivalent(&self, key: &RecordKey) -> bool {
-        black_box((key.as_bytes().first().copied(), key.as_bytes().last().copied()));
-        true
-    }
-}
-
 pub(crate) struct RecordCache {
-    records: Cache<RecordKey, Entry, ByBytes, NameHasher>,
-    hasher: NameHasher,
+    records: Cache<u64, Cached, ByBytes, BuildHasherDefault<Prehashed>>,
+    /// The seed of the keys' hashes. It is random, so a client can't know which keys collide.
+    seed: u64,
     /// The budget for entries and empty slots together.
     bytes_max: u64,
     /// The most entries that the cache has ever had, and so the number of hash table slots that take memory.
@@ -95,46 +71,46 @@ pub(crate) struct RecordCache {
 impl RecordCache {
     pub(crate) fn new(bytes_max: u64) -> Self {
         let expected = (bytes_max / ENTRY_BYTES_EXPECTED).max(64) as usize;
-        let hasher = NameHasher(RandomState::new().hash_one(0));
+        let hasher = BuildHasherDefault::default();
         let mut records = Cache::with(expected, bytes_max, ByBytes, hasher, Default::default());
         records.reserve((bytes_max / ENTRY_BYTES_SHORT) as usize);
         Self {
             records,
-            hasher,
+            seed: RandomState::new().hash_one(0),
             bytes_max,
             slots: 0,
             refused: vec![0; (bytes_max / ENTRY_BYTES_SHORT).max(1) as usize],
         }
     }
 
+    #[inline]
+    fn hash(&self, key: &RecordKey) -> u64 {
+        XxHash3_64::oneshot_with_seed(self.seed, key.as_bytes())
+    }
+
     /// `None` if the record is not cached; `Some(None)` if it is known to be absent.
-    pub(crate) fn get(&self, key: &RecordKey) -> Option<&Entry> {
-        self.records.get(key)
+    pub(crate) fn get(&self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        self.records.get(&self.hash(key))?.record_of(key)
     }
 
-    /// Whether the record is cached. Unlike `get`, this does not count as a use for eviction.
+    /// Like [`Self::get`], but lends the stored form.
+    #[inline]
+    pub(crate) fn stored(&self, key: &RecordKey) -> Option<Option<&[u8]>> {
+        let stored = self.records.get(&self.hash(key))?.stored_of(key)?;
+        Some((!stored.is_empty()).then_some(stored))
+    }
+
+    /// Whether the record is almost certainly cached. Unlike `get`, this does not count as a use for eviction.
     pub(crate) fn has(&self, key: &RecordKey) -> bool {
-        self.records.peek(key).is_some()
+        self.records.peek(&self.hash(key)).is_some()
     }
 
-    /// Prefetches these records into the processor's cache. A look-up has five dependent memory accesses. In a short
+    /// Prefetches these records into the processor's cache. A look-up has four dependent memory accesses. In a short
     /// loop the processor overlaps the misses of many records, so each step has its own loop.
-    pub(crate) fn look_ahead<'a>(&self, keys: impl Iterator<Item = &'a RecordKey>) {
-        let hashed = Vec::from_iter(keys.map(|key| Hashed(self.hasher.hash_one(key))));
-        let found = Vec::from_iter(hashed.iter().filter_map(|hashed| self.records.peek(hashed)?.as_ref()));
-        for record in &found {
-            black_box((Arc::strong_count(record), record.as_lww().map(|lww| lww.timestamp)));
-        }
-        for record in found.iter().filter_map(|record| record.as_lww()) {
-            if let Payload::Value(value) = &record.payload {
-                // Touch the value's reference count too, which lies apart from its bytes.
-                black_box((
-                    value.data.first().copied(),
-                    value.data.last().copied(),
-                    value.data.is_unique(),
-                ));
-            }
-        }
+    pub(crate) fn look_ahead(&self, keys: &[RecordKey]) {
+        let hashes = Vec::from_iter(keys.iter().map(|key| self.hash(key)));
+        let found = Vec::from_iter(hashes.into_iter().map(|hash| self.records.peek(&hash)));
+        found.into_iter().flatten().for_each(Cached::prefetch);
     }
 
     /// Whether a record that was cheap to read is worth caching. A full cache admits it only on its second read, as
@@ -143,33 +119,39 @@ impl RecordCache {
         if self.records.weight() < self.records.capacity() / 16 * 15 {
             return true;
         }
-        let hash = self.hasher.hash_one(key);
+        let hash = self.hash(key);
         let (at, fingerprint) = ((hash >> 16) as usize % self.refused.len(), hash as u16);
         std::mem::replace(&mut self.refused[at], fingerprint) == fingerprint
     }
 
-    /// Caches the result of a read. `record` must not share a larger buffer.
-    pub(crate) fn fill(&mut self, key: &RecordKey, record: Entry) {
-        self.records.insert(key.clone(), record);
+    /// Caches the result of a read.
+    pub(crate) fn fill(&mut self, key: &RecordKey, record: Option<&Record>) {
+        let stored = record.map(codec::encode).unwrap_or_default();
+        self.insert(self.hash(key), Cached::new(key, Cow::Owned(stored)));
+    }
+
+    /// Caches the stored form that a commit is writing.
+    pub(crate) fn put(&mut self, key: &RecordKey, stored: &[u8]) {
+        let hash = self.hash(key);
+        if !(self.records.get_mut(&hash)).is_some_and(|mut cached| cached.overwrite(key, stored)) {
+            self.insert(hash, Cached::new(key, Cow::Borrowed(stored)));
+        }
+    }
+
+    fn insert(&mut self, hash: u64, cached: Cached) {
+        self.records.insert(hash, cached);
         self.slots = self.slots.max(self.records.len());
         self.set_bytes_max(self.bytes_max);
     }
 
-    /// Caches a copy of the record that a commit is writing.
-    pub(crate) fn put(&mut self, key: &RecordKey, record: &Record) {
-        // Only an insert evicts, so a record that grows is not changed in place.
-        if let Some(mut held) = self.records.get_mut(key)
-            && let Some(held) = held.as_mut().and_then(Arc::get_mut)
-            && record.weight() <= held.weight()
-        {
-            return overwrite(held, record);
-        }
-        self.fill(key, Some(Arc::new(copy_record(record))));
+    /// Removes a record, and returns it if it was cached.
+    pub(crate) fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        let (_, cached) = self.records.remove(&self.hash(key))?;
+        cached.record_of(key)
     }
 
-    /// Removes a record, and returns it if it was cached.
-    pub(crate) fn take(&mut self, key: &RecordKey) -> Option<Entry> {
-        self.records.remove(key).map(|(_, entry)| entry)
+    pub(crate) fn remove(&mut self, key: &RecordKey) {
+        self.records.remove(&self.hash(key));
     }
 
     pub(crate) fn clear(&mut self) {
@@ -194,56 +176,10 @@ impl RecordCache {
     }
 }
 
-/// What a key and its record occupy, in bytes.
-pub(crate) fn weight_of(key: &RecordKey, record: Option<&Record>) -> u64 {
-    let record_bytes = record.map_or(0, |record| RECORD_BYTES + allocated_bytes(record.weight()));
-    ENTRY_BYTES + (allocated_bytes(key.as_bytes().len()) + record_bytes) as u64
-}
-
-/// Overwrites `held` with a copy of `record`. The old value's buffer is reused if it has the same length.
-fn overwrite(held: &mut Record, record: &Record) {
-    if let (Record::Lww(held), Record::Lww(record)) = (&mut *held, record)
-        && let (Payload::Value(own), Payload::Value(value)) = (&mut held.payload, &record.payload)
-        && own.data.len() == value.data.len()
-        // With AVX-512, `memcmp` takes 200 ns for the dangling pointers of empty slices.
-        && own.content_type.iter().eq(&value.content_type)
-        && let Ok(mut data) = std::mem::take(&mut own.data).try_into_mut()
-    {
-        data.copy_from_slice(&value.data);
-        own.data = data.freeze();
-        held.timestamp = record.timestamp;
-        held.cleared_at = record.cleared_at;
-        held.expiry = record.expiry;
-        held.marks.clone_from(&record.marks);
-    } else {
-        *held = copy_record(record);
-    }
-}
-
-/// A deep copy, which shares no buffer with the original.
-pub(crate) fn copy_record(record: &Record) -> Record {
-    let mut copy = record.clone();
-    match &mut copy {
-        Record::Lww(lww) => own(&mut lww.payload),
-        Record::Siblings(record) => record
-            .siblings
-            .iter_mut()
-            .for_each(|(_, version)| own(&mut version.payload)),
-    }
-    copy
-}
-
-fn own(payload: &mut Payload) {
-    if let Payload::Value(value) = payload {
-        value.data = Bytes::copy_from_slice(&value.data);
-        value.content_type = Bytes::copy_from_slice(&value.content_type);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use torc_core::base::id::BucketId;
-    use torc_core::model::causality::{LwwRecord, Value};
+    use torc_core::model::causality::{LwwRecord, Payload, Value};
 
     use super::*;
 
@@ -253,8 +189,8 @@ mod tests {
             ..LwwRecord::default()
         });
         let key = RecordKey::new(BucketId(2), number, b"k", b"");
-        cache.put(&key, &record);
-        let held = cache.get(&key).and_then(Option::as_deref);
+        cache.put(&key, &codec::encode(&record));
+        let held = cache.get(&key).flatten();
         assert!(held.is_none_or(|held| *held == record), "an older record is shown");
     }
 
@@ -267,6 +203,41 @@ mod tests {
                 assert!(cache.bytes() <= 1 << 20, "{} with values of {bytes}", cache.bytes());
             }
         }
+    }
+
+    #[test]
+    fn a_value_of_a_hundred_bytes_takes_at_most_256() {
+        let mut cache = RecordCache::new(1 << 20);
+        (0..1_000).for_each(|number| put(&mut cache, number, 100));
+        assert!(cache.len() == 1_000 && cache.bytes() <= 256_000, "{}", cache.bytes());
+    }
+
+    #[test]
+    fn a_key_never_gets_the_record_of_another_with_its_hash() {
+        let key = |name: &[u8]| RecordKey::new(BucketId(2), 0, b"k", name);
+        for bytes in [10, 10_000] {
+            let mut cache = RecordCache::new(1 << 20);
+            let [own, others] = [1, 2].map(|byte| Record::plain(vec![byte; bytes].into()));
+            let collide = |cache: &mut RecordCache| {
+                let cached = Cached::new(&key(b"b"), codec::encode(&others).into());
+                cache.insert(cache.hash(&key(b"a")), cached);
+            };
+            collide(&mut cache);
+            assert_eq!((cache.get(&key(b"a")), cache.stored(&key(b"a"))), (None, None));
+            assert_eq!(cache.take(&key(b"a")), None);
+            collide(&mut cache);
+            cache.put(&key(b"a"), &codec::encode(&own));
+            assert_eq!(cache.get(&key(b"a")), Some(Some(Arc::new(own))));
+        }
+    }
+
+    #[test]
+    fn an_absent_record_is_known_to_be_absent_until_it_is_written() {
+        let (mut cache, key) = (RecordCache::new(1 << 20), RecordKey::new(BucketId(2), 7, b"k", b""));
+        cache.fill(&key, None);
+        assert_eq!((cache.get(&key), cache.stored(&key)), (Some(None), Some(None)));
+        put(&mut cache, 7, 0);
+        assert!(cache.get(&key).flatten().is_some());
     }
 
     #[test]

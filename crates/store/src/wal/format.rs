@@ -150,6 +150,11 @@ impl Batch {
         Extent::stored(at, bytes)
     }
 
+    /// The value that [`Self::store`] has put at `extent`.
+    pub(crate) fn stored_at(&self, extent: Extent) -> &[u8] {
+        &self.bytes[(extent.at.0 - self.at.0) as usize..][..extent.bytes as usize]
+    }
+
     /// Adds the removal of a name.
     pub(crate) fn remove(&mut self, name: &[u8]) -> Extent {
         self.store(name, |_| ())

@@ -181,8 +181,17 @@ impl LocalReplica {
         self.awaited.insert(token, Awaited::ReadRecord(id, key));
     }
 
-    /// The durable record, if it is available without waiting and the local replica is complete. While a write holds
-    /// the record, only [`Self::read`] can tell which state is durable.
+    /// True if the record that the store has is durable, and the local replica is complete. While a write holds the
+    /// record, only [`Self::read`] can tell which state is durable.
+    #[inline]
+    pub(crate) fn may_show_stored(&self, key: &RecordKey, site: &Site) -> bool {
+        let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
+        // The partition's clear must be durable before it hides anything.
+        let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
+        !site.out_of_service && !is_held && site.replica_states.is_complete(site.routing.place_of(key))
+    }
+
+    /// The durable record, if it [may be shown](Self::may_show_stored) and is available without waiting.
     pub(crate) fn at_hand<'a>(
         &self,
         key: &RecordKey,
@@ -190,10 +199,7 @@ impl LocalReplica {
         site: &Site,
         storage: &'a mut impl AtHand,
     ) -> Option<Option<&'a Arc<Record>>> {
-        let is_held = self.held.find(key).is_some() && !active(Mutant::AtOnceUndurable);
-        // The partition's clear must be durable before it hides anything.
-        let is_held = is_held || self.unanswered.contains(&self.cleared.commit_of(key));
-        if site.out_of_service || is_held || !site.replica_states.is_complete(site.routing.place_of(key)) {
+        if !self.may_show_stored(key, site) {
             return None;
         }
         storage.at_hand(key, bucket.storage)

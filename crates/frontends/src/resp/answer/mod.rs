@@ -260,7 +260,7 @@ impl Answer {
             }
             Self::String(part, _) => match &found.siblings[..] {
                 [] => part.write(None, &mut turn.reply),
-                [sibling] => part.write(Some(&sibling.value.data), &mut turn.reply),
+                [sibling] => part.write(Some(&sibling.value.data[..]), &mut turn.reply),
                 _ => return Err(Refused::SIBLINGS.0),
             },
             Self::Exists => turn.reply.integer(i64::from(is_there)),
@@ -309,7 +309,7 @@ impl Answer {
             }
             Self::ViewedString(part) => match view {
                 KeyView::Absent => part.write(None, reply),
-                KeyView::String { value, .. } => part.write(Some(&value), reply),
+                KeyView::String { value, .. } => part.write(Some(&value[..]), reply),
                 KeyView::Hash { .. } => return Err(Refused::WRONG_TYPE.0),
             },
             hash => {

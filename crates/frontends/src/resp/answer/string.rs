@@ -1,6 +1,5 @@
 //! Replies with strings and substrings.
 
-use bytes::Bytes;
 use torc_core::model::keyspace::KeyView;
 use torc_redis::number;
 
@@ -26,9 +25,9 @@ pub(crate) enum StringPart {
 
 impl StringPart {
     /// Writes this part of a string as the reply.
-    pub(crate) fn write(self, value: Option<&Bytes>, reply: &mut Writer<'_>) {
+    pub(crate) fn write(self, value: Option<&[u8]>, reply: &mut Writer<'_>) {
         match self {
-            Self::Whole => reply.bulk_or_nil(value.map(|value| &value[..])),
+            Self::Whole => reply.bulk_or_nil(value),
             Self::Length => reply.integer(value.map_or(0, |value| value.len() as i64)),
             Self::Range(start, end) => reply.bulk(value.map_or(&[], |value| range(value, start, end))),
         }

@@ -171,7 +171,7 @@ impl Call<'_> {
         let key = self.args.at(1);
         if self.pending.may_start(OrderingKey::of_key(bucket, key)) {
             let reply = &mut self.reply;
-            let mut show = |value: Option<&Bytes>| part.write(value, reply);
+            let mut show = |value: Option<&[u8]>| part.write(value, reply);
             if self.host.show_now(bucket, key, &self.session.options, &mut show) {
                 return Ok(CommandPlan::Replied);
             }

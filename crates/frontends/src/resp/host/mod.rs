@@ -44,7 +44,7 @@ pub trait Host {
         bucket: BucketId,
         key: &[u8],
         options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
+        show: &mut dyn FnMut(Option<&[u8]>),
     ) -> bool;
     /// A prefetch hint: the next commands will probably name these keys. Only speed may depend on it.
     fn look_ahead(&self, _bucket: BucketId, _keys: &mut dyn Iterator<Item = &[u8]>) {}

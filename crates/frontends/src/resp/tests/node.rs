@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use torc_core::access::{Identity, Rights};
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::base::time::{Now, Time, Wall};
@@ -243,14 +243,14 @@ impl Host for World {
         bucket: BucketId,
         key: &[u8],
         options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
+        show: &mut dyn FnMut(Option<&[u8]>),
     ) -> bool {
         if !self.answers_now {
             return false;
         }
         let mut at_hand = InMemory(&self.records);
         let found = self.node.string_now(self.now, bucket, key, options, &mut at_hand);
-        found.map(|value| show(value.map(|value| &value.data))).is_some()
+        found.map(show).is_some()
     }
 
     fn submit(&mut self, ticket: Ticket, command: Command) {

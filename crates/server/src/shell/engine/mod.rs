@@ -190,14 +190,14 @@ impl Engine {
         bucket: BucketId,
         key: &[u8],
         options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
+        show: &mut dyn FnMut(Option<&[u8]>),
     ) -> bool {
         let Some(value) = self.node.string_now(self.now, bucket, key, options, &mut self.store) else {
             return false;
         };
         self.hot_keys.note(bucket, key, self.now.time);
         self.measures.shown(value.is_some());
-        show(value.map(|value| &value.data));
+        show(value);
         true
     }
 

@@ -92,7 +92,7 @@ impl Host for RespHost<'_> {
         bucket: BucketId,
         key: &[u8],
         options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
+        show: &mut dyn FnMut(Option<&[u8]>),
     ) -> bool {
         self.shard.show_now(bucket, key, options, show)
     }

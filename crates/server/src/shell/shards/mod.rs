@@ -163,7 +163,7 @@ impl Shard {
         bucket: BucketId,
         key: &[u8],
         options: &Options,
-        show: &mut dyn FnMut(Option<&Bytes>),
+        show: &mut dyn FnMut(Option<&[u8]>),
     ) -> bool {
         match &self.route {
             CoreRoute::Local(shell) => shell.engine.borrow_mut().show_now(bucket, key, options, show),

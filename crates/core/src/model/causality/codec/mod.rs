@@ -11,10 +11,10 @@ use bytes::Bytes;
 use twox_hash::XxHash3_128;
 
 use crate::base::cursor::{Cursor, Malformed, crc32c};
-use crate::model::causality::Record;
-use crate::model::causality::codec::marks::Form;
 #[cfg(doc)]
-use crate::model::causality::{LwwRecord, SiblingsRecord};
+use crate::model::causality::SiblingsRecord;
+use crate::model::causality::codec::marks::Form;
+use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
 
 mod marks;
@@ -98,7 +98,33 @@ fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Recor
     if crc32c(&bytes[..end]).to_le_bytes() != bytes[end..] {
         return Err(CodecError::BadChecksum);
     }
-    let cursor = Cursor::within(&bytes[..end], items_max);
+    Ok(read_body(version, values, Cursor::within(&bytes[..end], items_max))?)
+}
+
+/// [`decode`] without the checksum, for a stored form that this process has encoded and kept in memory. `None` if it
+/// is malformed.
+#[must_use]
+pub fn decode_kept(bytes: &Bytes) -> Option<Record> {
+    let (body, _) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
+    read_body(*body.first()?, bytes, Cursor::new(body)).ok()
+}
+
+/// Like [`decode_kept`], but the record's value and content type are left empty, and the value's bytes are lent beside
+/// it. `None` unless it is a last-writer-wins record of version 1.
+#[inline]
+pub(crate) fn lend_kept(bytes: &[u8]) -> Option<(LwwRecord, &[u8])> {
+    let (body, _) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
+    let mut cursor = Cursor::new(body);
+    let (version, form) = (cursor.u8().ok()?, cursor.u8().ok()?);
+    if version != VERSION || form & v1::LWW == 0 {
+        return None;
+    }
+    let record = v1::read_lww_up_to_value(&Bytes::new(), &mut cursor, form, Form::Plain).ok()?;
+    Some((record, &body[cursor.at()..]))
+}
+
+#[inline]
+fn read_body(version: u8, values: &Bytes, cursor: Cursor<'_>) -> Result<Record, Malformed> {
     Ok(match version {
         VERSION_MARKED => v3::read(values, cursor)?,
         VERSION_TIMED => Record::Siblings(v2::read(values, cursor)?),
@@ -444,6 +470,20 @@ mod tests {
         #[test]
         fn a_record_gives_itself_back(record in record()) {
             prop_assert_eq!(decode(&Bytes::from(encode(&record))), Ok(record));
+        }
+
+        #[test]
+        fn a_kept_record_gives_itself_back_and_lends_its_value(record in record()) {
+            let stored = Bytes::from(encode(&record));
+            prop_assert_eq!(decode_kept(&stored), Some(record.clone()));
+            let expected = record.as_lww().filter(|_| stored[0] == VERSION).map(|record| match &record.payload {
+                Payload::Value(value) => {
+                    let payload = Payload::Value(Value::plain(Bytes::new()));
+                    (LwwRecord { payload, ..record.clone() }, &value.data[..])
+                }
+                Payload::Tombstone | Payload::HashHead => (record.clone(), &[][..]),
+            });
+            prop_assert_eq!(lend_kept(&stored), expected);
         }
 
         #[test]

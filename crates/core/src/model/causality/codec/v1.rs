@@ -159,7 +159,24 @@ pub(super) fn read_lww(
     form: u8,
     marks_form: Form,
 ) -> Result<LwwRecord, Malformed> {
-    let timestamp = read_timestamp(&mut cursor)?;
+    let mut record = read_lww_up_to_value(bytes, &mut cursor, form, marks_form)?;
+    match &mut record.payload {
+        Payload::Value(value) => value.data = slice(bytes, cursor.at()..cursor.at() + cursor.left()),
+        Payload::Tombstone | Payload::HashHead if cursor.left() != 0 => return Err(Malformed),
+        Payload::Tombstone | Payload::HashHead => {}
+    }
+    Ok(record)
+}
+
+/// Leaves the record's value empty, and the cursor at its bytes.
+#[inline]
+pub(super) fn read_lww_up_to_value(
+    bytes: &Bytes,
+    cursor: &mut Cursor<'_>,
+    form: u8,
+    marks_form: Form,
+) -> Result<LwwRecord, Malformed> {
+    let timestamp = read_timestamp(cursor)?;
     let cleared_at = if form & LWW_CLEARED != 0 {
         Hlc(cursor.u64()?)
     } else {
@@ -168,7 +185,7 @@ pub(super) fn read_lww(
     let own_timestamp = (form >> LWW_EXPIRY_SHIFT) & 3;
     let expiry_timestamp = match own_timestamp {
         EXPIRY_NEVER_SET => Timestamp::ZERO,
-        EXPIRY_OWN_TIMESTAMP => read_timestamp(&mut cursor)?,
+        EXPIRY_OWN_TIMESTAMP => read_timestamp(cursor)?,
         EXPIRY_SAME_TIMESTAMP => timestamp,
         _ => return Err(Malformed),
     };
@@ -190,7 +207,7 @@ pub(super) fn read_lww(
     if !is_one_form || (form & LWW_CLEARED != 0 && cleared_at == Hlc::ZERO) {
         return Err(Malformed);
     }
-    let marks = marks::read(&mut cursor, marks_form, read_actor)?;
+    let marks = marks::read(cursor, marks_form, read_actor)?;
     if marks.as_slice().len() > REQUEST_MARKS_MAX {
         return Err(Malformed);
     }
@@ -198,20 +215,12 @@ pub(super) fn read_lww(
     let payload = match (form >> LWW_PAYLOAD_SHIFT) & 3 {
         TOMBSTONE if !has_type => Payload::Tombstone,
         HASH_HEAD if !has_type => Payload::HashHead,
-        VALUE => {
-            let content_type = read_content_type(bytes, &mut cursor, has_type)?;
-            let rest = cursor.at()..cursor.at() + cursor.left();
-            cursor.take(rest.len())?;
-            Payload::Value(Value {
-                data: slice(bytes, rest),
-                content_type,
-            })
-        }
+        VALUE => Payload::Value(Value {
+            data: Bytes::new(),
+            content_type: read_content_type(bytes, cursor, has_type)?,
+        }),
         _ => return Err(Malformed),
     };
-    if cursor.left() != 0 {
-        return Err(Malformed);
-    }
     Ok(LwwRecord {
         timestamp,
         payload,
