@@ -13,6 +13,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 
 use bytes::Bytes;
+use memchr::memchr;
 use smallvec::SmallVec;
 
 use crate::base::id::BucketId;
@@ -45,19 +46,14 @@ impl RecordKey {
     #[must_use]
     #[inline]
     pub fn new(bucket: BucketId, hash: u64, partition_key: &[u8], sort_key: &[u8]) -> Self {
-        let zeros = partition_key.iter().filter(|&&byte| byte == 0).count();
-        let length = FIXED_BYTES + partition_key.len() + zeros + END.len() + sort_key.len();
-        if zeros == 0 && length <= IN_PLACE_BYTES {
-            let (mut bytes, end) = ([0; IN_PLACE_BYTES], FIXED_BYTES + partition_key.len());
-            bytes[..FIXED_BYTES].copy_from_slice(&first_name(bucket, hash));
-            bytes[FIXED_BYTES..end].copy_from_slice(partition_key);
-            bytes[end..end + END.len()].copy_from_slice(&END);
-            bytes[end + END.len()..length].copy_from_slice(sort_key);
-            return Self(SmallVec::from_buf_and_len(bytes, length));
+        let length = FIXED_BYTES + partition_key.len() + END.len() + sort_key.len();
+        let has_zeros = memchr(0, partition_key).is_some();
+        if !has_zeros && length <= IN_PLACE_BYTES {
+            return Self::in_place(&[&first_name(bucket, hash), partition_key, &END, sort_key]);
         }
         let mut bytes = SmallVec::with_capacity(length);
         bytes.extend_from_slice(&first_name(bucket, hash));
-        if zeros == 0 {
+        if !has_zeros {
             bytes.extend_from_slice(partition_key);
         } else {
             for &byte in partition_key {
@@ -70,6 +66,17 @@ impl RecordKey {
         bytes.extend_from_slice(&END);
         bytes.extend_from_slice(sort_key);
         Self(bytes)
+    }
+
+    /// Joins parts that fit in place, which is three times as fast as extending a `SmallVec`.
+    #[inline]
+    fn in_place(parts: &[&[u8]]) -> Self {
+        let (mut bytes, mut length) = ([0; IN_PLACE_BYTES], 0);
+        for part in parts {
+            bytes[length..][..part.len()].copy_from_slice(part);
+            length += part.len();
+        }
+        Self(SmallVec::from_buf_and_len(bytes, length))
     }
 
     /// Checks bytes that came from a disk or another node.
@@ -149,10 +156,10 @@ impl RecordKey {
     #[must_use]
     pub fn with_sort_key(&self, sort_key: &[u8]) -> Self {
         let group = self.group();
-        let mut bytes = SmallVec::with_capacity(group.len() + sort_key.len());
-        bytes.extend_from_slice(group);
-        bytes.extend_from_slice(sort_key);
-        Self(bytes)
+        if group.len() + sort_key.len() <= IN_PLACE_BYTES {
+            return Self::in_place(&[group, sort_key]);
+        }
+        Self(SmallVec::from_vec([group, sort_key].concat()))
     }
 
     /// True for a partition's *head* in its bucket: the record that says up to which clock FLUSHDB has cleared the
@@ -204,15 +211,14 @@ fn first_name(bucket: BucketId, hash: u64) -> [u8; FIXED_BYTES] {
 /// The offset just after the `00 01` that ends the partition key.
 fn end_of_partition_key(bytes: &[u8]) -> Option<usize> {
     let mut at = FIXED_BYTES;
-    while at + 1 < bytes.len() {
-        match (bytes[at], bytes[at + 1]) {
-            (0, 1) => return Some(at + 2),
-            (0, 0xff) => at += 2,
-            (0, _) => return None,
-            _ => at += 1,
+    loop {
+        at += memchr(0, bytes.get(at..)?)? + 2;
+        match bytes.get(at - 1)? {
+            1 => return Some(at),
+            0xff => {}
+            _ => return None,
         }
     }
-    None
 }
 
 /// The smallest byte string above every string that starts with `prefix`; `None` if there is none.

@@ -1,17 +1,21 @@
 //! The placement hash of a key: XXH3-64, seed 0, of `bucket name ‖ 00 ‖ partition key`, frozen for ever. Changing one
 //! bit here would move every key of every cluster.
 
-use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
+
+/// An input up to this length is put together on the stack.
+const SHORT_BYTES_MAX: usize = 128;
 
 /// The placement hash. Bucket names have no zero byte, so the pair is unambiguous.
 #[must_use]
 pub fn placement_hash(bucket_name: &str, partition_key: &[u8]) -> u64 {
-    let mut bytes: SmallVec<[u8; 256]> = SmallVec::new();
-    bytes.extend_from_slice(bucket_name.as_bytes());
-    bytes.push(0);
-    bytes.extend_from_slice(partition_key);
-    XxHash3_64::oneshot(&bytes)
+    let (name, mut short) = (bucket_name.as_bytes(), [0; SHORT_BYTES_MAX]);
+    let Some(bytes) = short.get_mut(..name.len() + 1 + partition_key.len()) else {
+        return XxHash3_64::oneshot(&[name, &[0], partition_key].concat());
+    };
+    bytes[..name.len()].copy_from_slice(name);
+    bytes[name.len() + 1..].copy_from_slice(partition_key);
+    XxHash3_64::oneshot(bytes)
 }
 
 #[cfg(test)]

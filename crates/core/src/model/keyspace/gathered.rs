@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::base::limits::{RECORD_BYTES_EXPECTED, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::time::{Hlc, Wall};
@@ -162,12 +163,14 @@ pub(crate) fn records_wanted(head: &RecordKey, want: &Want) -> ReadWant {
             whole_key(position, fields_max + 1, position.part_bytes_max())
         }
         Want::Fields(fields) => {
-            let mut keys: Vec<RecordKey> = fields
-                .iter()
-                .filter_map(|field| field_sort_key(field))
-                .map(|sort_key| head.with_sort_key(&sort_key))
-                .collect();
+            let mut keys = Vec::with_capacity(1 + fields.len());
             keys.push(head.clone());
+            let mut sort_key = SmallVec::<[u8; 64]>::from_slice(&[FIELD_PREFIX]);
+            for field in fields.iter().filter(|field| field.len() <= SORT_KEY_BYTES_MAX) {
+                sort_key.truncate(1);
+                sort_key.extend_from_slice(field);
+                keys.push(head.with_sort_key(&sort_key));
+            }
             keys.sort_unstable();
             keys.dedup();
             ReadWant::records(keys)
