@@ -2,6 +2,7 @@
 //! seed draws only the delays. Each scenario asserts what was promised, and must fail once its *mutant*, a deliberately
 //! planted bug, is turned on.
 
+mod batches;
 mod bulk;
 mod clock_steps;
 mod clock_ties;
@@ -41,6 +42,10 @@ pub type Scenario = fn(u64);
 const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::OldAckCounts, fences::a_replica_leaves_and_returns_within_a_put),
     (Mutant::OperationIdsRestart, fences::an_answer_outlasts_a_restart),
+    (
+        Mutant::BatchHidesWinner,
+        batches::a_later_put_is_stamped_below_an_earlier_one,
+    ),
     (Mutant::LeaverNotTold, fences::a_late_reader_asks_the_source),
     (Mutant::StayersNotTold, fences::a_late_reader_asks_a_removed_source),
     (
