@@ -355,10 +355,9 @@ impl Store {
                 };
                 // Removals are not cached: few removed records are read again, and a million that expire would evict
                 // all others.
-                if is_cold || extent.is_removal() {
-                    self.cache.remove(&write.key);
-                } else {
-                    self.cache.put(&write.key, batch.stored_at(extent));
+                match write.record.as_deref().filter(|_| !is_cold) {
+                    Some(record) => self.cache.put(&write.key, record, batch.stored_at(extent)),
+                    None => self.cache.remove(&write.key),
                 }
                 if write.key.is_partition_head() {
                     metadata::stored_head(write).write(batch);
@@ -470,7 +469,7 @@ impl Store {
         }
         let FinishedLoad { cache_as, others } = self.loads.loaded(token).unwrap_or_default();
         match (cache_as, reply) {
-            (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.as_deref()),
+            (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.as_ref()),
             (Some(_), StoreReply::Failed(StoreError::Damaged)) => lock(&self.shared.stats).damaged_records += 1,
             _ => {}
         }
@@ -512,7 +511,7 @@ impl AtHand for Store {
         self.lent = self.inline.load(&self.shared, key)?;
         self.cache_misses += 1;
         if self.cache.admits(key) {
-            self.cache.fill(key, self.lent.as_deref());
+            self.cache.fill(key, self.lent.as_ref());
         }
         Some(self.lent.as_ref())
     }
@@ -522,9 +521,9 @@ impl AtHand for Store {
         if class == StorageClass::Memory {
             return Some(self.memory.get(key).map(|record| Kept::Decoded(record)));
         }
-        let stored = self.cache.stored(key).filter(|_| !self.shared.is_out_of_service())?;
+        let kept = self.cache.kept(key).filter(|_| !self.shared.is_out_of_service())?;
         self.cache_hits += 1;
-        Some(stored.map(Kept::Encoded))
+        Some(kept)
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {

@@ -232,7 +232,7 @@ impl Writer {
         };
         let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), note);
         noted.expect("this program has encoded them");
-        if memtable.bytes > self.memtable_bytes_max {
+        if memtable.is_full(self.memtable_bytes_max) {
             self.shared.queue.end_segment(self.segment.number);
         }
     }

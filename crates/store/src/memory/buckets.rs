@@ -6,17 +6,12 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::model::causality::{Payload, Record};
+use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Direction, Range, ScanPage};
 
-use crate::base::allocation::allocated_bytes;
 use crate::base::ranges::within_bucket;
-
-/// What an entry costs beside its key's and record's own bytes: its place in the tree, and two allocations.
-const ENTRY_BYTES: u64 = 120;
-/// The memory that a record takes beyond `Record::weight`.
-const RECORD_BYTES: usize = 104;
+use crate::memory::decoded::{copy_record, weight_of};
 
 /// The records of all `memory` buckets, in key order.
 #[derive(Debug, Default)]
@@ -65,30 +60,5 @@ impl MemoryRecords {
             page.records.push((key, Arc::clone(record)));
         }
         page
-    }
-}
-
-/// What a key and its record occupy, in bytes.
-fn weight_of(key: &RecordKey, record: &Record) -> u64 {
-    ENTRY_BYTES + (allocated_bytes(key.as_bytes().len()) + RECORD_BYTES + allocated_bytes(record.weight())) as u64
-}
-
-/// A deep copy, which shares no buffer with the original: a slice of a read buffer would pin the whole buffer.
-fn copy_record(record: &Record) -> Record {
-    let mut copy = record.clone();
-    match &mut copy {
-        Record::Lww(lww) => own(&mut lww.payload),
-        Record::Siblings(record) => record
-            .siblings
-            .iter_mut()
-            .for_each(|(_, version)| own(&mut version.payload)),
-    }
-    copy
-}
-
-fn own(payload: &mut Payload) {
-    if let Payload::Value(value) = payload {
-        value.data = Bytes::copy_from_slice(&value.data);
-        value.content_type = Bytes::copy_from_slice(&value.content_type);
     }
 }

@@ -1,74 +1,90 @@
-//! One entry of the record cache: a record's name and its stored form, which is empty for a record that is absent.
+//! One entry of the record cache. A short record shares one allocation with its name, in its stored form, and is
+//! decoded for each read. A long one stays decoded: it may have thousands of siblings, or a value that readers share.
 
-use std::borrow::Cow;
 use std::hint::black_box;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
+use torc_core::model::storage::Kept;
 
 use crate::base::allocation::allocated_bytes;
+use crate::memory::decoded::{copy_record, weight_of};
 
-/// A stored form up to this length shares one allocation with its name, and a reader that keeps it gets a copy.
-const SHORT_BYTES_MAX: usize = 2_048;
-/// What a long record takes beside its name and stored form: [`Long`], and a reference count.
-const LONG_BYTES: usize = 80;
+/// A record is short up to this `Record::weight`.
+const SHORT_BYTES_MAX: usize = 1_536;
 /// The length of the name, a little-endian `u16`, comes first in a short record.
 const LENGTH_BYTES: usize = 2;
 
 pub(super) enum Cached {
-    /// The length of the name, the name, and the stored form.
+    /// The length of the name, the name, and the stored form, which is empty for a record that is absent.
     Short(Box<[u8]>),
     Long(Box<Long>),
 }
 
 pub(super) struct Long {
-    name: Box<[u8]>,
-    /// Shared with its readers.
-    stored: Bytes,
+    key: RecordKey,
+    record: Arc<Record>,
 }
 
 impl Cached {
-    pub(super) fn new(key: &RecordKey, stored: Cow<'_, [u8]>) -> Self {
-        let name = key.as_bytes();
-        if stored.len() > SHORT_BYTES_MAX {
-            let (name, stored) = (name.into(), stored.into_owned().into_boxed_slice().into());
-            return Self::Long(Box::new(Long { name, stored }));
+    /// The entry of a record that was read, which must not share a larger buffer.
+    pub(super) fn read(key: &RecordKey, record: Option<&Arc<Record>>) -> Self {
+        match record {
+            None => Self::short(key, &[]),
+            Some(record) if record.weight() <= SHORT_BYTES_MAX => Self::short(key, &codec::encode(record)),
+            Some(record) => Self::long(key, Arc::clone(record)),
         }
-        let length = u16::try_from(name.len()).expect("names are short").to_le_bytes();
-        Self::Short([&length[..], name, &stored[..]].concat().into())
     }
 
-    /// The stored form, if this is the entry of `key`.
-    #[inline]
-    pub(super) fn stored_of(&self, key: &RecordKey) -> Option<&[u8]> {
-        let (name, stored) = match self {
-            Self::Short(bytes) => {
-                let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>()?;
-                rest.split_at(u16::from_le_bytes(*length).into())
-            }
-            Self::Long(long) => (&long.name[..], &long.stored[..]),
-        };
-        (name == key.as_bytes()).then_some(stored)
+    /// The entry of a record that is being written, in the form `stored`.
+    pub(super) fn written(key: &RecordKey, record: &Record, stored: &[u8]) -> Self {
+        if record.weight() <= SHORT_BYTES_MAX {
+            Self::short(key, stored)
+        } else {
+            Self::long(key, Arc::new(copy_record(record)))
+        }
+    }
+
+    fn short(key: &RecordKey, stored: &[u8]) -> Self {
+        let length = u16::try_from(key.as_bytes().len()).expect("names are short");
+        Self::Short([&length.to_le_bytes()[..], key.as_bytes(), stored].concat().into())
+    }
+
+    fn long(key: &RecordKey, record: Arc<Record>) -> Self {
+        let key = key.clone();
+        Self::Long(Box::new(Long { key, record }))
     }
 
     /// The record or its absence, if this is the entry of `key`.
+    #[inline]
+    pub(super) fn kept_of(&self, key: &RecordKey) -> Option<Option<Kept<'_>>> {
+        match self {
+            Self::Short(bytes) => {
+                let stored = stored_in(bytes, key)?;
+                Some((!stored.is_empty()).then_some(Kept::Encoded(stored)))
+            }
+            Self::Long(long) => (long.key == *key).then(|| Some(Kept::Decoded(&long.record))),
+        }
+    }
+
+    /// Like [`Self::kept_of`], for a caller that keeps the record.
     pub(super) fn record_of(&self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
-        let record = match (self, self.stored_of(key)?) {
-            (_, []) => return Some(None),
-            (Self::Short(_), stored) => codec::decode_kept(&Bytes::copy_from_slice(stored)),
-            (Self::Long(long), _) => codec::decode_kept(&long.stored),
-        };
-        Some(Some(Arc::new(record?)))
+        match self {
+            Self::Short(bytes) => match stored_in(bytes, key)? {
+                [] => Some(None),
+                stored => Some(Some(Arc::new(codec::decode_kept(&Bytes::copy_from_slice(stored))?))),
+            },
+            Self::Long(long) => (long.key == *key).then(|| Some(Arc::clone(&long.record))),
+        }
     }
 
     /// Replaces the stored form of `key` in place. False if that is not possible.
     #[inline]
     pub(super) fn overwrite(&mut self, key: &RecordKey, stored: &[u8]) -> bool {
-        let fits = self.stored_of(key).is_some_and(|old| old.len() == stored.len());
         match self {
-            Self::Short(bytes) if fits => {
+            Self::Short(bytes) if stored_in(bytes, key).is_some_and(|old| old.len() == stored.len()) => {
                 bytes[LENGTH_BYTES + key.as_bytes().len()..].copy_from_slice(stored);
                 true
             }
@@ -78,19 +94,26 @@ impl Cached {
 
     /// The memory that the record takes outside its slot in the cache.
     #[inline]
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> u64 {
         match self {
-            Self::Short(bytes) => allocated_bytes(bytes.len()),
-            Self::Long(long) => LONG_BYTES + allocated_bytes(long.name.len()) + allocated_bytes(long.stored.len()),
+            Self::Short(bytes) => allocated_bytes(bytes.len()) as u64,
+            Self::Long(long) => weight_of(&long.key, &long.record),
         }
     }
 
-    /// Brings the record's first bytes into the processor's cache.
+    /// Brings the first bytes of a short record into the processor's cache.
     #[inline]
     pub(super) fn prefetch(&self) {
-        match self {
-            Self::Short(bytes) => black_box([0, 64, 128].map(|at| bytes.get(at).copied())),
-            Self::Long(long) => black_box([long.name.first().copied(); 3]),
-        };
+        if let Self::Short(bytes) = self {
+            black_box([0, 64, 128].map(|at| bytes.get(at).copied()));
+        }
     }
+}
+
+/// The stored form in the bytes of a short entry, if they have this name.
+#[inline]
+fn stored_in<'a>(bytes: &'a [u8], key: &RecordKey) -> Option<&'a [u8]> {
+    let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>()?;
+    let (name, stored) = rest.split_at(u16::from_le_bytes(*length).into());
+    (name == key.as_bytes()).then_some(stored)
 }

@@ -1,5 +1,6 @@
-//! Decoded records in memory. Only the node's thread uses them.
+//! Records in memory. Only the node's thread uses them.
 
 pub(crate) mod buckets;
 mod cached;
+mod decoded;
 pub(crate) mod record_cache;

@@ -1,29 +1,29 @@
-//! The record cache: stored forms by the hashes of their keys, absent records included. Of two keys with one hash, only
+//! The record cache: records by the hashes of their keys, absent records included. Of two keys with one hash, only
 //! the later is cached. Only the node's thread uses the cache, so it needs no lock.
 
-use std::borrow::Cow;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 use std::sync::Arc;
 
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
-use torc_core::model::causality::{Record, codec};
+use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
+use torc_core::model::storage::Kept;
 use twox_hash::XxHash3_64;
 
 use crate::memory::cached::Cached;
 
 /// What an entry costs beside [`Cached::bytes`]: its slot, and its place in the index.
-const ENTRY_BYTES: u64 = 56;
+const ENTRY_BYTES: u64 = 64;
 /// The expected size of an entry. It only determines the size of the cache's ghost list, in which it remembers recently
 /// evicted keys.
 const ENTRY_BYTES_EXPECTED: u64 = 256;
 /// The least that an entry counts as. Capacity for that many is reserved up front: a hash table that grows is copied
-/// whole, and with a million entries that stalls the node for a tenth of a second. Unused slots take no memory.
+/// whole, and with a million entries that stalls the node for a tenth of a second.
 const ENTRY_BYTES_SHORT: u64 = 192;
 /// The size of a slot of the hash table. A slot stays in memory after its entry is evicted, which happens to most slots
 /// when long values replace short ones.
-const SLOT_BYTES: u64 = 40;
+const SLOT_BYTES: u64 = 48;
 /// Empty slots are counted in steps of this many.
 const EMPTY_SLOTS_STEP: usize = 4_096;
 
@@ -34,7 +34,7 @@ impl Weighter<u64, Cached> for ByBytes {
     #[inline]
     fn weight(&self, _: &u64, cached: &Cached) -> u64 {
         // With lighter entries, more would fit than the hash table has reserved room for.
-        (ENTRY_BYTES + cached.bytes() as u64).max(ENTRY_BYTES_SHORT)
+        (ENTRY_BYTES + cached.bytes()).max(ENTRY_BYTES_SHORT)
     }
 }
 
@@ -93,11 +93,10 @@ impl RecordCache {
         self.records.get(&self.hash(key))?.record_of(key)
     }
 
-    /// Like [`Self::get`], but lends the stored form.
+    /// Like [`Self::get`], but lends the record in the form that it has here.
     #[inline]
-    pub(crate) fn stored(&self, key: &RecordKey) -> Option<Option<&[u8]>> {
-        let stored = self.records.get(&self.hash(key))?.stored_of(key)?;
-        Some((!stored.is_empty()).then_some(stored))
+    pub(crate) fn kept(&self, key: &RecordKey) -> Option<Option<Kept<'_>>> {
+        self.records.get(&self.hash(key))?.kept_of(key)
     }
 
     /// Whether the record is almost certainly cached. Unlike `get`, this does not count as a use for eviction.
@@ -124,17 +123,16 @@ impl RecordCache {
         std::mem::replace(&mut self.refused[at], fingerprint) == fingerprint
     }
 
-    /// Caches the result of a read.
-    pub(crate) fn fill(&mut self, key: &RecordKey, record: Option<&Record>) {
-        let stored = record.map(codec::encode).unwrap_or_default();
-        self.insert(self.hash(key), Cached::new(key, Cow::Owned(stored)));
+    /// Caches the result of a read. `record` must not share a larger buffer.
+    pub(crate) fn fill(&mut self, key: &RecordKey, record: Option<&Arc<Record>>) {
+        self.insert(self.hash(key), Cached::read(key, record));
     }
 
-    /// Caches the stored form that a commit is writing.
-    pub(crate) fn put(&mut self, key: &RecordKey, stored: &[u8]) {
+    /// Caches a copy of the record that a commit is writing, in the form `stored`.
+    pub(crate) fn put(&mut self, key: &RecordKey, record: &Record, stored: &[u8]) {
         let hash = self.hash(key);
         if !(self.records.get_mut(&hash)).is_some_and(|mut cached| cached.overwrite(key, stored)) {
-            self.insert(hash, Cached::new(key, Cow::Borrowed(stored)));
+            self.insert(hash, Cached::written(key, record, stored));
         }
     }
 
@@ -179,7 +177,7 @@ impl RecordCache {
 #[cfg(test)]
 mod tests {
     use torc_core::base::id::BucketId;
-    use torc_core::model::causality::{LwwRecord, Payload, Value};
+    use torc_core::model::causality::{LwwRecord, Payload, Value, codec};
 
     use super::*;
 
@@ -189,7 +187,7 @@ mod tests {
             ..LwwRecord::default()
         });
         let key = RecordKey::new(BucketId(2), number, b"k", b"");
-        cache.put(&key, &codec::encode(&record));
+        cache.put(&key, &record, &codec::encode(&record));
         let held = cache.get(&key).flatten();
         assert!(held.is_none_or(|held| *held == record), "an older record is shown");
     }
@@ -219,23 +217,31 @@ mod tests {
             let mut cache = RecordCache::new(1 << 20);
             let [own, others] = [1, 2].map(|byte| Record::plain(vec![byte; bytes].into()));
             let collide = |cache: &mut RecordCache| {
-                let cached = Cached::new(&key(b"b"), codec::encode(&others).into());
+                let cached = Cached::written(&key(b"b"), &others, &codec::encode(&others));
                 cache.insert(cache.hash(&key(b"a")), cached);
             };
             collide(&mut cache);
-            assert_eq!((cache.get(&key(b"a")), cache.stored(&key(b"a"))), (None, None));
+            assert_eq!((cache.get(&key(b"a")), cache.kept(&key(b"a"))), (None, None));
             assert_eq!(cache.take(&key(b"a")), None);
             collide(&mut cache);
-            cache.put(&key(b"a"), &codec::encode(&own));
+            cache.put(&key(b"a"), &own, &codec::encode(&own));
             assert_eq!(cache.get(&key(b"a")), Some(Some(Arc::new(own))));
         }
+    }
+
+    #[test]
+    fn a_long_record_is_shared_with_its_readers_and_not_decoded_for_each() {
+        let (mut cache, key) = (RecordCache::new(1 << 20), RecordKey::new(BucketId(2), 7, b"k", b""));
+        put(&mut cache, 7, 5_000);
+        let [first, second] = [(); 2].map(|()| cache.get(&key).flatten().expect("it is cached"));
+        assert!(Arc::ptr_eq(&first, &second));
     }
 
     #[test]
     fn an_absent_record_is_known_to_be_absent_until_it_is_written() {
         let (mut cache, key) = (RecordCache::new(1 << 20), RecordKey::new(BucketId(2), 7, b"k", b""));
         cache.fill(&key, None);
-        assert_eq!((cache.get(&key), cache.stored(&key)), (Some(None), Some(None)));
+        assert_eq!((cache.get(&key), cache.kept(&key)), (Some(None), Some(None)));
         put(&mut cache, 7, 0);
         assert!(cache.get(&key).flatten().is_some());
     }

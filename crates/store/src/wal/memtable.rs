@@ -24,14 +24,14 @@ const ENTRY_BYTES: usize = 104;
 /// A sample that exceeds this many names is halved.
 const SAMPLE_MAX: usize = 256;
 
-/// The most names for which a hash table is sized in advance. A segment of very short records may have more.
+/// A segment ends after this many names, so that its hash table never grows: readers would wait meanwhile.
 const NAMES_MAX: usize = 1 << 20;
 /// Entries are allocated so many at a time, so that none is ever moved.
 const CHUNK_ENTRIES: usize = 512;
 /// The newest run takes names by insertion until it has this many.
 const RUN_NAMES_MIN: usize = 64;
-/// Runs of this length are not merged, because readers wait meanwhile. Making one takes a few milliseconds.
-const RUN_NAMES_MAX: usize = 1 << 17;
+/// Runs of this length are not merged, because readers wait meanwhile.
+const RUN_NAMES_MAX: usize = 1 << 16;
 
 /// The storage key of a record, or of a piece of the node's metadata.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
@@ -99,6 +99,11 @@ impl Memtable {
             sample: Vec::new(),
             halvings: 0,
         }
+    }
+
+    /// True if its segment should end.
+    pub(crate) fn is_full(&self, bytes_max: usize) -> bool {
+        self.bytes > bytes_max || self.numbers.len() > NAMES_MAX
     }
 
     /// Sets a name's latest extent.

@@ -1,5 +1,5 @@
 //! The group commit queue. The node's thread encodes each commit into the open batch, and the writer takes the batch as
-//! a whole. The lock is held only to encode one commit, or for a swap.
+//! a whole. The lock is held only to encode and cache one commit, or for a swap.
 
 use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, PoisonError};
