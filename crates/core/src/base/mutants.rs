@@ -410,6 +410,8 @@ pub enum Mutant {
     RemovedGetsSnapshot,
     /// A cluster is secured while a member still takes plain links.
     SecuredTooSoon,
+    /// A node that has peers secures its cluster without an operator's order.
+    SecuredUnasked,
     /// Only the first operation of a batch is checked against the client's grants.
     BatchCheckedOnce,
     /// A proposal, an entry or a snapshot with the cluster's secrets is sent over any link.
@@ -482,7 +484,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 173] = [
+    pub const ALL: [Self; 174] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -622,6 +624,7 @@ impl Mutant {
         Self::LocksOutlastConnection,
         Self::RemovedGetsSnapshot,
         Self::SecuredTooSoon,
+        Self::SecuredUnasked,
         Self::BatchCheckedOnce,
         Self::SecretsOnAnyLink,
         Self::OneFullDiskDropsFeed,

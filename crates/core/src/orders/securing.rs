@@ -3,6 +3,7 @@
 
 use crate::access::{self, Authority};
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Ring;
 use crate::cluster::{Cluster, Command, LinkSecurity, Refusal, Unready};
 
@@ -36,8 +37,10 @@ pub fn securing_command(
 }
 
 /// True if a node is to secure its cluster unasked, because it is alone and takes only TLS. That needs no operator's
-/// consent, since there is no other node that the secrets could reach.
+/// consent, since there is no other node that the secrets could reach. The order must pass this ring's
+/// epoch to [`securing_command`], because a node may join while it waits for an election.
 #[must_use]
 pub fn is_due_to_secure_alone(ring: &Ring, is_tls_only: bool) -> bool {
-    is_tls_only && ring.members().len() == 1 && !ring.cluster().is_secured()
+    let is_alone = ring.members().len() == 1 || active(Mutant::SecuredUnasked);
+    is_tls_only && is_alone && !ring.cluster().is_secured()
 }

@@ -85,11 +85,12 @@ pub fn is_due_alone(shell: &Shell) -> bool {
 pub(super) async fn secure_alone(shell: Rc<Shell>) {
     let mut rings = shell.shared.rings();
     while shell.shared.config.is_tls_only() && !shell.shared.ring().cluster().is_secured() {
+        let epoch = Some(shell.shared.ring().cluster().epoch());
         if !is_due_alone(&shell) || shell.shared.is_draining() {
             // Wait for the next change of the cluster's state (the ring): the other members may leave. The sender lives
             // as long as the node.
             drop(rings.changed().await);
-        } else if let Err(problem) = secure(&shell, SecureRequest::default()).await {
+        } else if let Err(problem) = secure(&shell, SecureRequest { epoch }).await {
             tracing::debug!(why = problem.message, "the node is not secured yet");
             tokio::time::sleep(TRY_EVERY).await;
         }
