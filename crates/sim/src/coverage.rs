@@ -55,6 +55,8 @@ pub enum Situation {
     /// A backup of a bucket that was never flushed is loaded and compared.
     Restore,
     RestoreAfterFlush,
+    /// The cluster group has agreed to the order that a member leaves.
+    LeaveDecided,
     /// An order has removed a node that seemed dead, and that still runs.
     RunningNodeRemoved,
     /// A peer that has not heard of such a removal takes the node for a reachable member.
@@ -173,7 +175,9 @@ impl Situation {
                 Self::RescueForgetsGroup,
             ],
             RunKind::Split => Self::of_split_buckets(),
-            RunKind::Moves | RunKind::Consistent => vec![Self::RunningNodeRemoved, Self::RemovedNodeReached],
+            RunKind::Moves | RunKind::Consistent => {
+                vec![Self::LeaveDecided, Self::RunningNodeRemoved, Self::RemovedNodeReached]
+            }
             RunKind::Access | RunKind::AccessWithDowngrades => {
                 vec![
                     Self::RunningNodeRemoved,

@@ -64,16 +64,11 @@ impl Machines {
         world.hosts[host].transport = transport;
     }
 
-    /// Begins to remove a host's node. The host keeps running, or is down for a while and comes back with its disk.
-    /// It must learn of its removal unaided.
+    /// Begins to remove a host's node, which must learn of that unaided.
     pub(super) fn remove(&mut self, host: usize, world: &mut World) {
-        if world.ring.members().len() > VOTERS_MIN && self.can_lose_one(world) {
-            if world.running_id(host).is_some_and(|id| world.ring.member(id).is_some()) {
-                self.removal = Some(LiveRemoval::begin(host, world));
-            }
-            if self.rng.percent(60) {
-                world.kill(host, Death::Process, self.rng.between(500_000, 15_000_000));
-            }
+        let is_member = world.running_id(host).is_some_and(|id| world.ring.member(id).is_some());
+        if is_member && world.ring.members().len() > VOTERS_MIN && self.can_lose_one(world) {
+            self.removal = Some(LiveRemoval::begin(host, world));
         }
     }
 
@@ -90,8 +85,13 @@ impl Machines {
         let host = self.rng.index(world.hosts.len());
         if let Some(removal) = &mut self.removal {
             removal.order_at(host, world);
-            if removal.advance(world) == RemovalProgress::Removed {
-                self.removal = None;
+            match removal.advance(world) {
+                RemovalProgress::Removed => self.removal = None,
+                // The host is down while its removal is decided, and comes back with its disk.
+                RemovalProgress::Reconnected if self.rng.percent(50) => {
+                    world.kill(removal.host, Death::Process, self.rng.between(500_000, 15_000_000));
+                }
+                RemovalProgress::Reconnected | RemovalProgress::Waiting => {}
             }
         }
         let is_founder_ready = world.is_awake(FOUNDER) && world.hosts[FOUNDER].transport == Transport::TlsOnly;

@@ -88,8 +88,12 @@ impl AccessRun {
                 self.requests.ask(host, &mut self.world)?;
             }
             self.run_for(1_000_000)?;
-            let verdict = dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world));
-            if (verdict.is_ok() && !self.machines.is_removing()) || self.world.now_us >= give_up_us {
+            let verdict = if self.machines.is_removing() {
+                Violation::new("removal", "the removal of a node that is cut off does not end".into())
+            } else {
+                dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world))
+            };
+            if verdict.is_ok() || self.world.now_us >= give_up_us {
                 return verdict;
             }
         }

@@ -41,8 +41,11 @@ const GRANTS: [&str; 12] = [
 #[derive(Debug)]
 enum Request {
     Secure(Authority),
-    /// As `Secure`, but no operator has asked for it.
-    SecureAlone(Authority),
+    /// As `Secure`, but no operator has asked for it. The node was alone in the epoch `seen`.
+    SecureAlone {
+        authority: Authority,
+        seen: u64,
+    },
     Change(Change),
 }
 
@@ -103,12 +106,19 @@ impl Requests {
     pub(super) fn secure_alone(&mut self, host: usize, world: &mut World) -> Result<(), Violation> {
         let this = &world.hosts[host];
         let is_tls_only = this.transport == Transport::TlsOnly;
-        let is_due = (this.node.as_ref()).is_some_and(|node| is_due_to_secure_alone(node.ring(), is_tls_only));
-        if !is_due || this.is_closed || this.is_paused || self.open.contains_key(&host) {
+        let Some(ring) = this.node.as_ref().map(|node| node.ring()) else {
+            return Ok(());
+        };
+        if !is_due_to_secure_alone(ring, is_tls_only)
+            || this.is_closed
+            || this.is_paused
+            || self.open.contains_key(&host)
+        {
             return Ok(());
         }
         self.drawn += 1;
-        let request = Request::SecureAlone(secrets::authority(self.drawn));
+        let (authority, seen) = (secrets::authority(self.drawn), ring.cluster().epoch());
+        let request = Request::SecureAlone { authority, seen };
         self.begin(host, ChangeOrder::once(), request, world)
     }
 
@@ -164,7 +174,7 @@ impl Requests {
             };
             match open.request {
                 Request::Secure(_) => securing::check(host, world)?,
-                Request::SecureAlone(_) => securing::check_unasked(host, world)?,
+                Request::SecureAlone { .. } => securing::check_unasked(host, world)?,
                 Request::Change(_) => {}
             }
             world
@@ -189,8 +199,8 @@ impl Requests {
 /// What the end of an order adds to the coverage.
 fn situation_of(request: &Request, result: Result<Answer, Failure>) -> Option<Situation> {
     match (request, result) {
-        (Request::SecureAlone(_), Ok(_)) => Some(Situation::SecuredAlone),
-        (Request::SecureAlone(_), Err(Failure::Refused(Refusal::Stale))) => Some(Situation::JoinOvertakesSecuring),
+        (Request::SecureAlone { .. }, Ok(_)) => Some(Situation::SecuredAlone),
+        (Request::SecureAlone { .. }, Err(Failure::Refused(Refusal::Stale))) => Some(Situation::JoinOvertakesSecuring),
         _ => None,
     }
 }
@@ -198,11 +208,13 @@ fn situation_of(request: &Request, result: Result<Answer, Failure>) -> Option<Si
 /// The command for a request, unless the host objects to it.
 fn build(request: &Request, host: usize, world: &World) -> Option<Command> {
     let node = world.hosts[host].node.as_ref()?;
+    let secure = |authority: &Authority, seen| {
+        let link_to = |member| world.link_security(host, member);
+        securing_command(node.ring().cluster(), seen, link_to, authority.clone()).ok()
+    };
     match request {
-        Request::Secure(authority) | Request::SecureAlone(authority) => {
-            let link_to = |member| world.link_security(host, member);
-            securing_command(node.ring().cluster(), None, link_to, authority.clone()).ok()
-        }
+        Request::Secure(authority) => secure(authority, None),
+        Request::SecureAlone { authority, seen } => secure(authority, Some(*seen)),
         Request::Change(change) => node.group().cluster().changing(change.clone()).ok(),
     }
 }

@@ -59,6 +59,10 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
     ),
     (Mutant::StatesUncompared, old_disks::the_cluster_group_loses_an_entry),
     (Mutant::CommittedUncompared, old_disks::a_bucket_loses_a_write),
+    (
+        Mutant::OldMemoryTakesMemberId,
+        old_disks::a_peer_returns_that_remembers_a_wiped_disk,
+    ),
     (Mutant::GcBesideFormer, copies::a_key_is_deleted_beside_an_aborted_copy),
     (Mutant::GcEarly, tombstones::a_tombstone_reaches_a_replica_late),
     (

@@ -1,11 +1,13 @@
-//! Scenarios in which a Raft group diverges. A snapshot of a running node's disk is restored, and no peer that runs can
-//! tell. The node and a voter that was away then commit other entries than those that the third voter has.
+//! Scenarios in which a disk forgets. In most, a Raft group diverges: a snapshot of a running node's disk is restored,
+//! and no peer that runs can tell. The node and a voter that was away then commit other entries than those that the
+//! third voter has.
 
 use torc_core::base::id::BucketId;
 use torc_core::cluster::{Command, Member};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::Options;
 use torc_core::node::Node;
+use torc_core::raft::MemberId;
 use torc_redis::Reply;
 
 use crate::scenarios::fixture::{Fixture, id};
@@ -62,6 +64,28 @@ pub(crate) fn the_cluster_group_loses_an_entry(seed: u64) {
     for host in 0..3 {
         assert!(node(&fixture, host).group().cluster() == state, "host {host} differs");
     }
+}
+
+/// A wiped node takes a new member id in the cluster group. It must keep that when a peer returns that still remembers
+/// the lost disk, or the group would lack its vote once more, perhaps while another voter is away.
+pub(crate) fn a_peer_returns_that_remembers_a_wiped_disk(seed: u64) {
+    const WIPED: usize = 3;
+    const AWAY: usize = 4;
+    let mut fixture = Fixture::founded(seed, 5, 3);
+    let voters = |fixture: &Fixture| node(fixture, 0).snapshot().start.voters;
+    let first = voters(&fixture);
+    fixture.kill(AWAY);
+    fixture.world.kill(WIPED, Death::Wipe, 100_000);
+    fixture.pass_ms(10_000);
+    let second = voters(&fixture);
+    assert!(
+        second != first && second.iter().any(|voter| voter.node == id(WIPED)),
+        "{second:?}"
+    );
+    fixture.start(AWAY);
+    fixture.pass_ms(10_000);
+    let of_wiped = |voters: &[MemberId]| voters.iter().copied().find(|voter| voter.node == id(WIPED));
+    assert_eq!(of_wiped(&voters(&fixture)), of_wiped(&second));
 }
 
 /// The member that has the lost write gives it up, and serves what the leader has.

@@ -256,7 +256,7 @@ fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
         | Mutant::ShrinkUnread
         | Mutant::LostLeaderNamed => run(RunKind::Moves.seed(seed), 0).violation,
         Mutant::GcUnderGoal | Mutant::NewReplicaIsOld => run(RunKind::MovesWithGc.seed(seed), 0).violation,
-        Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::BatchCheckedOnce => {
+        Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::SecuredUnasked | Mutant::BatchCheckedOnce => {
             run(RunKind::Access.seed(seed), 0).violation
         }
         Mutant::SecretsOnAnyLink => run(RunKind::AccessWithDowngrades.seed(seed), 0).violation,

@@ -9,7 +9,8 @@ use crate::setup::{FaultKind, Setup};
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 90;
-/// The stream that decides whether a run begins with one node. It leaves the saved seeds their several nodes.
+/// The stream that decides whether a run begins with one node. Of many numbers, this one picks none of the seeds that
+/// tests have saved.
 const ALONE_STREAM: u64 = 97;
 /// The runs that begin with one node, in percent.
 const ALONE_PERCENT: u64 = 15;

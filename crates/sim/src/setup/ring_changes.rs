@@ -14,7 +14,8 @@ use crate::setup::{FaultKind, Setup, draw_network};
 /// The numbers of two separate random streams, so that these choices shift no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
-/// The stream that decides whether a run favours [`Action::GiveUp`]. It leaves the runs of the saved seeds unchanged.
+/// The stream that decides whether a run favours [`Action::GiveUp`]. Of many numbers, this one favours none of
+/// the seeds that tests have saved.
 const GIVING_UP_STREAM: u64 = 284;
 /// About how long the failure detectors take to call a host dead that is cut off, in microseconds.
 const CALLED_DEAD_US: u64 = 15_000_000;
@@ -145,7 +146,7 @@ impl Setup {
             && Rng::new(self.seed, GIVING_UP_STREAM).percent(40);
         let may_give_up = |plan: &&mut RingPlan| plan.actions.contains(&Action::GiveUp);
         if is_favoured && let Some(plan) = self.ring.as_mut().filter(may_give_up) {
-            // No host is given up where a bucket may shrink to one replica, and seldom one of a small cluster.
+            // The operator gives up no host in a run with resizes, and seldom one of a small cluster.
             plan.actions.retain(|action| *action != Action::Resize);
             plan.actions.extend([Action::GiveUp; 2]);
             self.nodes = self.nodes.max(5);

@@ -8,6 +8,7 @@ use torc_core::base::id::NodeId;
 use torc_core::cluster::{ChangeRequest, Command};
 use torc_core::orders::{ChangeEvent, ChangeOrder};
 
+use crate::coverage::Situation;
 use crate::workloads::orders::{Progress, Running};
 use crate::world::World;
 
@@ -94,6 +95,10 @@ impl Open {
             let command = match self.order.poll(world) {
                 Progress::Waiting => return true,
                 Progress::Reported(ChangeEvent::Build) => self.build(world),
+                Progress::Reported(ChangeEvent::Ended(Ok(_))) if !self.request.leave.is_empty() => {
+                    world.coverage.met.insert(Situation::LeaveDecided);
+                    None
+                }
                 Progress::Reported(ChangeEvent::Ended(_)) | Progress::Died => None,
             };
             let Some(command) = command else {

@@ -31,6 +31,13 @@ fn a_node_that_stays_alone_secures_its_cluster() {
 }
 
 #[test]
+fn an_order_lets_a_member_leave() {
+    is_met(Situation::LeaveDecided, RunKind::Consistent, |setup| {
+        (setup.ring.as_ref()).is_some_and(|plan| plan.actions.contains(&Action::Leave))
+    });
+}
+
+#[test]
 fn an_order_removes_a_node_that_still_runs() {
     is_met(Situation::RunningNodeRemoved, RunKind::Access, |setup| setup.nodes > 3);
 }

@@ -302,14 +302,6 @@ fn a_peer_with_an_old_memory_takes_no_member_id_after_a_restart() {
     is_clean(RunKind::Consistent.seed(11_007));
 }
 
-/// A peer with an old memory in the cluster group: the wiped node gave up its new member id while another voter was
-/// being removed.
-#[test]
-fn a_peer_with_an_old_memory_takes_no_voter_from_the_cluster_group() {
-    is_clean(RunKind::Access.seed(566));
-    is_clean(RunKind::Access.seed(655));
-}
-
 /// A node restarted with plain links after the cluster was found ready to be secured, and got the entry with the key of
 /// the clients' CA.
 #[test]
