@@ -16,7 +16,7 @@ use torc_testkit::{process, resp, wire};
 use crate::children;
 use crate::client::Client;
 
-const BUILD_TIME_MAX: Duration = Duration::from_secs(30 * 60);
+const BUILD_TIME_MAX: Duration = Duration::from_secs(60 * 60);
 const READY_TIME_MAX: Duration = Duration::from_secs(120);
 const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 
