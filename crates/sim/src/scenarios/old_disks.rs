@@ -66,8 +66,8 @@ pub(crate) fn the_cluster_group_loses_an_entry(seed: u64) {
     }
 }
 
-/// A wiped node takes a new member id in the cluster group. It must keep that when a peer returns that still remembers
-/// the lost disk, or the group would lack its vote once more, perhaps while another voter is away.
+/// A wiped node takes a new member id in the cluster group. After a restart it must keep that when a peer returns that
+/// still remembers the lost disk, or the group would lack its vote once more, perhaps while another voter is away.
 pub(crate) fn a_peer_returns_that_remembers_a_wiped_disk(seed: u64) {
     const WIPED: usize = 3;
     const AWAY: usize = 4;
@@ -82,6 +82,8 @@ pub(crate) fn a_peer_returns_that_remembers_a_wiped_disk(seed: u64) {
         second != first && second.iter().any(|voter| voter.node == id(WIPED)),
         "{second:?}"
     );
+    fixture.kill(WIPED);
+    fixture.start(WIPED);
     fixture.start(AWAY);
     fixture.pass_ms(10_000);
     let of_wiped = |voters: &[MemberId]| voters.iter().copied().find(|voter| voter.node == id(WIPED));
