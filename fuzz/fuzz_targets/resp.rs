@@ -47,7 +47,7 @@ impl Host for Node {
         (self.is_at_hand && is_read).then(|| outcome(command))
     }
 
-    fn show_now(&mut self, _: BucketId, _: &[u8], _: &Options, _: &mut dyn FnMut(Option<&Bytes>)) -> bool {
+    fn show_now(&mut self, _: BucketId, _: &[u8], _: &Options, _: &mut dyn FnMut(Option<&[u8]>)) -> bool {
         // A hash is no string.
         false
     }
