@@ -68,7 +68,7 @@ impl RecordKey {
         Self(bytes)
     }
 
-    /// Joins parts that fit in place, which is three times as fast as extending a `SmallVec`.
+    /// Joins the parts of a name that fits in place. Extending a `SmallVec` part by part takes more instructions.
     #[inline]
     fn in_place(parts: &[&[u8]]) -> Self {
         let (mut bytes, mut length) = ([0; IN_PLACE_BYTES], 0);

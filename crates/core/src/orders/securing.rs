@@ -38,7 +38,7 @@ pub fn securing_command(
 
 /// True if a node is to secure its cluster unasked, because it is alone and takes only TLS. That needs no operator's
 /// consent, since there is no other node that the secrets could reach. The order must pass this ring's
-/// epoch to [`securing_command`], because a node may join while it waits for an election.
+/// epoch to [`securing_command`], because a node may join while the order waits for an election.
 #[must_use]
 pub fn is_due_to_secure_alone(ring: &Ring, is_tls_only: bool) -> bool {
     let is_alone = ring.members().len() == 1 || active(Mutant::SecuredUnasked);
