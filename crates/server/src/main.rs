@@ -14,8 +14,10 @@ use torc_cli::{GlobalArgs, dev, doctor, print_line, setup, token};
 use torc_host::config::flags::ServeArgs;
 use torc_host::escaping;
 
+use crate::shell::Allocator;
+
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 /// Torc, a distributed key-value store
 #[derive(Debug, Parser)]

@@ -29,3 +29,4 @@ mod state;
 mod system;
 
 pub use lifecycle::start::serve;
+pub use system::allocator::Allocator;
