@@ -51,6 +51,7 @@ pub fn commands() -> impl Iterator<Item = &'static Spec> {
 }
 
 /// The command with this name, in upper or lower case.
+#[inline(always)]
 pub fn find(name: &[u8]) -> Option<&'static Spec> {
     INDEX.find(name)
 }

@@ -23,7 +23,10 @@ impl<'a> CommandReader<'a> {
         words.clear();
         let Some(count) = self.0.number() else { return false };
         // Each word has at least a byte, so a wrong count reserves little.
-        words.reserve(self.0.left().len().min(count as usize));
+        let room = self.0.left().len().min(count as usize);
+        if words.capacity() < room {
+            *words = Vec::with_capacity(room);
+        }
         for _ in 0..count {
             let Some(word) = self.0.bytes() else { return false };
             words.push(word);

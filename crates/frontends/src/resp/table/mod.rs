@@ -229,6 +229,7 @@ pub(crate) static COMMANDS: LazyLock<Vec<CommandSpec>> = LazyLock::new(|| {
 });
 
 /// The command of this name, in any case.
+#[inline(always)]
 pub(crate) fn find(name: &[u8]) -> Option<&'static CommandSpec> {
     static INDEX: LazyLock<CommandIndex<CommandSpec>> =
         LazyLock::new(|| CommandIndex::new(COMMANDS.iter().map(|spec| (spec.name, spec))));

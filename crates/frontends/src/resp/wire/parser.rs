@@ -226,7 +226,20 @@ fn why_no_bulk(input: &[u8], at: usize) -> Parsed {
 }
 
 /// Reads `*123\r\n` or `$123\r\n` at `at`: the number and the offset after it.
+#[inline(always)]
 fn header(input: &[u8], at: usize) -> Header {
+    let digit = |byte: u8| i64::from(byte - b'0');
+    match input.get(at + 1..) {
+        Some(&[ones @ b'0'..=b'9', b'\r', b'\n', ..]) => Header::Value(digit(ones), at + 4),
+        Some(&[tens @ b'0'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..]) => {
+            Header::Value(10 * digit(tens) + digit(ones), at + 5)
+        }
+        _ => any_header(input, at),
+    }
+}
+
+/// [`header`] for a number of any length or sign, and for one that is incomplete or malformed.
+fn any_header(input: &[u8], at: usize) -> Header {
     let mut index = at + 1;
     let mut value = 0_i64;
     let is_negative = input.get(index) == Some(&b'-');
