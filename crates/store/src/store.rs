@@ -373,11 +373,14 @@ impl Store {
     /// record table, and a follower seldom reads them.
     fn apply(&mut self, token: Token, apply: &Apply) {
         self.raft_logs.apply(token, apply, &self.shared);
+        self.records_written += apply.records;
+        if !self.cache.may_have_any_of(apply.bucket) && !self.loads.is_any_under_way() {
+            return;
+        }
         for change in apply.entries.iter().flat_map(|(_, data)| records::changes_in(data)) {
             let key = records::key_of(apply.bucket, change.name);
             self.cache.remove(&key);
             self.loads.written(&key);
-            self.records_written += 1;
         }
     }
 

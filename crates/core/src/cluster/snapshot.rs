@@ -126,6 +126,7 @@ pub(crate) fn beginning(member_id: MemberId, Snapshot { start, cluster }: &Snaps
         }
         .to_bytes(),
         snapshot: Some(stored(index, cluster)),
+        to_apply: Vec::new(),
         start: index,
         after: index,
         entries: Vec::new(),

@@ -10,14 +10,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_txn::codec::put_bytes;
+use torc_txn::Name;
+use torc_txn::codec::take_change;
 use torc_txn::names::is_name;
-use torc_txn::{Name, Table};
 
-use crate::base::cursor::{Cursor, Malformed};
+use crate::base::cursor::Malformed;
 use crate::base::id::{BucketId, Token};
 use crate::base::limits::PULL_BYTES_MAX;
-use crate::base::packed::Packed;
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{Payload, Record};
 use crate::model::key::RecordKey;
@@ -156,21 +155,6 @@ fn commit_with(changes: impl IntoIterator<Item = (RecordKey, Option<Bytes>)>) ->
     }
 }
 
-/// The data of a leader's next log entry.
-pub(crate) fn to_entry(table: &Table) -> Bytes {
-    let mut out = Vec::with_capacity(table.open_bytes() + table.open_bytes() / 8);
-    table.visit_open(|name, value| {
-        put_bytes(&mut out, name);
-        out.push(value.is_some().into());
-        value.inspect(|value| put_bytes(&mut out, value));
-    });
-    // The log counts an entry by its length, and records that were written several times have left room.
-    if out.capacity() > out.len() + out.len() / 4 {
-        out = out.clone();
-    }
-    out.into()
-}
-
 /// What an entry does to one record.
 pub struct Change<'a> {
     pub name: &'a [u8],
@@ -182,25 +166,33 @@ pub struct Change<'a> {
 /// members would read the same part of it.
 #[inline]
 pub fn changes_in(data: &[u8]) -> impl Iterator<Item = Change<'_>> {
-    let mut cursor = Cursor::new(data);
-    std::iter::from_fn(move || read_change(data, &mut cursor).ok()).fuse()
+    let mut rest = data;
+    std::iter::from_fn(move || {
+        let change = read_change(data, &mut rest);
+        if change.is_none() {
+            rest = &[];
+        }
+        change
+    })
 }
 
 /// Visits each change of an entry, and fails at the first one that is malformed.
 pub fn read_entry<'a>(data: &'a Bytes, mut visit: impl FnMut(&'a [u8], Option<Bytes>)) -> Result<(), Malformed> {
-    let mut cursor = Cursor::new(data);
-    while cursor.left() > 0 {
-        let Change { name, value } = read_change(data, &mut cursor)?;
+    let mut rest = &data[..];
+    while !rest.is_empty() {
+        let Change { name, value } = read_change(data, &mut rest).ok_or(Malformed)?;
         visit(name, value.map(|value| data.slice(value)));
     }
     Ok(())
 }
 
+/// Takes a change off `rest`, which is the end of `data`.
 #[inline]
-fn read_change<'a>(data: &'a [u8], cursor: &mut Cursor<'a>) -> Result<Change<'a>, Malformed> {
-    let name = &data[cursor.range()?];
-    let value = bool::unpack(cursor)?.then(|| cursor.range()).transpose()?;
-    is_name(name).then_some(Change { name, value }).ok_or(Malformed)
+fn read_change<'a>(data: &[u8], rest: &mut &'a [u8]) -> Option<Change<'a>> {
+    let (name, value) = take_change(rest)?;
+    let end = data.len() - rest.len();
+    let value = value.map(|value| end - value.len()..end);
+    is_name(name).then_some(Change { name, value })
 }
 
 #[cfg(test)]
@@ -216,9 +208,14 @@ mod tests {
             key_of(BucketId(3), b"12345678ab").as_bytes(),
             b"\0\0\0\x0312345678r\0\x01ab"
         );
-        let mut table = Table::new(&torc_txn::TableCache::default(), 0);
-        table.write(&[("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
-        assert_eq!(to_entry(&table)[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
+        let mut table = torc_txn::Table::new(&torc_txn::TableCache::default(), 0);
+        table.write(vec![("12345678".into(), None), ("abcdefgh".into(), Some("v".into()))]);
+        let mut entry = Bytes::new();
+        table.log(|data| {
+            entry = data;
+            1
+        });
+        assert_eq!(entry[..], b"\x0812345678\0\x08abcdefgh\x01\x01v"[..]);
     }
 
     proptest! {

@@ -186,6 +186,7 @@ impl MetadataLog {
             start: self.start.at.index,
             after: self.last,
             entries: entries.iter().map(Entry::to_bytes).collect(),
+            to_apply: Vec::new(),
         };
         self.last += entries.len() as u64;
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(change)));

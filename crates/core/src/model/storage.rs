@@ -124,6 +124,8 @@ pub struct Apply {
     pub bucket: BucketId,
     /// The index and the data of each entry, in order. [`crate::consistent::records`] reads the data.
     pub entries: Vec<(u64, Bytes)>,
+    /// How many records they write or remove.
+    pub records: u64,
     /// No release before 0.4.0 will open the store again, so it may refer to the entries in its log instead of
     /// writing their records a second time.
     pub may_refer: bool,
@@ -159,6 +161,9 @@ pub struct LogChange {
     pub after: u64,
     /// The new entries, in order.
     pub entries: Vec<Bytes>,
+    /// The index and the data of those of them that will come again in an [`Apply`]. The core keeps these very bytes
+    /// until then, so the store can keep them too at no cost.
+    pub to_apply: Vec<(u64, Bytes)>,
 }
 
 /// The first of these entries, and more while they fit one message. Whoever asks for entries may not know their sizes.

@@ -4,8 +4,6 @@
 use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 
-use torc_txn::Name;
-
 use crate::collection::node::{Node, Subtree};
 use crate::collection::old_form;
 use crate::collection::parts::Parts;
@@ -21,6 +19,9 @@ pub(super) const ROOT: usize = 0;
 /// The size of the hash table that finds a loaded node by its part.
 const CHAINS: usize = if cfg!(test) { 2 } else { 256 };
 
+/// About as many nodes as a pipeline of additions loads in one tree.
+const USUAL_NODES: usize = 64;
+
 /// A node keeps its index until all are unloaded.
 pub(super) struct LoadedNodes<'a> {
     pub parts: Rc<Parts<'a>>,
@@ -34,8 +35,6 @@ struct Loaded {
     part: u64,
     /// The next older node in its chain, or 0.
     next: u16,
-    /// The name under which it was read, so that it need not be made again.
-    name: Option<Name>,
     node: Node,
 }
 
@@ -59,19 +58,27 @@ impl<'a> LoadedNodes<'a> {
     }
 
     /// The index of a node's child, which is loaded if need be.
-    #[inline]
     pub(super) async fn load(&mut self, parent: usize, child: Subtree) -> Result<usize> {
+        if let Some(index) = self.load_now(parent, child)? {
+            return Ok(index);
+        }
+        let record = self.parts.tx.get(&self.parts.stored_name(child.part)?).await;
+        self.parts.tx.work(NODE_WORK).await;
+        let index = self.push(child.part, record.and_then(Node::load).ok_or(Error::DAMAGED)?);
+        self.checked(index, parent, child).ok_or(Error::DAMAGED)
+    }
+
+    /// [`LoadedNodes::load`] without suspending; `None` if the record is not in memory.
+    #[inline(always)]
+    pub(super) fn load_now(&mut self, parent: usize, child: Subtree) -> Result<Option<usize>> {
         let index = match self.index_of(child.part) {
             Some(index) => index,
-            None => {
-                let (tx, name) = (self.parts.tx, self.parts.stored_name(child.part)?);
-                let node = tx.get(&name).await.and_then(Node::load).ok_or(Error::DAMAGED)?;
-                let index = self.push(child.part, Some(name), node);
-                tx.work(NODE_WORK).await;
-                index
-            }
+            None => match self.parts.get_now(child.part, NODE_WORK) {
+                Some(record) => self.push(child.part, record.and_then(Node::load).ok_or(Error::DAMAGED)?),
+                None => return Ok(None),
+            },
         };
-        self.checked(index, parent, child).ok_or(Error::DAMAGED)
+        self.checked(index, parent, child).ok_or(Error::DAMAGED).map(Some)
     }
 
     /// Like [`LoadedNodes::load`], for a child that is loaded.
@@ -81,7 +88,7 @@ impl<'a> LoadedNodes<'a> {
 
     /// Gives a new node a part, and returns its index.
     pub(super) fn add(&mut self, node: Node) -> usize {
-        self.push(self.parts.next_number(), None, node)
+        self.push(self.parts.next_number(), node)
     }
 
     /// Deletes the part of a node other than the root, and returns the node.
@@ -93,15 +100,12 @@ impl<'a> LoadedNodes<'a> {
     /// Writes the nodes that have changed, and forgets all but the root.
     pub(super) fn unload(&mut self) {
         self.chains.clear();
-        for Loaded { part, name, node, .. } in self.others.drain(..) {
+        for Loaded { part, node, .. } in self.others.drain(..) {
             if !node.is_changed() {
                 continue;
             }
             let record = for_old_members(&self.parts, &node).map_or_else(|| node.into_bytes(), Into::into);
-            match name {
-                Some(name) => self.parts.tx.put(name, record),
-                None => self.parts.put(part, record),
-            }
+            self.parts.put(part, record);
         }
     }
 
@@ -129,15 +133,16 @@ impl<'a> LoadedNodes<'a> {
         }
     }
 
-    #[inline]
-    fn push(&mut self, part: u64, name: Option<Name>, node: Node) -> usize {
+    #[inline(always)]
+    fn push(&mut self, part: u64, node: Node) -> usize {
         if self.chains.is_empty() {
             self.chains.resize(CHAINS, 0);
+            self.others.reserve(USUAL_NODES);
         }
         let index = self.others.len() + 1;
         let latest = index.try_into().expect("the number of loaded nodes is limited");
         let next = std::mem::replace(&mut self.chains[part as usize % CHAINS], latest);
-        self.others.push(Loaded { part, next, name, node });
+        self.others.push(Loaded { part, next, node });
         index
     }
 }

@@ -143,11 +143,18 @@ impl<'a> Collection<'a> {
             key,
             id,
             last: Cell::new(body.last_part),
+            prefix: Cell::default(),
         });
         let members_sorted = if kind == Kind::Stream {
             Sorted::ByOrderAndKey
         } else {
             Sorted::ByOrder
+        };
+        // Release 0.3.0 expects a separator to have the key of its child's first element.
+        let sequence_sorted = if kind == Kind::SortedSet && tx.context().has_row_nodes {
+            Sorted::AsScores
+        } else {
+            Sorted::ByOrderAndKey
         };
         let leaf_bytes = if kind == Kind::SortedSet {
             SORTED_SET_LEAF_BYTES
@@ -156,7 +163,7 @@ impl<'a> Collection<'a> {
         };
         Collection {
             length_before: body.sequence.count(),
-            sequence: Tree::new(parts.clone(), body.sequence, Sorted::ByOrderAndKey, leaf_bytes),
+            sequence: Tree::new(parts.clone(), body.sequence, sequence_sorted, leaf_bytes),
             members: Tree::new(parts.clone(), body.members, members_sorted, leaf_bytes),
             serial: body.serial,
             history: body.history,

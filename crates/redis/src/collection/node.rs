@@ -12,7 +12,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use torc_txn::codec::{Reader, take_number};
 
-use crate::collection::entry::{Entry, skip_back, take_front};
+use crate::collection::entry::{Entry, HAS_ORDER, skip_back, take_front};
 use crate::collection::old_form;
 use crate::limits::NODE_ENTRIES_MAX;
 
@@ -29,7 +29,8 @@ pub(super) const HEIGHT_MAX: u8 = 48;
 const COUNT_MAX: u64 = 1 << 47;
 const CELLS_BYTES_MAX: usize = 32 << 10;
 
-/// A leaf has elements. Any other node has children, and for each an entry that sorts like the child's first element.
+/// A leaf has elements. Any other node has children, and for each a *separator*: an entry that sorts no
+/// later than the child's first element, and no earlier than any element before that.
 #[derive(Debug)]
 pub(crate) struct Node {
     shape: Shape,
@@ -48,7 +49,7 @@ struct Shape {
 #[derive(Debug)]
 enum Record {
     Stored(Bytes),
-    /// The first edit makes this copy.
+    /// An edit makes this copy, without spare memory.
     Changed(Vec<u8>),
 }
 
@@ -71,7 +72,7 @@ impl Node {
     }
 
     /// Reads a record that has one node, in either form.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn load(record: Bytes) -> Option<Node> {
         if *record.first()? < TAG {
             return old_form::decode(&mut Reader::new(&record));
@@ -130,17 +131,11 @@ impl Node {
         }
     }
 
-    /// Like [`Node::bytes`], for a record that may stay in a cache, and so should have little spare memory.
     #[inline]
     pub(super) fn into_bytes(self) -> Bytes {
         match self.record {
             Record::Stored(bytes) => bytes,
-            Record::Changed(mut bytes) => {
-                if bytes.capacity() > bytes.len() + bytes.len() / 4 {
-                    bytes.shrink_to_fit();
-                }
-                bytes.into()
-            }
+            Record::Changed(bytes) => bytes.into(),
         }
     }
 
@@ -171,7 +166,7 @@ impl Node {
 
     /// A binary search among some entries, by their order alone. Returns those that it has not ruled out: either the
     /// middle one of them has this order, or there are none and the order belongs at their start.
-    #[inline]
+    #[inline(always)]
     pub(super) fn narrow(&self, open: Range<usize>, order: u64) -> Option<Range<usize>> {
         let (rows, cells) = self.rows_and_cells();
         match self.height() {
@@ -235,7 +230,7 @@ impl Node {
     }
 
     /// A child, after the rank within this node of its first element.
-    #[inline]
+    #[inline(always)]
     pub(super) fn subtree(&self, at: usize) -> Option<(u64, Subtree)> {
         let (rows, cells) = self.rows_and_cells();
         let rows = rows.as_chunks::<INNER_ROW_BYTES>().0;
@@ -246,7 +241,10 @@ impl Node {
             return None;
         }
         let mut cell = cells.get(usize::from(previous as u16)..usize::from(row as u16))?;
-        skip_back(take_front(&mut cell)?.0, &mut cell)?;
+        match take_front(&mut cell)?.0 {
+            HAS_ORDER => {}
+            fields => skip_back(fields, &mut cell)?,
+        }
         let (part, count) = (take_number(&mut cell)?, end_rank - first_rank);
         Some((first_rank, Subtree { part, count }))
     }
@@ -276,7 +274,7 @@ impl Node {
     /// Changes the number of elements below a child that [`Node::subtree`] has given.
     pub(super) fn grow(&mut self, at: usize, growth: i64) {
         let rows = self.shape.row_start(at)..self.shape.cells_start();
-        add_to_inner_rows(&mut self.changed(0)[rows], (growth as u64) << COUNT_SHIFT);
+        add_to_inner_rows(&mut self.changed()[rows], (growth as u64) << COUNT_SHIFT);
         self.shape.count = self.shape.count.wrapping_add_signed(growth);
     }
 
@@ -288,7 +286,7 @@ impl Node {
             out.extend_from_slice(self.cell(at)?);
             self.count_in(at..at + 1)
         })?;
-        cut.changed(0);
+        cut.changed();
         self.splice(entries, None)?;
         Some(cut)
     }
@@ -305,19 +303,25 @@ impl Node {
         let new_entries = usize::from(new.is_some());
         let new_row = &row.to_le_bytes()[..new_entries * shape.row_bytes()];
         let old_rows = shape.row_start(entries.start)..shape.row_start(entries.end);
+        let old_cells = shape.cells_start() + old_cells.start..shape.cells_start() + old_cells.end;
 
-        let length = (self.len() - entries.len() + new_entries) as u8;
-        self.shape.length = length;
+        let old = self.bytes();
+        let mut record = Vec::with_capacity(old.len() - old_rows.len() - old_cells_bytes + new_row.len() + cell.len());
+        record.extend_from_slice(&old[..old_rows.start]);
+        record.extend_from_slice(new_row);
+        record.extend_from_slice(&old[old_rows.end..old_cells.start]);
+        record.extend_from_slice(cell);
+        record.extend_from_slice(&old[old_cells.end..]);
+
+        self.shape.length = (self.len() - entries.len() + new_entries) as u8;
         self.shape.count = shape.count - (ranks.end - ranks.start) + count;
-        let record = self.changed((new_row.len() + cell.len()).saturating_sub(old_rows.len() + old_cells_bytes));
-        record[1] = length;
-        let later_rows = &mut record[old_rows.end..shape.cells_start()];
+        record[1] = self.shape.length;
+        let later_rows = &mut record[old_rows.start + new_row.len()..self.shape.cells_start()];
         match shape.height {
             0 => add_to_leaf_rows(later_rows, growth as u16),
             _ => add_to_inner_rows(later_rows, growth),
         }
-        overwrite(record, shape.cells_start() + old_cells.start, old_cells_bytes, cell);
-        overwrite(record, old_rows.start, old_rows.len(), new_row);
+        self.record = Record::Changed(record);
         Some(())
     }
 
@@ -339,13 +343,11 @@ impl Node {
         (&front[HEADER_BYTES..], cells)
     }
 
-    /// The bytes to edit. If they must be copied first, the copy has room to grow by this much.
-    #[inline]
-    fn changed(&mut self, room: usize) -> &mut Vec<u8> {
+    /// The bytes to edit in place.
+    #[inline(always)]
+    fn changed(&mut self) -> &mut Vec<u8> {
         if let Record::Stored(stored) = &self.record {
-            let mut copy = Vec::with_capacity(stored.len() + room);
-            copy.extend_from_slice(stored);
-            self.record = Record::Changed(copy);
+            self.record = Record::Changed(stored.to_vec());
         }
         match &mut self.record {
             Record::Changed(bytes) => bytes,
@@ -420,7 +422,7 @@ fn row_of(cell_end: usize, count: u64) -> u64 {
 }
 
 /// [`Node::narrow`] for rows of one width.
-#[inline]
+#[inline(always)]
 fn narrow<const WIDTH: usize>(
     rows: &[[u8; WIDTH]],
     cells: &[u8],
@@ -432,7 +434,11 @@ fn narrow<const WIDTH: usize>(
         // The first entry has no row before its own.
         let previous = rows.get(middle.wrapping_sub(1));
         let start = previous.map_or(0, |row| u16::from_le_bytes([row[0], row[1]]));
-        let (_, own) = take_front(&mut cells.get(usize::from(start)..)?)?;
+        let start = usize::from(start);
+        let own = match cells.get(start..start + 9) {
+            Some([fields, own @ ..]) if fields & HAS_ORDER != 0 => u64::from_le_bytes(own.try_into().ok()?),
+            _ => take_front(&mut cells.get(start..)?)?.1,
+        };
         if own < order {
             open.start = middle + 1;
         } else if own > order {
@@ -456,16 +462,4 @@ fn add_to_inner_rows(rows: &mut [u8], growth: u64) {
     for row in rows.as_chunks_mut::<INNER_ROW_BYTES>().0 {
         *row = u64::from_le_bytes(*row).wrapping_add(growth).to_le_bytes();
     }
-}
-
-/// Replaces `old_bytes` from `start` on. [`Vec::splice`] would copy byte by byte.
-#[inline]
-fn overwrite(record: &mut Vec<u8>, start: usize, old_bytes: usize, new: &[u8]) {
-    let length = record.len();
-    if new.len() != old_bytes {
-        record.extend_from_slice(new.get(old_bytes..).unwrap_or_default());
-        record.copy_within(start + old_bytes..length, start + new.len());
-        record.truncate(length - old_bytes + new.len());
-    }
-    record[start..][..new.len()].copy_from_slice(new);
 }

@@ -5,6 +5,7 @@ use std::cell::Cell;
 
 use bytes::Bytes;
 use torc_txn::Name;
+use torc_txn::names::ELEMENT_PREFIX_BYTES;
 
 use crate::collection::entry::Text;
 use crate::execution::tx::Tx;
@@ -19,6 +20,8 @@ pub(crate) struct Parts<'a> {
     pub id: Cell<Option<u64>>,
     /// The highest number that a part has had.
     pub last: Cell<u64>,
+    /// The last id that a name was made for, and what its names begin with.
+    pub prefix: Cell<Option<(u64, [u8; ELEMENT_PREFIX_BYTES])>>,
 }
 
 impl Parts<'_> {
@@ -32,6 +35,12 @@ impl Parts<'_> {
     #[inline]
     pub(crate) fn stored_name(&self, part: u64) -> Result<Name> {
         Ok(self.name(self.id.get().ok_or(Error::DAMAGED)?, part))
+    }
+
+    /// See [`Tx::get_now`](torc_txn::Tx::get_now).
+    #[inline]
+    pub(crate) fn get_now(&self, part: u64, work: usize) -> Option<Option<Bytes>> {
+        self.tx.get_now(&self.name_bytes(self.id.get()?, part), work)
     }
 
     pub(crate) fn put(&self, part: u64, record: Bytes) {
@@ -107,6 +116,22 @@ impl Parts<'_> {
     }
 
     fn name(&self, id: u64, part: u64) -> Name {
-        self.tx.name(id, &[&part.to_be_bytes()])
+        self.tx.copy(&self.name_bytes(id, part))
+    }
+
+    #[inline]
+    fn name_bytes(&self, id: u64, part: u64) -> [u8; ELEMENT_PREFIX_BYTES + 8] {
+        let prefix = match self.prefix.get() {
+            Some((known, prefix)) if known == id => prefix,
+            _ => {
+                let prefix = self.tx.name_prefix(id);
+                self.prefix.set(Some((id, prefix)));
+                prefix
+            }
+        };
+        let mut name = [0; _];
+        name[..ELEMENT_PREFIX_BYTES].copy_from_slice(&prefix);
+        name[ELEMENT_PREFIX_BYTES..].copy_from_slice(&part.to_be_bytes());
+        name
     }
 }

@@ -44,7 +44,7 @@ impl Collection<'_> {
         let Some(rank) = after.checked_sub(1) else {
             return Ok(None);
         };
-        Ok((self.sequence.at(rank).await?.key == found.key).then_some(rank))
+        Ok(self.sequence.has_key_at(rank, &found.key).await?.then_some(rank))
     }
 
     /// The member and score at a rank, counted against the command's memory.

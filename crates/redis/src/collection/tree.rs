@@ -52,6 +52,9 @@ struct Step {
 pub(crate) enum Sorted {
     ByOrder,
     ByOrderAndKey,
+    /// By order and key, but a separator has no key if its order is above all before it.
+    /// An entry may then be inserted only at the end, or at the rank that a search has just given.
+    AsScores,
 }
 
 /// A position between two entries: just before or just after all that have this order and key. A field that is `None`
@@ -71,7 +74,7 @@ pub(crate) enum Side {
 
 impl Gap {
     /// See [`Node::narrow`]. A gap without an order rules nothing out.
-    #[inline]
+    #[inline(always)]
     fn narrow(&self, node: &Node, open: Range<usize>) -> Result<Range<usize>> {
         match self.order {
             Some(order) => node.narrow(open, order).ok_or(Error::DAMAGED),
@@ -147,7 +150,9 @@ impl<'a> Tree<'a> {
 
     /// The number of entries before a gap.
     pub(crate) async fn rank(&mut self, gap: &Gap) -> Result<u64> {
-        self.make_room().await;
+        if self.must_make_room() {
+            self.make_room().await;
+        }
         self.forget_path();
         let (mut index, mut first_rank) = (ROOT, 0);
         loop {
@@ -156,7 +161,10 @@ impl<'a> Tree<'a> {
             let before = if open.is_empty() {
                 open.start
             } else {
-                self.break_tie(node, open, gap).await?
+                match self.break_tie(node, open, gap).await? {
+                    Some(before) => before,
+                    None => return Box::pin(self.bisect(gap)).await,
+                }
             };
             if node.height() == 0 {
                 self.leaf = Some(Leaf { index, first_rank });
@@ -168,7 +176,11 @@ impl<'a> Tree<'a> {
             let (skipped, child) = node.subtree(at).ok_or(Error::DAMAGED)?;
             self.path.push(Step { index, at });
             first_rank += skipped;
-            index = self.nodes.load(index, child).await?;
+            // Nearly all nodes are in memory, and then no future is made.
+            index = match self.nodes.load_now(index, child)? {
+                Some(index) => index,
+                None => self.nodes.load(index, child).await?,
+            };
         }
     }
 
@@ -176,6 +188,17 @@ impl<'a> Tree<'a> {
     pub(crate) async fn at(&mut self, rank: u64) -> Result<Entry> {
         let place = self.seek(rank..rank + 1).await?;
         self.nodes[place.index].entry(place.at).ok_or(Error::DAMAGED)
+    }
+
+    /// True if the entry at a rank has this key, or for a long one this part.
+    pub(crate) async fn has_key_at(&mut self, rank: u64, key: &Text) -> Result<bool> {
+        let place = self.seek(rank..rank + 1).await?;
+        Ok(
+            match self.nodes[place.index].view(place.at).ok_or(Error::DAMAGED)?.key {
+                Text::Short(own) => matches!(key, Text::Short(key) if key == own),
+                Text::Long { part, length } => *key == Text::Long { part, length },
+            },
+        )
     }
 
     pub(crate) async fn insert(&mut self, rank: u64, entry: Entry) -> Result<()> {
@@ -217,7 +240,9 @@ impl<'a> Tree<'a> {
     /// subtrees that hold them, at most two for each level. The caller deletes those.
     pub(super) async fn detach(&mut self, ranks: Range<u64>) -> Result<Vec<Subtree>> {
         assert!(ranks.start < ranks.end && ranks.end <= self.len(), "the ranks exist");
-        self.make_room().await;
+        if self.must_make_room() {
+            self.make_room().await;
+        }
         for rank in [ranks.start, ranks.end - 1] {
             self.descend(rank).await?;
         }
@@ -236,16 +261,19 @@ impl<'a> Tree<'a> {
         self.nodes.encode_root(body);
     }
 
-    /// Counts work, and unloads the nodes if too many are loaded. Every operation begins here, so a loop over entries
-    /// can pause and its memory is bounded.
-    #[inline]
+    /// Counts work, and says whether a pause is due or too many nodes are loaded. Every operation begins here, so a
+    /// loop over entries can pause and its memory is bounded.
+    #[inline(always)]
+    fn must_make_room(&self) -> bool {
+        self.parts().tx.count_work(1) || self.nodes.is_full()
+    }
+
     async fn make_room(&mut self) {
+        self.parts().tx.pause().await;
         if self.nodes.is_full() {
-            self.parts().tx.pause().await;
             self.forget_path();
             self.nodes.unload();
         }
-        self.parts().tx.work(1).await;
     }
 
     fn forget_path(&mut self) {
@@ -256,7 +284,9 @@ impl<'a> Tree<'a> {
     /// The place of one entry in its leaf or, for an empty range, a place where one can be inserted. Afterwards `path`
     /// leads there.
     async fn seek(&mut self, ranks: Range<u64>) -> Result<Step> {
-        self.make_room().await;
+        if self.must_make_room() {
+            self.make_room().await;
+        }
         let has_ranks = |leaf: &Leaf| {
             leaf.first_rank <= ranks.start && ranks.end <= leaf.first_rank + self.nodes[leaf.index].len() as u64
         };
@@ -282,13 +312,15 @@ impl<'a> Tree<'a> {
         Ok(*self.leaf.insert(Leaf { index, first_rank }))
     }
 
-    /// The number of a node's entries before a gap, when [`Gap::narrow`] has left some open.
-    async fn break_tie(&self, node: &Node, mut open: Range<usize>, gap: &Gap) -> Result<usize> {
+    /// The number of a node's entries before a gap, when [`Gap::narrow`] has left some open. `None` if a search by key
+    /// alone meets a separator that may lack its key.
+    async fn break_tie(&self, node: &Node, mut open: Range<usize>, gap: &Gap) -> Result<Option<usize>> {
         while !open.is_empty() {
             let middle = open.start.midpoint(open.end);
             let ordering = match &gap.key {
                 None => Ordering::Equal,
                 Some(key) => match node.view(middle).ok_or(Error::DAMAGED)?.key {
+                    Text::Short([]) if gap.order.is_none() && node.height() > 0 && middle > 0 => return Ok(None),
                     Text::Short(own) => own.cmp(key),
                     Text::Long { part, length } => self.parts().read(&Text::Long { part, length }).await?.cmp(key),
                 },
@@ -297,7 +329,23 @@ impl<'a> Tree<'a> {
                 (Ordering::Less, _) | (Ordering::Equal, Side::After) => open.start = middle + 1,
                 (Ordering::Greater, _) | (Ordering::Equal, Side::Before) => open.end = middle,
             }
-            open = gap.narrow(node, open)?;
+            if !open.is_empty() {
+                open = gap.narrow(node, open)?;
+            }
+        }
+        Ok(Some(open.start))
+    }
+
+    /// [`Tree::rank`] for a gap that has only a key, by the elements themselves. That takes a descent for each step.
+    async fn bisect(&mut self, gap: &Gap) -> Result<u64> {
+        let mut open = 0..self.len();
+        while !open.is_empty() {
+            let middle = open.start.midpoint(open.end);
+            let own = self.at(middle).await?.key;
+            match (Some(self.parts().read(&own).await?).cmp(&gap.key), gap.side) {
+                (Ordering::Less, _) | (Ordering::Equal, Side::After) => open.start = middle + 1,
+                (Ordering::Greater, _) | (Ordering::Equal, Side::Before) => open.end = middle,
+            }
         }
         Ok(open.start)
     }
@@ -307,6 +355,9 @@ impl<'a> Tree<'a> {
     fn mend(&mut self, edited: Step, growth: i64, split: Split) -> Option<()> {
         self.is_changed = true;
         let (mut child, mut has_new_first) = (edited.index, edited.at == 0);
+        if growth == 0 && !has_new_first && !self.nodes[child].is_overfull(self.leaf_bytes_max) {
+            return Some(());
+        }
         for depth in (0..self.path.len()).rev() {
             let parent = self.path[depth];
             if self.nodes[child].len() == 0 {
@@ -314,7 +365,7 @@ impl<'a> Tree<'a> {
                 self.nodes.delete(child);
                 self.nodes[parent.index].remove(parent.at)?;
             } else {
-                // The separator is kept exact. An old one could name a long key whose part is deleted.
+                // An old separator could name a long key whose part is deleted.
                 if has_new_first {
                     self.update_separator(parent, child)?;
                 }
@@ -324,7 +375,8 @@ impl<'a> Tree<'a> {
                 if let Some(surplus) = split.surplus(&self.nodes[child], self.leaf_bytes_max) {
                     let right = self.nodes[child].cut_out(surplus)?;
                     self.nodes[parent.index].grow(parent.at, -(right.count() as i64));
-                    self.adopt(parent.index, parent.at + 1, right)?;
+                    let bound = self.bound_after(child)?;
+                    self.adopt(parent.index, parent.at + 1, right, bound)?;
                 }
             }
             has_new_first &= parent.at == 0;
@@ -332,9 +384,10 @@ impl<'a> Tree<'a> {
         }
         if let Some(surplus) = split.surplus(&self.nodes[ROOT], LEAF_BYTES) {
             let right = self.nodes[ROOT].cut_out(surplus)?;
+            let bound = self.bound_after(ROOT)?;
             let left = std::mem::replace(&mut self.nodes[ROOT], Node::new(right.height() + 1));
-            self.adopt(ROOT, 0, left)?;
-            self.adopt(ROOT, 1, right)?;
+            self.adopt(ROOT, 0, left, 0)?;
+            self.adopt(ROOT, 1, right, bound)?;
         }
         Some(())
     }
@@ -395,25 +448,36 @@ impl<'a> Tree<'a> {
         Some(true)
     }
 
-    /// Makes a new node a child.
-    fn adopt(&mut self, parent: usize, at: usize, node: Node) -> Option<()> {
+    /// Makes a new node a child. `bound` is as for [`Tree::encode_separator`].
+    fn adopt(&mut self, parent: usize, at: usize, node: Node, bound: u128) -> Option<()> {
         self.leaf = None;
         let (count, child) = (node.count(), self.nodes.add(node));
-        self.encode_separator(child)?;
+        self.encode_separator(child, bound)?;
         self.nodes[parent].insert(at, &self.cell, count)
     }
 
+    /// The bound for the separator of the node that follows this one.
+    fn bound_after(&self, index: usize) -> Option<u128> {
+        let node = &self.nodes[index];
+        Some(u128::from(node.view(node.len().checked_sub(1)?)?.order) + 1)
+    }
+
     fn update_separator(&mut self, parent: Step, child: usize) -> Option<()> {
-        self.encode_separator(child)?;
+        // No element before the child sorts after its old separator.
+        let old = self.nodes[parent.index].view(parent.at)?;
+        self.encode_separator(child, u128::from(old.order) + u128::from(old.key.len() > 0))?;
         self.nodes[parent.index].replace(parent.at, &self.cell)
     }
 
-    /// Fills `cell` with what represents a node in its parent.
-    fn encode_separator(&mut self, index: usize) -> Option<()> {
-        let first = self.nodes[index].view(0)?;
+    /// Fills `cell` with what represents a node in its parent. If the node is a leaf, no element before it may sort
+    /// after the order `bound` with an empty key.
+    fn encode_separator(&mut self, index: usize, bound: u128) -> Option<()> {
+        let node = &self.nodes[index];
+        let first = node.view(0)?;
         let key = match self.sorted {
             Sorted::ByOrder => Text::default(),
-            Sorted::ByOrderAndKey => first.key,
+            Sorted::AsScores if node.height() == 0 && u128::from(first.order) >= bound => Text::default(),
+            Sorted::ByOrderAndKey | Sorted::AsScores => first.key,
         };
         let separator = Entry {
             order: first.order,

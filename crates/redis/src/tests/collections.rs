@@ -33,12 +33,12 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// Every third text is long, and differs from the others only at its end.
-fn text(number: usize) -> String {
+pub(super) fn text(number: usize) -> String {
     format!("{number:x>0$}", [4, 128, 129][number % 3])
 }
 
 /// A bucket with one key, `k`.
-struct Bucket {
+pub(super) struct Bucket {
     memory: Memory,
     head: Bytes,
     /// The records that belong to no key.
@@ -48,7 +48,7 @@ struct Bucket {
 }
 
 impl Bucket {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let mut memory = Memory::new(None);
         memory.context.has_split_recovery = true;
         memory.run(&["set", "k", "v"]);
@@ -64,7 +64,7 @@ impl Bucket {
         }
     }
 
-    fn set_row_nodes(&mut self, is_on: bool) {
+    pub(super) fn set_row_nodes(&mut self, is_on: bool) {
         self.memory.context.has_row_nodes = is_on;
         self.has_had_row_nodes |= is_on;
     }
@@ -89,11 +89,11 @@ impl Bucket {
     }
 
     /// The texts and numbers in the reply.
-    fn run(&mut self, line: impl AsRef<str>) -> Vec<String> {
+    pub(super) fn run(&mut self, line: impl AsRef<str>) -> Vec<String> {
         flat(self.reply(line.as_ref()))
     }
 
-    fn count(&mut self, line: String) -> usize {
+    pub(super) fn count(&mut self, line: String) -> usize {
         self.run(line)[0].parse().unwrap()
     }
 
@@ -125,7 +125,7 @@ impl Bucket {
     }
 
     /// The parts that exist must be those that the trees name.
-    fn check_parts(&mut self) {
+    pub(super) fn check_parts(&mut self) {
         self.memory.sweep();
         let mut records = self.memory.records.clone();
         records.retain(|name, _| !self.others.contains(name));

@@ -94,3 +94,34 @@ fn dumps_and_exports_are_the_same_from_either_form() {
     });
     assert_eq!(old, rows);
 }
+
+#[test]
+fn a_separator_has_a_member_only_where_scores_are_tied() {
+    let inner_bytes = |score_of: fn(u32) -> u32| {
+        let mut memory = Memory::new(None);
+        memory.context.has_row_nodes = true;
+        for number in 0..3_000 {
+            ask(&mut memory, &format!("ZADD k {} member-{number:013}", score_of(number)));
+        }
+        let inner = nodes_by_form(&memory).1.into_iter().filter(|record| record[0] > 64);
+        let named = inner.filter(|record| record.windows(7).any(|bytes| bytes == b"member-"));
+        named.map(Bytes::len).sum::<usize>()
+    };
+    assert_eq!(inner_bytes(|number| number * 7_919 % 3_001), 0);
+    assert!(inner_bytes(|_| 1) > 0);
+}
+
+/// Redis promises ranges by name only among equal scores, but they are right there too while both rise together.
+#[test]
+fn a_range_by_name_is_exact_while_names_rise_with_scores() {
+    let mut memory = upgraded();
+    memory.context.has_row_nodes = true;
+    for number in 0..3_000 {
+        ask(&mut memory, &format!("ZADD k {number} m{number:04}"));
+    }
+    tell(
+        &mut memory,
+        "ZLEXCOUNT k (m0010 [m2020; ZRANGEBYLEX k [m1500 (m1502 -> 2010 [m1500 m1501]
+         ZREMRANGEBYLEX k - [m0010; ZCARD k -> 11 2989",
+    );
+}

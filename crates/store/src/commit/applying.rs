@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use crc_fast::{CrcAlgorithm, Digest};
 use torc_core::base::id::GroupId;
 use torc_core::consistent::records::{self, Change};
 use torc_core::model::causality::codec;
@@ -16,7 +15,7 @@ use crate::wal::markers::add_marker;
 /// What precedes the data of an entry: its term and its kind.
 const FRONT_BYTES: usize = 9;
 
-/// Where the entries that are not applied yet lie in the segment being written.
+/// The entries of the segment being written that are not applied yet.
 #[derive(Debug, Default)]
 pub(crate) struct RecentEntries {
     segment: u32,
@@ -28,29 +27,37 @@ pub(crate) struct RecentEntries {
 struct Recent {
     /// Where the entry's data begin.
     at: Position,
-    bytes: usize,
-    front: [u8; FRONT_BYTES],
-    /// The CRC32C of front and data.
-    sum: u32,
+    /// A marker for any other data would silently give records wrong values, so the store does not rely on the index
+    /// alone.
+    data: Bytes,
 }
 
 impl RecentEntries {
-    /// An entry with this checksum was added to a batch at `at`. It replaces any earlier one of its index.
-    pub(crate) fn on_stored(&mut self, group: GroupId, index: u64, entry: &[u8], at: Position, sum: u32) {
+    /// An entry with these data was added to a batch at `at`. It replaces any earlier one of its index.
+    pub(crate) fn on_stored(&mut self, group: GroupId, index: u64, data: Option<&Bytes>, at: Position) {
         if std::mem::replace(&mut self.segment, at.segment()) != at.segment() {
             self.entries.clear();
         }
-        if let Some((&front, data)) = entry.split_first_chunk() {
-            let (at, bytes) = (at.plus(FRONT_BYTES), data.len());
-            self.entries.insert((group, index), Recent { at, bytes, front, sum });
+        match data.cloned() {
+            Some(data) => {
+                let at = at.plus(FRONT_BYTES);
+                self.entries.insert((group, index), Recent { at, data });
+            }
+            None => self.on_dropped(group, index),
         }
+    }
+
+    /// An entry has left the log. Not every entry is applied before that.
+    pub(crate) fn on_dropped(&mut self, group: GroupId, index: u64) {
+        self.entries.remove(&(group, index));
     }
 
     /// Adds to the batch what applies the entries: markers if `may_mark` and where they can be used, else records.
     pub(crate) fn apply(&mut self, apply: &Apply, may_mark: bool, batch: &mut Batch) {
         for (index, data) in &apply.entries {
             let recent = self.entries.remove(&(apply.group, *index));
-            match recent.filter(|recent| may_mark && recent.at.segment() == batch.at.segment() && recent.holds(data)) {
+            let is_usable = |recent: &Recent| recent.at.segment() == batch.at.segment() && recent.holds(data);
+            match recent.filter(|recent| may_mark && is_usable(recent)) {
                 Some(recent) => add_marker(batch, apply.bucket, recent.at, data),
                 None => add_records(batch, apply, data),
             }
@@ -59,13 +66,8 @@ impl RecentEntries {
 }
 
 impl Recent {
-    /// True if the log has these data here. A marker for any others would silently give records wrong values, so the
-    /// store does not rely on the index alone.
-    fn holds(&self, data: &[u8]) -> bool {
-        let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
-        digest.update(&self.front);
-        digest.update(data);
-        data.len() == self.bytes && digest.finalize() == u64::from(self.sum)
+    fn holds(&self, data: &Bytes) -> bool {
+        std::ptr::eq(&self.data[..], &data[..]) || self.data == data
     }
 }
 

@@ -102,6 +102,7 @@ impl RaftLogs {
             .unwrap_or_default();
         let dropped = (old.start + 1..=old.last.min(start)).chain(old.start.max(last) + 1..=old.last);
         let mut recent = std::mem::take(&mut self.recent);
+        dropped.clone().for_each(|index| recent.on_dropped(group, index));
         self.commit(token, shared, |batch| {
             let dropped = dropped.map(|number| name_of(group, ENTRY, number));
             let mut written = Vec::from_iter(dropped.map(|name| (name.clone(), batch.remove(&name))));
@@ -110,10 +111,11 @@ impl RaftLogs {
             if let Some(snapshot) = &change.snapshot {
                 written.push(store(batch, name_of(group, SNAPSHOT, 0), &[snapshot]));
             }
+            let mut to_apply = change.to_apply.iter().peekable();
             for (number, entry) in (change.after + 1..).zip(&change.entries) {
                 let (name, extent) = store(batch, name_of(group, ENTRY, number), &[entry]);
-                let sum = batch.bytes.last_chunk().expect("an item ends with its checksum");
-                recent.on_stored(group, number, entry, extent.at, u32::from_le_bytes(*sum));
+                let data = to_apply.next_if(|(index, _)| *index == number).map(|(_, data)| data);
+                recent.on_stored(group, number, data, extent.at);
                 written.push((name, extent));
             }
             written

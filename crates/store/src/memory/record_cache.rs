@@ -1,11 +1,13 @@
 //! The record cache: records by the hashes of their keys, absent records included. Of two keys with one hash, only
 //! the later is cached. Only the node's thread uses the cache, so it needs no lock.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
 use std::sync::Arc;
 
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
+use torc_core::base::id::BucketId;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::Kept;
@@ -66,6 +68,8 @@ pub(crate) struct RecordCache {
     slots: usize,
     /// Fingerprints of the keys that [`Self::admits`] has refused, about as many as there can be entries.
     refused: Vec<u16>,
+    /// For each bucket, the insertions less the removals. Evictions are not counted, so this is an upper bound.
+    inserted: BTreeMap<BucketId, u64>,
 }
 
 impl RecordCache {
@@ -80,6 +84,7 @@ impl RecordCache {
             bytes_max,
             slots: 0,
             refused: vec![0; (bytes_max / ENTRY_BYTES_SHORT).max(1) as usize],
+            inserted: BTreeMap::new(),
         }
     }
 
@@ -104,6 +109,11 @@ impl RecordCache {
         self.records.peek(&self.hash(key)).is_some()
     }
 
+    /// False if no record of the bucket is cached.
+    pub(crate) fn may_have_any_of(&self, bucket: BucketId) -> bool {
+        self.inserted.get(&bucket).is_some_and(|count| *count > 0)
+    }
+
     /// Prefetches these records into the processor's cache. A look-up has four dependent memory accesses. In a short
     /// loop the processor overlaps the misses of many records, so each step has its own loop.
     pub(crate) fn look_ahead(&self, keys: &[RecordKey]) {
@@ -125,18 +135,19 @@ impl RecordCache {
 
     /// Caches the result of a read. `record` must not share a larger buffer.
     pub(crate) fn fill(&mut self, key: &RecordKey, record: Option<&Arc<Record>>) {
-        self.insert(self.hash(key), Cached::read(key, record));
+        self.insert(key.bucket(), self.hash(key), Cached::read(key, record));
     }
 
     /// Caches a copy of the record that a commit is writing, in the form `stored`.
     pub(crate) fn put(&mut self, key: &RecordKey, record: &Record, stored: &[u8]) {
         let hash = self.hash(key);
         if !(self.records.get_mut(&hash)).is_some_and(|mut cached| cached.overwrite(key, stored)) {
-            self.insert(hash, Cached::written(key, record, stored));
+            self.insert(key.bucket(), hash, Cached::written(key, record, stored));
         }
     }
 
-    fn insert(&mut self, hash: u64, cached: Cached) {
+    fn insert(&mut self, bucket: BucketId, hash: u64, cached: Cached) {
+        *self.inserted.entry(bucket).or_default() += 1;
         self.records.insert(hash, cached);
         self.slots = self.slots.max(self.records.len());
         self.set_bytes_max(self.bytes_max);
@@ -144,16 +155,24 @@ impl RecordCache {
 
     /// Removes a record, and returns it if it was cached.
     pub(crate) fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        self.remove_entry(key)?.record_of(key)
+    }
+
+    /// Removes the entry with the key's hash, and returns it if it is the key's.
+    fn remove_entry(&mut self, key: &RecordKey) -> Option<Cached> {
         let (_, cached) = self.records.remove(&self.hash(key))?;
-        cached.record_of(key)
+        cached.kept_of(key)?;
+        *self.inserted.get_mut(&key.bucket())? -= 1;
+        Some(cached)
     }
 
     pub(crate) fn remove(&mut self, key: &RecordKey) {
-        self.records.remove(&self.hash(key));
+        self.remove_entry(key);
     }
 
     pub(crate) fn clear(&mut self) {
         self.records.clear();
+        self.inserted.clear();
     }
 
     pub(crate) fn set_bytes_max(&mut self, bytes_max: u64) {
@@ -176,7 +195,6 @@ impl RecordCache {
 
 #[cfg(test)]
 mod tests {
-    use torc_core::base::id::BucketId;
     use torc_core::model::causality::{LwwRecord, Payload, Value, codec};
 
     use super::*;
@@ -218,7 +236,7 @@ mod tests {
             let [own, others] = [1, 2].map(|byte| Record::plain(vec![byte; bytes].into()));
             let collide = |cache: &mut RecordCache| {
                 let cached = Cached::written(&key(b"b"), &others, &codec::encode(&others));
-                cache.insert(cache.hash(&key(b"a")), cached);
+                cache.insert(BucketId(2), cache.hash(&key(b"a")), cached);
             };
             collide(&mut cache);
             assert_eq!((cache.get(&key(b"a")), cache.kept(&key(b"a"))), (None, None));
@@ -244,6 +262,19 @@ mod tests {
         assert_eq!((cache.get(&key), cache.kept(&key)), (Some(None), Some(None)));
         put(&mut cache, 7, 0);
         assert!(cache.get(&key).flatten().is_some());
+    }
+
+    #[test]
+    fn a_bucket_has_no_records_only_once_each_was_removed() {
+        let mut cache = RecordCache::new(1 << 20);
+        let key = |number| RecordKey::new(BucketId(2), number, b"k", b"");
+        cache.fill(&key(0), None);
+        put(&mut cache, 1, 10);
+        for number in [0, 0, 2] {
+            cache.remove(&key(number));
+        }
+        assert!(cache.may_have_any_of(BucketId(2)) && !cache.may_have_any_of(BucketId(3)));
+        assert!(cache.take(&key(1)).is_some() && !cache.may_have_any_of(BucketId(2)));
     }
 
     #[test]

@@ -79,13 +79,17 @@ impl Loads {
         true
     }
 
+    pub(crate) fn is_any_under_way(&self) -> bool {
+        !self.newest.is_empty()
+    }
+
     pub(crate) fn is_under_way(&self, key: &RecordKey) -> bool {
-        !self.newest.is_empty() && self.newest.contains_key(key)
+        self.is_any_under_way() && self.newest.contains_key(key)
     }
 
     /// The record was written, so a load of it in flight is stale.
     pub(crate) fn written(&mut self, key: &RecordKey) {
-        if !self.newest.is_empty() {
+        if self.is_any_under_way() {
             self.newest.remove(key);
         }
     }

@@ -48,6 +48,7 @@ fn log(index: u64, data: &Bytes) -> StoreOp {
         start: index.saturating_sub(100),
         after: index - 1,
         entries: vec![Entry { term: 1, content }.to_bytes()],
+        to_apply: vec![(index, data.clone())],
         ..LogChange::default()
     }))
 }
@@ -57,6 +58,7 @@ fn apply(entries: &[(u64, Bytes)], may_refer: bool) -> StoreOp {
         group: GROUP,
         bucket: BUCKET,
         entries: entries.into(),
+        records: entries.iter().flat_map(|(_, data)| records::changes_in(data)).count() as u64,
         may_refer,
     })
 }

@@ -31,6 +31,7 @@ fn change(step: u64, model: &mut Model, group: GroupId) -> StoreOp {
         start,
         after,
         entries: (0..draw(5)).map(entry).collect(),
+        to_apply: Vec::new(),
     };
     log.change(&change);
     StoreOp::ChangeLog(Box::new(change))
@@ -94,6 +95,7 @@ fn long_entries_are_read_back_one_batch_at_a_time() {
         start: 0,
         after: 0,
         entries: lengths.map(|length| Bytes::from(vec![1; length])).into(),
+        to_apply: Vec::new(),
     }))]);
     let counts = [0, 2, 3, 4].map(|after| match tested.ask(StoreOp::ReadLog { group, after, upto: 5 }) {
         StoreReply::Entries(entries) => entries.len(),
@@ -143,6 +145,7 @@ fn a_log_that_is_longer_than_a_segment_is_not_copied_again_and_again() {
         start: 0,
         after: 0,
         entries: vec![vec![1; 1 << 20].into(); 65],
+        to_apply: Vec::new(),
     }))]);
     let until = Instant::now() + Duration::from_secs(1);
     tested.until(|store| store.stats().flushes > 0 && Instant::now() > until);

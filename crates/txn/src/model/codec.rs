@@ -48,6 +48,17 @@ pub fn take_slice<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     bytes.split_off(..length)
 }
 
+/// Takes one change off the front of a log entry's data: a record's name, and its new value unless it is removed.
+#[inline]
+pub fn take_change<'a>(data: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]>)> {
+    let name = take_slice(data)?;
+    match data.split_off_first()? {
+        0 => Some((name, None)),
+        1 => Some((name, Some(take_slice(data)?))),
+        _ => None,
+    }
+}
+
 #[doc(hidden)]
 #[deprecated = "use `take_number`"]
 pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
@@ -104,17 +115,30 @@ impl<'a> Reader<'a> {
     /// Like [`Self::slice`], but the result shares the memory of the input.
     #[inline]
     pub fn bytes(&mut self) -> Option<Bytes> {
-        Some(self.whole.slice_ref(self.slice()?))
+        let length = self.slice()?.len();
+        Some(self.last(length))
     }
 
     /// Reads `length` bytes that have no length prefix.
     pub fn take(&mut self, length: usize) -> Option<Bytes> {
-        Some(self.whole.slice_ref(self.left.split_off(..length)?))
+        self.left.split_off(..length)?;
+        Some(self.last(length))
     }
 
     #[inline]
     pub fn rest(&mut self) -> Bytes {
-        self.whole.slice_ref(std::mem::take(&mut self.left))
+        let length = std::mem::take(&mut self.left).len();
+        self.last(length)
+    }
+
+    /// The last bytes that were read. [`Bytes::slice_ref`] would take twice the instructions.
+    #[inline]
+    fn last(&self, length: usize) -> Bytes {
+        if length == 0 {
+            return Bytes::new();
+        }
+        let end = self.whole.len() - self.left.len();
+        self.whole.slice(end - length..end)
     }
 }
 

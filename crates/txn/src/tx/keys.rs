@@ -7,7 +7,7 @@ use crate::model::error::{Error, Result};
 use crate::model::events::KeyChange;
 use crate::model::head::{Expiry, Head, Kind};
 use crate::model::limits::KEY_BYTES_MAX;
-use crate::model::names::{self, Name};
+use crate::model::names::{self, ELEMENT_PREFIX_BYTES, Name};
 use crate::model::root::GENERATIONS;
 use crate::model::slots::slot_of;
 use crate::state::job::work::cost;
@@ -204,6 +204,11 @@ impl Tx {
             parts.iter().for_each(|part| name.extend_from_slice(part));
         };
         state.scratch.encode(write_front, &[])
+    }
+
+    /// What [`Self::name`] begins with. It stays the same until the bucket is flushed.
+    pub fn name_prefix(&self, id: u64) -> [u8; ELEMENT_PREFIX_BYTES] {
+        names::element_prefix(self.state().root.generation(), id)
     }
 
     fn write_head(&self, key: &[u8], old: Option<&Head>, head: &Head, record: Bytes) {

@@ -106,6 +106,16 @@ impl Tx {
         record
     }
 
+    /// [`Self::get`] without suspending, for a record that is in memory; else `None`. It counts `work` more units, and
+    /// leaves a pause that is due to the next `await`.
+    #[inline]
+    pub fn get_now(&self, name: &[u8], work: usize) -> Option<Option<Bytes>> {
+        let mut state = self.state();
+        let record = state.find(name)?;
+        state.write_set.work.done += work + cost(record.as_ref());
+        Some(record)
+    }
+
     /// Asks the driver for a record that [`State::find`] has not found.
     async fn load(&self, name: &Name) -> Option<Bytes> {
         let wanted = if self.is_split() && self.state().write_set.access.obstacle.is_some() {
@@ -193,9 +203,10 @@ impl Tx {
         }
     }
 
-    /// True if a pause is due.
+    /// Counts work like [`Self::work`], and returns true if the caller must now [pause](Self::pause).
     #[inline]
-    fn count_work(&self, units: usize) -> bool {
+    #[must_use]
+    pub fn count_work(&self, units: usize) -> bool {
         let State { write_set, context, .. } = &mut *self.state();
         write_set.work.done += units;
         write_set.work.is_pause_due() || write_set.written_bytes() > context.limits.writes_bytes

@@ -458,7 +458,7 @@ impl Service {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && queued.as_ref().is_some_and(|queued| !queued.job.may_write()));
         if !is_dropped {
-            self.database.table().write(&done.writes);
+            self.database.table().write(done.writes);
         }
         self.gathering.bytes += done
             .published
@@ -523,9 +523,10 @@ impl Service {
         }
         let mut round = std::mem::take(&mut self.gathering);
         if self.open_bytes() > 0 {
-            let entry = records::to_entry(&self.database.table());
-            let proposed = raft_log.act(site, |raft, _, out| raft.propose(entry, out));
-            self.database.table().on_logged(proposed.expect("it may propose"));
+            self.database.table().log(|entry| {
+                let proposed = raft_log.act(site, |raft, _, out| raft.propose(entry, out));
+                proposed.expect("it may propose")
+            });
             self.proposals += 1;
             if raft_log.share.is_long(raft_log.raft.unloaded_bytes()) {
                 self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);

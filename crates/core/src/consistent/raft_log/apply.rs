@@ -19,17 +19,19 @@ impl RaftLog {
     }
 
     pub(super) fn apply(&mut self, upto: u64, site: &mut Site) {
-        let mut entries = Vec::new();
+        let (mut entries, mut records) = (Vec::new(), 0);
         for index in self.applied + 1..=upto {
             if let Some(Content::Data(data)) = self.raft.entry(index).map(|entry| &entry.content) {
-                self.applied_records += records::changes_in(data).count() as u64;
+                records += records::changes_in(data).count() as u64;
                 entries.push((index, data.clone()));
             }
         }
+        self.applied_records += records;
         let token = site.ask_store(StoreOp::Apply(Apply {
             group: self.group,
             bucket: self.bucket(),
             entries,
+            records,
             may_refer: site.routing.ring().cluster().has_feature(features::APPLY_MARKERS),
         }));
         self.commits.push_back((Some(token), upto));

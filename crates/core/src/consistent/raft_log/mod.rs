@@ -472,6 +472,10 @@ impl RaftLog {
             time_ms: self.time_ms(now),
             lack: self.lack.clone(),
         };
+        let data_of = |(index, entry): (u64, &Entry)| match &entry.content {
+            Content::Data(data) => Some((index, data.clone())),
+            Content::Voters(_) => None,
+        };
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
             group: self.group,
             head: packed::to_bytes(VERSION, &notes),
@@ -479,6 +483,7 @@ impl RaftLog {
             start: self.head.start.at.index,
             after,
             entries: entries.iter().map(Entry::to_bytes).collect(),
+            to_apply: (after + 1..).zip(entries.iter()).filter_map(data_of).collect(),
         })));
         self.awaited.insert(token, awaited);
         self.written_at = now;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use hashbrown::HashTable;
+use hashbrown::hash_table::Entry;
 use twox_hash::XxHash3_64;
 
 use crate::model::limits::ITEM_BYTES;
@@ -11,7 +12,7 @@ use crate::model::names::Name;
 use crate::model::page::{Range, Write};
 
 /// The next job finds room for as many writes as the last one made, up to this many.
-const KEPT_WRITES_MAX: usize = 64;
+const KEPT_WRITES_MAX: usize = 128;
 
 #[derive(Default)]
 pub(crate) struct Writes {
@@ -100,26 +101,32 @@ impl Writes {
         let hash = self.hash(&name);
         let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
         self.bytes += length(&value);
-        let replaced = if let Some(position) = self.position_of(&name, hash) {
-            let value = std::mem::replace(&mut self.records[position].1, value);
-            let written_under = std::mem::replace(&mut self.written_under[position], self.open);
-            self.bytes -= length(&value);
-            let old = Some(Old { value, written_under });
-            Replaced { position, old }
-        } else {
-            let position = self.records.len();
-            if position == 0 {
-                // Two more, for the root and the answer.
-                self.records.reserve(self.last_count.clamp(1, KEPT_WRITES_MAX) + 2);
+        let is_wanted = |(other, position): &(u64, usize)| *other == hash && self.records[*position].0 == name;
+        match self.positions.entry(hash, is_wanted, |(hash, _)| *hash) {
+            Entry::Occupied(known) => {
+                let (_, position) = *known.get();
+                let value = std::mem::replace(&mut self.records[position].1, value);
+                let written_under = std::mem::replace(&mut self.written_under[position], self.open);
+                self.bytes -= length(&value);
+                if written_under < self.open {
+                    let old = Some(Old { value, written_under });
+                    self.replaced.push(Replaced { position, old });
+                }
             }
-            self.bytes += ITEM_BYTES + name.len();
-            self.records.push((name, value));
-            self.written_under.push(self.open);
-            self.positions.insert_unique(hash, (hash, position), |(hash, _)| *hash);
-            Replaced { position, old: None }
-        };
-        if replaced.precedes(self.open) {
-            self.replaced.push(replaced);
+            Entry::Vacant(place) => {
+                let position = self.records.len();
+                place.insert((hash, position));
+                if position == 0 {
+                    // Two more, for the root and the answer.
+                    self.records.reserve(self.last_count.clamp(1, KEPT_WRITES_MAX) + 2);
+                }
+                self.bytes += ITEM_BYTES + name.len();
+                self.records.push((name, value));
+                self.written_under.push(self.open);
+                if self.open > 0 {
+                    self.replaced.push(Replaced { position, old: None });
+                }
+            }
         }
     }
 

@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
+use crate::state::table::open_entry::Position;
 use crate::state::table::segments::Segments;
 use crate::state::table::slot::{Owner, Slot};
 
@@ -73,8 +75,8 @@ pub(super) struct Slots {
     /// The sum of [`Slot::bytes`].
     records_bytes: usize,
     bytes_max: usize,
-    /// For each leader that still serves: the last of its entries that the store has applied.
-    stored: BTreeMap<Owner, u64>,
+    /// For each leader that still serves: the position up to which the store has applied its entries.
+    stored: BTreeMap<Owner, Position>,
     /// Records without an owner may be left until the hand has finished so many rounds.
     orphans_until: u64,
     /// How many owners there have been.
@@ -129,9 +131,9 @@ impl Slots {
         }
     }
 
-    /// Unpins the records that the owner's entries up to this one have written last.
-    pub(super) fn on_stored(&mut self, owner: Owner, entry: u64) {
-        self.stored.insert(owner, entry);
+    /// Unpins the records that the owner has written last at this position or before.
+    pub(super) fn on_stored(&mut self, owner: Owner, position: Position) {
+        self.stored.insert(owner, position);
         self.evict(VISITS_PER_LIMIT);
     }
 
@@ -167,32 +169,37 @@ impl Slots {
     pub(super) fn fill(&mut self, owner: Owner, name: &[u8], value: Option<&[u8]>) {
         if name.len() + value.map_or(0, <[u8]>::len) <= self.bytes_max / RECORD_PARTS {
             let hash = self.hash(owner, name);
-            self.insert(hash, Slot::new(owner, check_of(hash), name, value));
+            self.insert(hash, Slot::read(owner, check_of(hash), name, value));
         }
     }
 
-    /// Changes a record and pins it. Returns the entry that wrote it before, or 0.
+    /// Changes a record and pins it. `log` is told the value and the position of the record's last change, and returns
+    /// the position of this one.
     #[inline]
-    pub(super) fn write(&mut self, owner: Owner, name: &[u8], value: Option<&[u8]>, entry: u64) -> u64 {
+    pub(super) fn write(
+        &mut self,
+        owner: Owner,
+        name: &[u8],
+        value: Option<Bytes>,
+        log: impl FnOnce(Option<&[u8]>, Position) -> Position,
+    ) {
         let hash = self.hash(owner, name);
         let Some(slot) = (self.slots).find_mut(hash, |slot| slot.owner == owner && slot.name() == name) else {
-            let mut slot = Slot::new(owner, check_of(hash), name, value);
-            slot.written_in = entry;
-            self.insert(hash, slot);
-            return 0;
+            let written_at = log(value.as_deref(), 0);
+            return self.insert(hash, Slot::written(owner, check_of(hash), name, value, written_at));
         };
-        let before = slot.bytes();
-        slot.set(value);
+        slot.written_at = log(value.as_deref(), slot.written_at);
         // Few deleted records are read again, and a million that expire must not push out all others.
         if value.is_none() {
             slot.uses = 0;
         }
-        let (bytes, written_in) = (slot.bytes(), std::mem::replace(&mut slot.written_in, entry));
+        let before = slot.bytes();
+        slot.set(value);
+        let bytes = slot.bytes();
         self.records_bytes = self.records_bytes - before + bytes;
         if bytes > before {
             self.make_room_for(bytes - before);
         }
-        written_in
     }
 
     fn insert(&mut self, hash: u64, slot: Slot) {
@@ -220,7 +227,7 @@ impl Slots {
             }
             let must_go = |slot: &mut Slot| match self.stored.get(&slot.owner) {
                 None => true,
-                Some(stored) if slot.written_in > *stored => false,
+                Some(stored) if slot.written_at > *stored => false,
                 Some(_) => slot.uses.checked_sub(1).map(|uses| slot.uses = uses).is_none(),
             };
             let hash = |slot: &Slot| hash_of(self.seed, slot.owner, slot.name());

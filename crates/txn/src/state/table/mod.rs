@@ -7,6 +7,7 @@
 //! such as a repair, must drop the table first.
 
 pub(crate) mod cache;
+mod open_entry;
 mod segments;
 mod slot;
 
@@ -14,49 +15,35 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use crate::model::codec::{put_bytes, take_slice};
+use crate::model::codec::take_change;
 use crate::model::names::{self, Name};
 use crate::model::page::{Page, Range, Write};
 use crate::state::job::scratch::Scratch;
-use crate::state::table::cache::{Slots, TableCache};
-use crate::state::table::slot::{Owner, Slot};
+use crate::state::table::cache::TableCache;
+use crate::state::table::open_entry::{OpenEntry, Position};
+use crate::state::table::slot::Owner;
 
 /// The record table of one leader, for one term.
 pub struct Table {
     cache: TableCache,
     owner: Owner,
-    open: Entry,
-    /// An upper bound on the bytes of the open entry's names and values.
-    open_bytes: usize,
-    /// The proposed entries that the store has not applied yet, the oldest first, each after its index in the log.
-    logged: VecDeque<(u64, Entry)>,
-    /// Pinned names in order, each with the number of the last entry that wrote it. Only scans need them, so they are
-    /// added when one asks.
-    sorted: BTreeMap<Name, u64>,
+    open: OpenEntry,
+    /// So many bytes of the open entry have their names in `sorted`.
+    open_sorted_bytes: usize,
+    /// The proposed entries that the store has not applied yet, the oldest first.
+    logged: VecDeque<Logged>,
+    /// Pinned names in order, each with a position within the last entry that wrote it. Only scans need them, so they
+    /// are added when one asks.
+    sorted: BTreeMap<Name, Position>,
 }
 
-/// What the table remembers of a log entry.
-struct Entry {
-    /// Counts the entries of this term from 1. An entry's index is not known while it is open.
-    number: u64,
-    /// The names that it writes, each once and after its length.
-    names: Vec<u8>,
-    /// So many bytes of `names` are in [`Table::sorted`].
-    sorted_bytes: usize,
-}
-
-impl Entry {
-    fn new(number: u64) -> Self {
-        Self {
-            number,
-            names: Vec::new(),
-            sorted_bytes: 0,
-        }
-    }
-}
-
-fn names_in(mut names: &[u8]) -> impl Iterator<Item = &[u8]> {
-    std::iter::from_fn(move || take_slice(&mut names))
+struct Logged {
+    /// The entry's index in the log.
+    index: u64,
+    /// The last position before the next entry.
+    last: Position,
+    /// Its data, unless their names are in [`Table::sorted`].
+    unsorted: Bytes,
 }
 
 impl Table {
@@ -65,8 +52,8 @@ impl Table {
         Self {
             owner: cache.slots().add_owner(seed),
             cache: cache.clone(),
-            open: Entry::new(1),
-            open_bytes: 0,
+            open: OpenEntry::default(),
+            open_sorted_bytes: 0,
             logged: VecDeque::new(),
             sorted: BTreeMap::new(),
         }
@@ -105,44 +92,46 @@ impl Table {
     }
 
     /// Adds the writes of a finished job to the open entry. Later jobs see them.
-    pub fn write(&mut self, writes: &[Write]) {
+    pub fn write(&mut self, writes: Vec<Write>) {
+        if writes.is_empty() {
+            return;
+        }
+        self.open.reserve(&writes);
         let mut slots = self.cache.slots();
         for (name, value) in writes {
-            assert!(names::is_name(name), "members could not read the entry");
-            self.open_bytes += name.len() + value.as_ref().map_or(0, Bytes::len);
-            if slots.write(self.owner, name, value.as_deref(), self.open.number) != self.open.number {
-                put_bytes(&mut self.open.names, name);
-            }
+            assert!(names::is_name(&name), "members could not read the entry");
+            slots.write(self.owner, &name, value, |value, last| {
+                self.open.write(&name, value, last)
+            });
         }
     }
 
-    /// An upper bound on the bytes of the open entry's names and values; 0 if there is nothing to log.
+    /// An upper bound on the bytes of the open entry; 0 if there is nothing to log.
     #[inline]
     pub fn open_bytes(&self) -> usize {
-        self.open_bytes
+        self.open.data().len()
     }
 
-    /// Visits each record that the open entry writes, with its latest value. `None` deletes the record.
-    pub fn visit_open(&self, mut visit: impl FnMut(&[u8], Option<&[u8]>)) {
-        let slots = self.cache.slots();
-        names_in(&self.open.names).for_each(|name| visit(name, self.pinned(&slots, name).value()));
-    }
-
-    /// Notes that the open entry was appended to the log at this index, and opens the next.
-    pub fn on_logged(&mut self, index: u64) {
-        let next = Entry::new(self.open.number + 1);
-        self.logged.push_back((index, std::mem::replace(&mut self.open, next)));
-        self.open_bytes = 0;
+    /// Hands the data of the open entry to `propose`, which returns its index in the log, and opens the next.
+    pub fn log(&mut self, propose: impl FnOnce(Bytes) -> u64) {
+        assert!(self.open_bytes() > 0, "an entry has a change");
+        let is_sorted = std::mem::take(&mut self.open_sorted_bytes) == self.open_bytes();
+        let data = self.open.close();
+        self.logged.push_back(Logged {
+            last: self.open.start() - 1,
+            unsorted: if is_sorted { Bytes::new() } else { data.clone() },
+            index: propose(data),
+        });
     }
 
     /// Unpins the writes of entries up to the index `stored`. The store must have applied them all, and no scan of the
     /// store that began before that may still be pending.
     #[inline]
     pub fn on_stored(&mut self, stored: u64) {
-        let applied = std::iter::from_fn(|| self.logged.pop_front_if(|(index, _)| *index <= stored));
-        if let Some((_, last)) = applied.last() {
-            self.sorted.retain(|_, entry| *entry > last.number);
-            self.cache.slots().on_stored(self.owner, last.number);
+        let applied = std::iter::from_fn(|| self.logged.pop_front_if(|entry| entry.index <= stored));
+        if let Some(Logged { last, .. }) = applied.last() {
+            self.sorted.retain(|_, position| *position > last);
+            self.cache.slots().on_stored(self.owner, last);
         }
     }
 
@@ -151,25 +140,23 @@ impl Table {
         self.sort();
         let slots = self.cache.slots();
         let names = range.direction.over(self.sorted.range::<Name, _>(range.names()));
-        let value_of = |name: &Name| self.pinned(&slots, name).to_bytes();
-        page.overlaid(range, names.map(|(name, _)| (name, value_of(name))))
+        let pinned = |name: &Name| slots.peek(self.owner, name).expect("a pinned record is not evicted");
+        page.overlaid(range, names.map(|(name, _)| (name, pinned(name).to_bytes())))
     }
 
     fn sort(&mut self) {
-        // A scan sorts all that there is, so only the newest entries can have names left.
-        let logged = self.logged.iter_mut().rev().map(|(_, entry)| entry);
-        let unsorted = logged.take_while(|entry| entry.sorted_bytes < entry.names.len());
-        for entry in unsorted.chain([&mut self.open]) {
-            for name in names_in(&entry.names[entry.sorted_bytes..]) {
+        let mut add = |mut changes: &[u8], position: Position| {
+            while let Some((name, _)) = take_change(&mut changes) {
                 let last = self.sorted.entry(Name::copy_from_slice(name)).or_default();
-                *last = entry.number.max(*last);
+                *last = position.max(*last);
             }
-            entry.sorted_bytes = entry.names.len();
+        };
+        // A scan sorts all that there is, so only the newest entries can have names left.
+        for entry in (self.logged.iter_mut().rev()).take_while(|entry| !entry.unsorted.is_empty()) {
+            add(&std::mem::take(&mut entry.unsorted), entry.last);
         }
-    }
-
-    fn pinned<'a>(&self, slots: &'a Slots, name: &[u8]) -> &'a Slot {
-        slots.peek(self.owner, name).expect("a pinned record is not evicted")
+        add(&self.open.data()[self.open_sorted_bytes..], self.open.start());
+        self.open_sorted_bytes = self.open.data().len();
     }
 }
 

@@ -3,13 +3,18 @@
 use std::hint::black_box;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::state::job::scratch::Scratch;
+use crate::state::table::open_entry::Position;
 
-/// A value up to this length lies in its slot and is copied for each read. A longer one is shared with its readers, so
-/// that a command which needs little of it, such as `STRLEN`, costs little.
+/// A value that is copied into the table lies in its slot up to this length, and is copied for each read. A longer one
+/// is shared with its readers, so that a command which needs little of it, such as `STRLEN`, costs little.
 const SHORT_BYTES_MAX: usize = 1_024;
-/// What a long record takes beside its name and value: [`Long`], and the reference count of its value.
+/// From this length on, a written value that has an allocation to itself is kept as a long one. So the tree nodes of
+/// collections get into the table and out of it without a copy.
+const ADOPTED_BYTES_MIN: usize = 256;
+/// What a long record takes beside its value and a long name: [`Long`], and the reference count of its value.
 const LONG_BYTES: usize = 96;
 
 /// Tells apart the leaders that share a node's table. Each term of each group gets a new one.
@@ -18,8 +23,8 @@ pub(super) struct Owner(pub u32);
 
 pub(super) struct Slot {
     record: Record,
-    /// The number of the last entry that wrote the record, among those of its owner; 0 if it was only read.
-    pub written_in: u64,
+    /// The position of the record's last change in its owner's entries; 0 if it was only read.
+    pub written_at: Position,
     pub owner: Owner,
     name_bytes: u16,
     /// Eight more bits of the hash, by which a prefetch knows the slot without waiting for its name.
@@ -35,7 +40,7 @@ enum Record {
 }
 
 struct Long {
-    name: Box<[u8]>,
+    name: SmallVec<[u8; 24]>,
     value: Bytes,
 }
 
@@ -43,21 +48,60 @@ impl Record {
     fn new(name: &[u8], value: Option<&[u8]>) -> Self {
         match value {
             None => Self::Short(name.into()),
-            Some(value) if value.len() <= SHORT_BYTES_MAX => Self::Short([name, &[1], value].concat().into()),
-            Some(value) => Self::Long(Box::new(Long {
-                name: name.into(),
-                value: Bytes::copy_from_slice(value),
-            })),
+            Some(value) if value.len() <= SHORT_BYTES_MAX => {
+                let mut bytes = Vec::with_capacity(name.len() + 1 + value.len());
+                bytes.extend_from_slice(name);
+                bytes.push(1);
+                bytes.extend_from_slice(value);
+                Self::Short(bytes.into())
+            }
+            Some(value) => Self::long(name, Bytes::copy_from_slice(value)),
         }
+    }
+
+    fn long(name: &[u8], value: Bytes) -> Self {
+        let name = SmallVec::from_slice(name);
+        Self::Long(Box::new(Long { name, value }))
+    }
+}
+
+/// The value itself, if it keeps little more than its own bytes in memory. Any other is handed back.
+#[inline]
+fn adopt(value: Bytes) -> Result<Bytes, Bytes> {
+    if value.len() < ADOPTED_BYTES_MIN || !value.is_unique() {
+        return Err(value);
+    }
+    // The vector takes over the whole allocation, and so shows its size.
+    let whole = Vec::from(value);
+    if whole.capacity() <= whole.len() + whole.len() / 8 {
+        Ok(whole.into())
+    } else {
+        Err(whole.into())
     }
 }
 
 impl Slot {
     /// Copies name and value, since either may be a small part of a large buffer. `None` is a record that is absent.
-    pub(super) fn new(owner: Owner, check: u8, name: &[u8], value: Option<&[u8]>) -> Self {
+    pub(super) fn read(owner: Owner, check: u8, name: &[u8], value: Option<&[u8]>) -> Self {
+        Self::of(owner, check, name, Record::new(name, value))
+    }
+
+    pub(super) fn written(owner: Owner, check: u8, name: &[u8], value: Option<Bytes>, written_at: Position) -> Self {
+        let record = match value.map(adopt) {
+            Some(Ok(own)) => Record::long(name, own),
+            Some(Err(shared)) => Record::new(name, Some(&shared)),
+            None => Record::new(name, None),
+        };
         Self {
-            record: Record::new(name, value),
-            written_in: 0,
+            written_at,
+            ..Self::of(owner, check, name, record)
+        }
+    }
+
+    fn of(owner: Owner, check: u8, name: &[u8], record: Record) -> Self {
+        Self {
+            record,
+            written_at: 0,
             owner,
             name_bytes: u16::try_from(name.len()).expect("names are short"),
             check,
@@ -98,14 +142,16 @@ impl Slot {
     }
 
     #[inline]
-    pub(super) fn set(&mut self, value: Option<&[u8]>) {
-        if let (Record::Short(bytes), Some(value)) = (&mut self.record, value)
-            && let Some(old) = bytes.get_mut(usize::from(self.name_bytes) + 1..)
-            && old.len() == value.len()
-        {
-            old.copy_from_slice(value);
-        } else {
-            self.record = Record::new(self.name(), value);
+    pub(super) fn set(&mut self, value: Option<Bytes>) {
+        let value_at = usize::from(self.name_bytes) + 1;
+        match (&mut self.record, value.map(adopt)) {
+            (Record::Long(long), Some(Ok(own))) => long.value = own,
+            (Record::Short(_), Some(Ok(own))) => self.record = Record::long(self.name(), own),
+            (Record::Short(bytes), Some(Err(shared))) if bytes.len() == value_at + shared.len() => {
+                bytes[value_at..].copy_from_slice(&shared);
+            }
+            (_, Some(Err(shared))) => self.record = Record::new(self.name(), Some(&shared)),
+            (_, None) => self.record = Record::new(self.name(), None),
         }
     }
 
@@ -114,7 +160,10 @@ impl Slot {
     pub(super) fn bytes(&self) -> usize {
         match &self.record {
             Record::Short(bytes) => allocated(bytes.len()),
-            Record::Long(long) => LONG_BYTES + allocated(long.name.len()) + allocated(long.value.len()),
+            Record::Long(long) if long.name.spilled() => {
+                LONG_BYTES + allocated(long.name.len()) + allocated(long.value.len())
+            }
+            Record::Long(long) => LONG_BYTES + allocated(long.value.len()),
         }
     }
 
@@ -142,5 +191,21 @@ mod tests {
     #[test]
     fn a_slot_takes_half_a_cache_line() {
         assert_eq!(size_of::<Slot>(), 32);
+    }
+
+    #[test]
+    fn a_written_value_is_kept_without_a_copy_unless_that_would_keep_a_larger_buffer() {
+        let is_adopted = |value: Bytes| {
+            let (at, expected) = (value.as_ptr(), value.to_vec());
+            let slot = Slot::written(Owner(1), 0, b"name", Some(value), 1);
+            assert_eq!(slot.value(), Some(&expected[..]));
+            slot.value().is_some_and(|kept| kept.as_ptr() == at)
+        };
+        let buffer = || Bytes::from_iter((0..8_192).map(|at| at as u8));
+        assert!(is_adopted(buffer()) && !is_adopted(vec![1; ADOPTED_BYTES_MIN - 1].into()));
+        for part in [0..300, 4_000..4_300, 7_892..8_192] {
+            let (only_part, whole) = (buffer().slice(part.clone()), buffer());
+            assert!(!is_adopted(only_part) && !is_adopted(whole.slice(part)));
+        }
     }
 }

@@ -30,7 +30,7 @@ enum Action {
 }
 
 fn action() -> impl Strategy<Value = Action> {
-    let length = prop_oneof![0..3_usize, Just(1_024), Just(1_025)];
+    let length = prop_oneof![0..3_usize, Just(300), Just(1_024), Just(1_025)];
     prop_oneof![
         4 => (0..12_u64).prop_map(Action::Read),
         4 => (0..12_u64, proptest::option::of(length)).prop_map(|(number, length)| Action::Write(number, length)),
@@ -69,7 +69,8 @@ proptest! {
                 }
                 Action::Write(number, length) => {
                     let write = (name(number), length.map(|length| Bytes::from(vec![step as u8; length])));
-                    table.write(std::slice::from_ref(&write));
+                    let value = write.1.as_deref().map(Bytes::copy_from_slice);
+                    table.write(vec![(name(number), value)]);
                     apply(&mut latest, write);
                 }
                 Action::Scan(direction) => {
@@ -82,12 +83,15 @@ proptest! {
                 }
                 Action::Log if table.open_bytes() > 0 => {
                     let mut entry = Vec::<Write>::new();
-                    table.visit_open(|name, value| {
-                        assert!(entry.iter().all(|(earlier, _)| earlier != name), "a name is logged once");
-                        entry.push((Name::copy_from_slice(name), value.map(Bytes::copy_from_slice)));
+                    table.log(|data| {
+                        let mut rest = &data[..];
+                        while let Some((name, value)) = take_change(&mut rest) {
+                            assert!(entry.iter().all(|(earlier, _)| earlier != name), "a name is logged once");
+                            entry.push((Name::copy_from_slice(name), value.map(Bytes::copy_from_slice)));
+                        }
+                        101 + log.len() as u64
                     });
                     log.push(entry);
-                    table.on_logged(100 + log.len() as u64);
                 }
                 Action::Store if stored < log.len() => {
                     log[stored].iter().for_each(|write| apply(&mut store, write.clone()));
@@ -104,7 +108,7 @@ proptest! {
 fn a_later_term_sees_nothing_of_an_earlier_one_whose_pins_end_with_it() {
     let cache = limited(1 << 20);
     let mut earlier = Table::new(&cache, 1);
-    earlier.write(&[(name(1), Some("uncommitted".into()))]);
+    earlier.write(vec![(name(1), Some("uncommitted".into()))]);
     let later = Table::new(&cache, 2);
     assert_eq!(get(&later, 1), None);
     cache.limit(0);
@@ -119,10 +123,10 @@ fn the_records_of_an_ended_term_go_although_the_limit_is_not_reached() {
     let cache = limited(1 << 30);
     let mut tables = [Table::new(&cache, 1), Table::new(&cache, 2)];
     for (table, count) in tables.iter_mut().zip([20_000, 10]) {
-        table.write(&Vec::from_iter(
+        table.write(Vec::from_iter(
             (0..count).map(|number| (name(number), Some("value".into()))),
         ));
-        table.on_logged(1);
+        table.log(|_| 1);
         table.on_stored(1);
     }
     let ([ended, serving], full) = (tables, cache.usage());
@@ -141,9 +145,9 @@ fn the_limit_holds_for_short_and_long_values_and_for_values_that_grow() {
     let mut index = 0;
     for (count, length) in [(100_000, 1), (2_000, 10_000), (50_000, 100), (100, 200_000)] {
         for number in 0..count {
-            table.write(&[(name(number), Some(vec![1; length].into()))]);
+            table.write(vec![(name(number), Some(vec![1; length].into()))]);
             index += 1;
-            table.on_logged(index);
+            table.log(|_| index);
             table.on_stored(index);
             assert!(
                 cache.usage().bytes <= BYTES_MAX + BYTES_MAX / 16,
