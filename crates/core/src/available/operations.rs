@@ -95,35 +95,24 @@ impl Operations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::available::coordinator::alone::{Done, WriteAlone};
-    use crate::base::id::RequestId;
-    use crate::base::time::Hlc;
-    use crate::site::local::Origin;
+    use crate::available::coordinator::alone::WritesAlone;
 
     /// The items of large batches can outnumber the slots that an id can name; none may get another's answers.
     #[test]
     fn an_id_names_one_operation_however_many_there_are() {
         let mut operations = Operations::new(&mut Random::new(1));
-        let numbers = 0..(1_u64 << 20) + 2;
-        let ids: Vec<OpId> = numbers
-            .map(|number| {
+        let ids: Vec<OpId> = (0..(1 << 20) + 2)
+            .map(|_| {
                 let id = operations.reserve(usize::MAX).expect("an id is free");
-                let request = RequestId(number);
-                operations.insert(
-                    id,
-                    Operation::WriteAlone(WriteAlone {
-                        origin: Origin::Client(request),
-                        done: Done::Put(Hlc::ZERO),
-                    }),
-                );
+                operations.insert(id, Operation::WritesAlone(Box::new(WritesAlone::new(id, 0))));
                 id
             })
             .collect();
-        for (number, id) in (0..).zip(ids) {
+        for id in ids {
             let found = operations.find(id);
             assert!(
-                matches!(found, Some(Operation::WriteAlone(put)) if put.origin == Origin::Client(RequestId(number))),
-                "{number}"
+                matches!(found, Some(Operation::WritesAlone(it)) if it.op == id),
+                "{id:?}"
             );
         }
     }

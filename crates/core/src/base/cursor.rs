@@ -73,6 +73,16 @@ impl<'a> Cursor<'a> {
     /// A LEB128 number in its shortest form.
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, Malformed> {
+        let (value, length) = match self.bytes.get(self.at..) {
+            Some(&[only @ ..0x80, ..]) => (only.into(), 1),
+            Some(&[low, high @ 1..0x80, ..]) => (u64::from(low & 0x7f) | u64::from(high) << 7, 2),
+            _ => return self.long_varint(),
+        };
+        self.at += length;
+        Ok(value)
+    }
+
+    fn long_varint(&mut self) -> Result<u64, Malformed> {
         let whole = &self.bytes[self.at..];
         let mut rest = whole;
         let value = take_number(&mut rest).ok_or(Malformed)?;
@@ -87,6 +97,7 @@ impl<'a> Cursor<'a> {
 
     /// A count of items of at least `item_bytes` each: one that can't fit into what is left is refused before anything
     /// is allocated for it.
+    #[inline]
     pub(crate) fn count(&mut self, item_bytes: usize) -> Result<usize, Malformed> {
         let count = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
         if count > self.items_max.min(self.left() / item_bytes) {
@@ -97,6 +108,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Reads a length, and returns where that many bytes lie.
+    #[inline]
     pub(crate) fn range(&mut self) -> Result<std::ops::Range<usize>, Malformed> {
         let length = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
         let start = self.at;

@@ -40,6 +40,7 @@ pub const SPLIT_RECOVERY: u64 = 1 << 10;
 pub const UPKEEP: u64 = 1 << 11;
 
 /// In consistent buckets, the tree nodes of collections are stored in the row form, which is searched in place.
+/// The separators of sorted sets may lack their members.
 pub const ROW_NODES: u64 = 1 << 12;
 
 /// No member goes back to a release before 0.4.0, so each store may raise its format to 8, in which a Raft entry is the
@@ -48,6 +49,9 @@ pub const APPLY_MARKERS: u64 = 1 << 13;
 
 /// Replicas take several puts in one message, and acknowledge them in one (`Message::WriteBatch`).
 pub const WRITE_BATCHES: u64 = 1 << 14;
+
+/// Replicas answer several point reads in one message (`Message::ReadBatch`).
+pub const READ_BATCHES: u64 = 1 << 15;
 
 /// The features of this release.
 pub const ALL: u64 = DATABASES
@@ -64,4 +68,5 @@ pub const ALL: u64 = DATABASES
     | UPKEEP
     | ROW_NODES
     | APPLY_MARKERS
-    | WRITE_BATCHES;
+    | WRITE_BATCHES
+    | READ_BATCHES;

@@ -42,14 +42,14 @@ impl Hasher for FoldHasher {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            self.fold(u64::from_le_bytes(chunk.try_into().expect("eight bytes")));
-        }
-        let rest = chunks.remainder();
-        let mut last = [0_u8; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        self.fold(u64::from_le_bytes(last) ^ ((rest.len() as u64) << 56));
+        let (words, rest) = bytes.as_chunks();
+        words.iter().for_each(|word| self.fold(u64::from_le_bytes(*word)));
+        // The rest as a little-endian number. Copying so few bytes would cost as much as the whole hash.
+        let last = match bytes.last_chunk() {
+            Some(last) => u64::from_le_bytes(*last).unbounded_shr(8 * (8 - rest.len() as u32)),
+            None => rest.iter().rfold(0, |last, byte| last << 8 | u64::from(*byte)),
+        };
+        self.fold(last ^ ((rest.len() as u64) << 56));
     }
 
     fn write_u32(&mut self, word: u32) {

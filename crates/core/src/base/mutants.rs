@@ -74,6 +74,8 @@ pub enum Mutant {
     BatchAcknowledgedEarly,
     /// A write of a batch is acknowledged as having won, although the replica holds a greater timestamp.
     BatchHidesWinner,
+    /// A get in a batch counts a replica for the first copy, although that replica has sent another.
+    CopiesUncompared,
     /// A Merkle leaf is not updated when a record becomes a tombstone.
     LeafForgetsDeletes,
     /// The records of a dropped bucket stay in the Merkle trees when cleanup removes them.
@@ -484,7 +486,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 174] = [
+    pub const ALL: [Self; 175] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -518,6 +520,7 @@ impl Mutant {
         Self::AtOnceUndurable,
         Self::BatchAcknowledgedEarly,
         Self::BatchHidesWinner,
+        Self::CopiesUncompared,
         Self::LeafForgetsDeletes,
         Self::DroppedStaysInTree,
         Self::AbsentIsNotSent,

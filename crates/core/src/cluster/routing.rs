@@ -13,7 +13,6 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::{Partitions, Ring, RingEpoch, RingNode};
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{Cluster, Part};
-use crate::model::bucket::Bucket;
 use crate::model::key::RecordKey;
 use crate::model::quorum::{DcId, Replica, Replicas};
 use crate::model::read::ReadWant;
@@ -169,24 +168,20 @@ impl Routing {
         self.replicas(self.place_of(key))
     }
 
-    /// The replicas of a hash in a bucket, without cloning.
+    /// The replicas of a partition, without cloning. `None` unless what is planned with them may be done now.
     #[must_use]
-    pub(crate) fn replicas_at(&self, hash: u64, bucket: &Bucket) -> &[Replica] {
-        self.ring.replica_slice((self.partitions().of_hash(hash), bucket.id))
+    #[inline]
+    pub(crate) fn serving(&self, place: Place) -> Option<&Replicas> {
+        let replicas = self.ring.row(place)?;
+        (self.coming.is_none() || self.is_in_time(replicas.epoch, place)).then_some(replicas)
     }
 
-    /// The only replica of a hash in a bucket; `None` if there are several, or if the partition's replicas are
-    /// changing.
+    /// The only replica of a partition; `None` if there are several, or if they are changing.
     #[must_use]
-    pub(crate) fn only_replica(&self, hash: u64, bucket: &Bucket) -> Option<&[Replica]> {
-        let place = (self.partitions().of_hash(hash), bucket.id);
-        let replicas = self.ring.replica_slice(place);
-        let is_resting = || {
-            let part = self.ring.part(place);
-            let is_changing = part.is_some_and(|part| part.change.is_some());
-            !is_changing && (self.coming.is_none() || self.is_in_time(self.epoch_at(place), place))
-        };
-        (replicas.len() == 1 && (is_resting() || active(Mutant::AloneWhileMoving))).then_some(replicas)
+    #[inline]
+    pub(crate) fn only_replica(&self, place: Place) -> Option<Replica> {
+        let is_served = self.coming.is_none() || self.serving(place).is_some() || active(Mutant::AloneWhileMoving);
+        self.ring.row(place)?.only().filter(|_| is_served)
     }
 
     /// The replicas of what a read asks for. One read never spans different replica sets.

@@ -47,7 +47,11 @@ impl RecordKey {
     #[inline]
     pub fn new(bucket: BucketId, hash: u64, partition_key: &[u8], sort_key: &[u8]) -> Self {
         let length = FIXED_BYTES + partition_key.len() + END.len() + sort_key.len();
-        let has_zeros = memchr(0, partition_key).is_some();
+        // The records of consistent buckets have a partition key of one byte.
+        let has_zeros = match partition_key {
+            [only] => *only == 0,
+            _ => memchr(0, partition_key).is_some(),
+        };
         if !has_zeros && length <= IN_PLACE_BYTES {
             return Self::in_place(&[&first_name(bucket, hash), partition_key, &END, sort_key]);
         }

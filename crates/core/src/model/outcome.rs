@@ -25,9 +25,9 @@ pub enum Outcome {
     /// The result of `View`.
     View(Box<KeyView>, Answered),
     /// The result of `List`.
-    Listed(Listed),
+    Listed(Box<Listed>),
     /// The result of `Keys`.
-    Keys(KeysPage),
+    Keys(Box<KeysPage>),
     /// The result of `Batch`: one outcome for each command, in order.
     Batch(Vec<Outcome>),
     /// The result of `Inspect`.

@@ -85,6 +85,17 @@ impl QuorumSize {
         )
     }
 
+    /// True if a partition's only replica, asked by a client of its own, meets this quorum.
+    #[must_use]
+    #[inline]
+    pub(crate) fn is_met_by(self, only: Replica) -> bool {
+        match self {
+            Self::Count(count) => count == 1,
+            Self::OneIn(dc) | Self::QuorumIn(dc) => dc == only.dc,
+            Self::One | Self::Quorum | Self::All | Self::LocalOne | Self::LocalQuorum | Self::EachQuorum => true,
+        }
+    }
+
     /// Like [`Self::need`], for replicas that have changed since the request was checked. A quorum that is too large
     /// for them needs all of them instead of failing. With no replicas it is never met.
     #[must_use]
@@ -457,6 +468,16 @@ impl Replicas {
     #[must_use]
     pub fn others(&self) -> &[Replica] {
         &self.others
+    }
+
+    /// The only replica; `None` if there are several, or if they are changing.
+    #[must_use]
+    #[inline]
+    pub(crate) fn only(&self) -> Option<Replica> {
+        match self.nodes[..] {
+            [only] if self.others.is_empty() || active(Mutant::AloneWhileMoving) => Some(only),
+            _ => None,
+        }
     }
 
     /// All that take writes, each once.

@@ -41,6 +41,7 @@ impl Node {
     }
 
     /// Hands a request back if it may begin now; keeps it if it has to wait.
+    #[inline(always)]
     pub(super) fn admit(&mut self, request: Request) -> Option<Request> {
         if super::bulk::is_bulk(&request.command) {
             self.queue_bulk(request);

@@ -1,7 +1,7 @@
 //! Batches of plain writes to last-writer-wins buckets. The writes of a turn wait for its tick, and then share one
-//! commit and one message to each peer. Each stays an operation of its own, with its timestamp, epoch, quorum and
-//! outcome. A write whose records are not *at hand* (in memory), or that meets any other obstacle, takes the ordinary
-//! path, which gives the same answer.
+//! commit and one message to each peer. Each keeps its own timestamp, epoch, quorum and outcome. A write whose records
+//! are not *at hand* (in memory), or that meets any other obstacle, takes the ordinary path, which gives the same
+//! answer.
 
 use std::sync::Arc;
 
@@ -10,21 +10,26 @@ use smallvec::SmallVec;
 
 use crate::available::apply;
 use crate::available::coordinator::Operation;
-use crate::available::coordinator::alone::{self, Done, Updated, WriteAlone};
+use crate::available::coordinator::alone::{self, ALONE, WritesAlone};
+use crate::available::coordinator::get_batch::WaitingGet;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::put::{Putting, is_plain};
 use crate::available::coordinator::update::Timestamps;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::eligibility::can_stamp_promptly;
 use crate::available::replica::batch::{Batch, Rewrite};
-use crate::base::id::{NodeId, OpId};
+use crate::base::deadlines::Deadlines;
+use crate::base::id::{BucketId, NodeId};
 use crate::base::limits::{GATHER_BYTES_MAX, OPERATIONS_MAX, STEP_RECORDS_MAX};
 use crate::base::time::Time;
 use crate::cluster::PartId;
 use crate::model::bucket::{Bucket, Conflict};
+use crate::model::causality::ClientContext;
 use crate::model::command::{Command, Put, UpdateKey};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{self, Gathered, Update};
+use crate::model::outcome::{Outcome, Written};
+use crate::model::quorum::Replicas;
 use crate::model::read::ReadWant;
 use crate::model::storage::{AtHand, Space};
 use crate::node::Node;
@@ -77,24 +82,45 @@ impl TurnWrites {
     }
 }
 
-/// True if this node is one of the replicas that coordinate the writes of a record.
-fn coordinates(key: &RecordKey, bucket: &Bucket, site: &Site) -> bool {
-    let replicas = site.routing.replicas_at(key.hash64(), bucket);
-    replicas.iter().any(|replica| replica.node == site.id)
+/// The operation of the latest writes that have no other replica. It is still open to further ones.
+struct OpenWrites {
+    writes: WritesAlone,
+    /// A write of another bucket may begin a new commit, so it closes the operation.
+    bucket: BucketId,
+    deadline: Time,
+}
+
+/// The replicas of a record, if this node is one of them and may coordinate its writes now.
+#[inline]
+fn coordinated<'a>(key: &RecordKey, site: &'a Site) -> Option<&'a Replicas> {
+    let replicas = site.routing.serving(site.routing.place_of(key));
+    replicas.filter(|replicas| replicas.iter().any(|replica| replica.node == site.id))
 }
 
 impl Node {
-    /// Begins a client's command, or keeps it for the batch of this turn.
-    pub(super) fn begin_or_batch(&mut self, origin: Origin, command: Command, deadline: Time) {
-        let Some(key) = self.key_to_batch(&command) else {
-            return self.begin(origin, command, deadline, RunsAt::Anywhere);
-        };
-        self.turn_writes.keys.push(key);
-        self.turn_writes.writes.push(TurnWrite {
-            origin,
-            command,
-            deadline,
-        });
+    /// Begins a client's command, or keeps it for a batch of this turn and returns true.
+    #[inline]
+    pub(super) fn begin_or_batch(&mut self, origin: Origin, command: Command, deadline: Time) -> bool {
+        match command {
+            Command::Get(command) if self.may_batch_get(&command) => self.turn_gets.push(WaitingGet {
+                origin,
+                command,
+                deadline,
+            }),
+            _ if let Some(key) = self.key_to_batch(&command) => {
+                self.turn_writes.keys.push(key);
+                self.turn_writes.writes.push(TurnWrite {
+                    origin,
+                    command,
+                    deadline,
+                });
+            }
+            _ => {
+                self.begin(origin, command, deadline, RunsAt::Anywhere);
+                return false;
+            }
+        }
+        true
     }
 
     /// The key of a write that can probably join a batch. With several replicas, an `HSET` needs its quorum read.
@@ -109,9 +135,8 @@ impl Node {
             _ => return None,
         };
         let (bucket, key) = checked_key(target.bucket, &target.key, &target.sort, &self.site)?;
-        let has_others = || self.site.routing.replicas_at(key.hash64(), bucket).len() > 1;
-        let may_join = bucket.conflict == Conflict::Lww && coordinates(&key, bucket, &self.site);
-        (may_join && !(must_be_alone && has_others())).then_some(key)
+        let has_others = coordinated(&key, &self.site)?.len() > 1;
+        (bucket.conflict == Conflict::Lww && !(must_be_alone && has_others)).then_some(key)
     }
 
     /// Runs the writes of the turn. What is too much for one tick waits for the next, which is due at once.
@@ -123,14 +148,17 @@ impl Node {
         let TurnWrites { mut writes, mut keys } = std::mem::take(&mut self.turn_writes);
         let (mut left, mut others) = (writes.drain(..due), Vec::new());
         if let Some(storage) = storage {
-            let mut batch = Batch::to_stamp(&self.site);
+            let (mut batch, mut open) = (Batch::to_stamp(due, &self.site), None);
             self.site.open_write_batches();
             for keys in keys[..due].chunks(PREFETCHED_WRITES) {
                 storage.look_ahead(keys);
                 for (key, write) in keys.iter().zip(&mut left) {
-                    others.extend(self.add_to_batch(&mut batch, key, write, storage));
+                    if let Some(write) = self.add_to_batch(&mut batch, &mut open, key, write, storage) {
+                        others.push(write);
+                    }
                 }
             }
+            self.close(open);
             self.local_replica.commit_batch(&mut batch, &mut self.site);
             self.site.send_write_batches();
         }
@@ -142,52 +170,86 @@ impl Node {
     }
 
     /// Begins a write as a part of the batch. Hands it back if it needs the ordinary path.
+    #[inline]
     fn add_to_batch(
         &mut self,
         batch: &mut Batch,
+        open: &mut Option<OpenWrites>,
         key: &RecordKey,
         write: TurnWrite,
         storage: &mut dyn AtHand,
     ) -> Option<TurnWrite> {
-        let Some((id, bucket)) = self.admit_to_batch(batch, key, &write.command) else {
+        let Some((bucket, is_alone)) = self.admit_to_batch(batch, key, &write.command) else {
             return Some(write);
         };
         let (origin, deadline) = (write.origin, write.deadline);
-        let alone = |done| Some(Operation::WriteAlone(WriteAlone { origin, done }));
-        let operation = match write.command {
-            Command::Put(put) if !is_alone(&bucket, key, put.options.write.unwrap_or(bucket.w), &self.site) => {
+        let ends =
+            |open: &mut OpenWrites| open.bucket != bucket.id || !Deadlines::are_in_one_slot(open.deadline, deadline);
+        self.close(open.take_if(ends));
+        match write.command {
+            Command::Put(put) if !is_alone => {
+                let Some(id) = self.operations.reserve(OPERATIONS_MAX) else {
+                    let command = Command::Put(put);
+                    return Some(TurnWrite { command, ..write });
+                };
                 let putting = self.put_in_batch(batch, Meta { id, origin, deadline }, (key, bucket), put, storage);
-                putting.map(|putting| Operation::Put(Box::new(putting)))
+                self.keep_operation(id, putting.map(|putting| Operation::Put(Box::new(putting))), deadline);
+                None
             }
-            Command::Put(ref put) if let Some(done) = self.put_alone(batch, id, (key, &bucket), put, storage) => {
-                alone(done)
-            }
-            Command::Update(ref update)
-                if let Some(done) = self.update_alone(batch, id, (key, &bucket), update, storage) =>
-            {
-                alone(done)
-            }
-            _ => {
-                self.operations.remove(id);
-                return Some(write);
-            }
-        };
-        self.keep_operation(id, operation, deadline);
-        None
+            _ if self.write_alone(batch, open, (key, &bucket), &write, storage).is_some() => None,
+            _ => Some(write),
+        }
     }
 
-    /// An id for the write's operation, and its bucket, if this node can stamp and commit the write now.
-    fn admit_to_batch(&mut self, batch: &Batch, key: &RecordKey, command: &Command) -> Option<(OpId, Arc<Bucket>)> {
-        let site = &self.site;
-        let bucket = site.bucket(key.bucket())?;
-        let space = Space::of_write(matches!(command, Command::Put(put) if put.action.frees_space()));
-        let epoch = site.routing.epoch_at(site.routing.place_of(key));
+    /// The write's bucket, if this node can stamp and commit the write now, and whether it alone is the write's quorum.
+    #[inline]
+    fn admit_to_batch(&self, batch: &Batch, key: &RecordKey, command: &Command) -> Option<(Arc<Bucket>, bool)> {
+        let (site, (_, options)) = (&self.site, command.write()?);
         // The ring may have changed since the write arrived.
-        let is_taken = coordinates(key, &bucket, site)
-            && !self.waits_for_ring(command)
+        let (replicas, bucket) = (coordinated(key, site)?, site.bucket(key.bucket())?);
+        let w = options.write.unwrap_or(bucket.w);
+        let is_alone = replicas.only().is_some_and(|only| w.is_met_by(only));
+        let space = Space::of_write(matches!(command, Command::Put(put) if put.action.frees_space()));
+        let is_taken = !self.waits_for_ring(command)
             && can_stamp_promptly(command, site)
-            && self.local_replica.takes_at_once(batch, key, epoch, space, site);
-        Some((is_taken.then(|| self.operations.reserve(OPERATIONS_MAX))??, bucket))
+            && (self.local_replica).takes_at_once(batch, site.routing.place_of(key), space, site);
+        is_taken.then_some((bucket, is_alone))
+    }
+
+    /// Adds a write that has no other replica to the batch, and to the open operation. `None`: nothing was written.
+    fn write_alone(
+        &mut self,
+        batch: &mut Batch,
+        open: &mut Option<OpenWrites>,
+        (key, bucket): (&RecordKey, &Bucket),
+        write: &TurnWrite,
+        storage: &mut dyn AtHand,
+    ) -> Option<()> {
+        let OpenWrites { writes, .. } = match open {
+            Some(open) => open,
+            None => open.insert(OpenWrites {
+                writes: WritesAlone::new(self.operations.reserve(OPERATIONS_MAX)?, batch.capacity),
+                bucket: bucket.id,
+                deadline: write.deadline,
+            }),
+        };
+        let outcome = match &write.command {
+            Command::Put(put) => self.put_alone(batch, writes, (key, bucket), put, storage),
+            Command::Update(update) => self.update_alone(batch, writes, (key, bucket), update, storage),
+            _ => None,
+        }?;
+        writes.outcomes.push((write.origin, outcome));
+        Some(())
+    }
+
+    /// Keeps the operation, if any write has joined it.
+    #[inline]
+    fn close(&mut self, open: Option<OpenWrites>) {
+        if let Some(OpenWrites { writes, deadline, .. }) = open {
+            let op = writes.op;
+            let operation = (!writes.outcomes.is_empty()).then(|| Operation::WritesAlone(Box::new(writes)));
+            self.keep_operation(op, operation, deadline);
+        }
     }
 
     /// Starts a put that has other replicas; `None` if it was over at once.
@@ -209,17 +271,20 @@ impl Node {
     fn put_alone(
         &mut self,
         batch: &mut Batch,
-        op: OpId,
+        writes: &WritesAlone,
         (key, bucket): (&RecordKey, &Bucket),
         put: &Put,
         storage: &mut dyn AtHand,
-    ) -> Option<Done> {
+    ) -> Option<Outcome> {
         let put = alone::to_stamp(put, bucket, &self.site)?;
-        match (self.local_replica).stamp_at_hand(batch, op, (key, bucket), put, &mut self.site, storage)? {
+        match (self.local_replica).stamp_at_hand(batch, writes.op, (key, bucket), put, &mut self.site, storage)? {
             Changed::New {
                 stamped: Stamped::Timestamp(timestamp),
                 ..
-            } => Some(Done::Put(timestamp.hlc)),
+            } => Some(Outcome::Written(Written {
+                context: ClientContext::Clock(timestamp.hlc),
+                answered: ALONE,
+            })),
             _ => unreachable!("a last-writer-wins record is stamped with a timestamp"),
         }
     }
@@ -229,13 +294,13 @@ impl Node {
     fn update_alone(
         &mut self,
         batch: &mut Batch,
-        op: OpId,
+        writes: &mut WritesAlone,
         (head, bucket): (&RecordKey, &Bucket),
         command: &UpdateKey,
         storage: &mut dyn AtHand,
-    ) -> Option<Done> {
+    ) -> Option<Outcome> {
         let (site, want) = (&mut self.site, keyspace::want_of(&command.update));
-        let place = site.routing.place_of(head);
+        let (place, group) = (site.routing.place_of(head), head.group());
         let part = PartId {
             placement: site.routing.ring().placement_of(bucket.id)?,
             partition: place.0,
@@ -244,12 +309,12 @@ impl Node {
             command.options.read.unwrap_or(bucket.r),
             command.options.write.unwrap_or(bucket.w),
         ];
-        let may_run = quorums.into_iter().all(|size| is_alone(bucket, head, size, site))
+        let may_run = quorums.into_iter().all(|size| is_alone(head, size, site))
             && site.replica_states.is_complete(place)
             && (site.handovers)
                 .waits_until(part, site.routing.epoch_at(place).0, site.now.time)
                 .is_none()
-            && site.locks.may_share(head.group())
+            && site.locks.may_share(group)
             && validate::one_step(&want).is_ok();
         let ReadWant::Records { keys, .. } = may_run.then(|| keyspace::records_wanted(head, &want))? else {
             return None;
@@ -290,15 +355,17 @@ impl Node {
                 return None;
             };
             let old = latest.replace(Arc::clone(&new));
-            rewrites.push(Rewrite { key, old, new });
+            rewrites.push(Rewrite::new(key, old.as_deref(), new, site));
         }
         if rewrites.is_empty() {
             return None;
         }
-        self.local_replica.add_to_batch(batch, op, bucket, rewrites, site);
-        let (reply, group) = (applied.reply, Bytes::copy_from_slice(head.group()));
-        site.locks.share(group.clone(), op);
-        Some(Done::Update(Box::new(Updated { reply, group, op })))
+        self.local_replica
+            .add_to_batch(batch, writes.op, bucket, rewrites, site);
+        let group = Bytes::copy_from_slice(group);
+        site.locks.share(group.clone(), writes.op);
+        writes.groups.push(group);
+        Some(Outcome::Updated(applied.reply, ALONE))
     }
 
     /// Merges a peer's writes. Those that can't share the commit are handled as if each had come by itself.
@@ -306,7 +373,11 @@ impl Node {
         let WriteBatch { sessions, mut writes } = batch;
         let is_open = self.accepts_session(&sessions) && !self.site.is_unsettled;
         if let Some(storage) = storage.filter(|_| is_open) {
-            let (mut batch, replica, site) = (Batch::to_merge(from), &mut self.local_replica, &mut self.site);
+            let (mut batch, replica, site) = (
+                Batch::to_merge(writes.len(), from),
+                &mut self.local_replica,
+                &mut self.site,
+            );
             let mut is_merged = Vec::with_capacity(writes.len());
             for writes in writes.chunks(PREFETCHED_WRITES) {
                 storage.look_ahead(&Vec::from_iter(writes.iter().map(|write| write.key.clone())));

@@ -177,8 +177,12 @@ fn alone<'a>(
     of_bucket: fn(&Bucket) -> QuorumSize,
     site: &'a Site,
 ) -> Option<(&'a Arc<Bucket>, RecordKey)> {
+    // This saves hashing the key where no read is answered alone.
+    if site.routing.members().len() > 1 && !site.routing.ring().has_lone_replica(bucket) {
+        return None;
+    }
     let (bucket, key) = checked_key(bucket, key, sort, site)?;
-    is_alone(bucket, &key, asked.unwrap_or_else(|| of_bucket(bucket)), site).then_some((bucket, key))
+    is_alone(&key, asked.unwrap_or_else(|| of_bucket(bucket)), site).then_some((bucket, key))
 }
 
 /// The bucket and name of a valid target in an available bucket.
@@ -198,9 +202,7 @@ pub(super) fn checked_key<'a>(
 
 /// True if this node is the record's one replica, and so meets a quorum of this size by itself.
 #[inline]
-pub(super) fn is_alone(bucket: &Bucket, key: &RecordKey, size: QuorumSize, site: &Site) -> bool {
-    site.routing.only_replica(key.hash64(), bucket).is_some_and(|replicas| {
-        let need = size.need(replicas, site.routing.own_dc());
-        replicas[0].node == site.id && need.is_ok_and(|need| need.count() == 1)
-    })
+pub(super) fn is_alone(key: &RecordKey, size: QuorumSize, site: &Site) -> bool {
+    let only = site.routing.only_replica(site.routing.place_of(key));
+    only.is_some_and(|only| only.node == site.id && size.is_met_by(only))
 }

@@ -140,7 +140,7 @@ impl Node {
     pub(super) fn load(&self) -> Load {
         let may_tell_time = self.ring().cluster().has_feature(features::UPKEEP);
         Load {
-            operations: self.operations.len() as u32,
+            operations: self.operations_in_flight() as u32,
             full: self.site.health.space != DiskSpace::Enough,
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {

@@ -72,6 +72,11 @@ impl Node {
                 };
                 self.read(asker, read.want);
             }
+            Message::ReadBatch(batch) => self.on_read_batch(from, batch, storage),
+            Message::ReadBatchReply(reply) => {
+                self.site.circuits.on_answer(from, reply.op, 0, self.site.now.time);
+                self.site.notify(reply.op, Event::Copies(from, reply.copies));
+            }
             Message::Write(write) => self.on_write(from, write),
             Message::WriteBatch(batch) => self.on_write_batch(from, batch, storage),
             Message::WriteBatchReply(ops) => {

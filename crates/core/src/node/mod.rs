@@ -15,6 +15,7 @@ mod liveness;
 mod messages;
 mod moves;
 mod pacing;
+mod read_batches;
 mod readiness;
 mod recovery;
 mod request;
@@ -28,6 +29,7 @@ use std::sync::Arc;
 
 use crate::available::anti_entropy::AntiEntropy;
 use crate::available::cleanup::Cleanup;
+use crate::available::coordinator::get_batch::WaitingGet;
 use crate::available::coordinator::lifecycle::OperationProgress;
 use crate::available::hinted_handoff::Hints;
 use crate::available::operations::Operations;
@@ -81,6 +83,7 @@ pub struct Node {
     admission: Admission<WaitingRequest>,
     bulk: Bulk,
     turn_writes: TurnWrites,
+    turn_gets: Vec<WaitingGet>,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
     local_replica: LocalReplica,
@@ -158,6 +161,7 @@ impl Node {
             admission: Admission::default(),
             bulk: Bulk::default(),
             turn_writes: TurnWrites::default(),
+            turn_gets: Vec::new(),
             forwarded: FastMap::default(),
             has_slow_syncs: false,
             behind_until: Time(0),
@@ -231,6 +235,7 @@ impl Node {
 
     fn on_tick(&mut self, mut storage: Option<&mut dyn AtHand>) {
         self.timed_at = Time(0);
+        self.run_turn_gets(storage.as_deref_mut());
         self.run_turn_writes(storage.as_deref_mut());
         self.consistent.end_turn(storage, &mut self.site);
     }
@@ -241,7 +246,7 @@ impl Node {
         self.gossip.enter(now.time);
     }
 
-    /// Ends a step. `may_batch` says that the driver lends its store to ticks, so that writes gain by waiting for one.
+    /// Ends a step. `may_batch` says that the driver lends its store to ticks, so that commands gain by waiting.
     fn leave(&mut self, may_batch: bool, out: &mut Outbox) {
         // Timers run once for all inputs with the same time. Whatever becomes due meanwhile gets its own tick.
         if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
@@ -258,7 +263,7 @@ impl Node {
     /// When `Input::Tick` is due next.
     #[must_use]
     pub fn next_deadline(&self) -> Time {
-        if self.turn_writes.len() > 0 {
+        if self.turn_writes.len() + self.turn_gets.len() > 0 {
             return self.site.now.time;
         }
         self.site
@@ -449,6 +454,11 @@ impl Node {
                 }
                 Local::Event(op, event) => self.hand(op, event),
                 Local::Finished(origin, outcome) => self.answer(origin, outcome),
+                Local::FinishedAll(outcomes) => {
+                    for (origin, outcome) in outcomes {
+                        self.answer(origin, outcome);
+                    }
+                }
             }
         }
     }

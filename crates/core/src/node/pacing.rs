@@ -26,6 +26,7 @@ impl Node {
         // Repairs and delivered hints have the attempt 0.
         self.site.stats.peer_requests += match message {
             Message::Read(_) | Message::Write(WriteRecords { attempt: 1.., .. }) | Message::Forward(_) => 1,
+            Message::ReadBatch(batch) => batch.reads.len() as u64,
             Message::WriteBatch(batch) => batch.writes.len() as u64,
             _ => 0,
         };

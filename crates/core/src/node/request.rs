@@ -12,17 +12,21 @@ use crate::protocol::message::Envelope;
 use crate::site::local::Origin;
 
 impl Node {
-    /// A step with `Input::Request`, except that a plain write waits for the next [`Self::tick`], which is due at once.
+    /// A step with `Input::Request`, except that a plain write, or a get that needs peers, waits for the next
+    /// [`Self::tick`], which is due at once.
     pub fn request(&mut self, now: Now, request: Request, out: &mut Outbox) {
         self.enter(now, out);
         if let Some(Request { id, command }) = self.admit(request) {
             let deadline = self.deadline_of(&command);
-            self.begin_or_batch(Origin::Client(id), command, deadline);
+            // A command that only waits for the tick leaves nothing to do, once the timers have run for this time.
+            if self.begin_or_batch(Origin::Client(id), command, deadline) && self.timed_at == now.time {
+                return std::mem::swap(out, &mut self.site.out);
+            }
         }
         self.leave(true, out);
     }
 
-    /// A step with `Input::Message`, which may be a batch of writes.
+    /// A step with `Input::Message`, which may be a batch of reads or writes.
     pub fn message(&mut self, now: Now, from: NodeId, envelope: Envelope, storage: &mut impl AtHand, out: &mut Outbox) {
         self.enter(now, out);
         self.on_message(from, envelope, Some(storage));
@@ -36,7 +40,7 @@ impl Node {
         self.leave(true, out);
     }
 
-    /// A step with `Input::Tick`, in which the turn's plain writes and the jobs of consistent buckets run.
+    /// A step with `Input::Tick`, in which the turn's batches and the jobs of consistent buckets run.
     pub fn tick(&mut self, now: Now, storage: &mut impl AtHand, out: &mut Outbox) {
         self.enter(now, out);
         self.consistent.share_cache(storage);

@@ -95,10 +95,7 @@ impl Node {
             other => other.write(),
         };
         let Some((target, options)) = write else {
-            let ring = self.ring();
-            let is_alone = |place| ring.replica_slice(place).len() == 1;
-            let has_one_copy = |bucket| ring.partitions().all().any(|partition| is_alone((partition, bucket)));
-            return command.bucket().is_some_and(has_one_copy);
+            return (command.bucket()).is_some_and(|bucket| self.ring().has_lone_replica(bucket));
         };
         let need = validate::plan(target, &self.site).and_then(|plan| plan.write_need(options, &self.site));
         need.is_ok_and(|need| need.count() == 1)

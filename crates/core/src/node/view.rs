@@ -213,6 +213,7 @@ impl Node {
         self.operations.len()
             + self.postponed.len()
             + self.turn_writes.len()
+            + self.turn_gets.len()
             + self.bulk.waiting()
             + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting
@@ -264,10 +265,11 @@ impl Node {
         self.consistent.held_bytes()
     }
 
-    /// Operations that this node coordinates now.
+    /// Operations that this node coordinates now. It is never less than the running commands of its clients, although
+    /// those in a batch share an operation.
     #[must_use]
     pub fn operations_in_flight(&self) -> usize {
-        self.operations.len()
+        self.operations.len().max(self.admission.running())
     }
 
     /// True if the peer can be asked now, or it is this node.

@@ -22,6 +22,7 @@ use crate::model::outcome::Outcome;
 use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
+use crate::protocol::read_batch::{ReadBatch, ReadBatchReply};
 
 /// A message, with the header fields that every message carries.
 #[derive(Clone, PartialEq, Debug)]
@@ -42,6 +43,9 @@ pub enum Message {
     /// Asks a replica for records.
     Read(Read),
     ReadReply(ReadReply),
+    /// Asks a replica for the records of several gets, as far as it has them in memory.
+    ReadBatch(ReadBatch),
+    ReadBatchReply(ReadBatchReply),
     /// Asks a replica to merge records.
     Write(WriteRecords),
     WriteReply(WriteReply),
@@ -111,6 +115,8 @@ impl Message {
             | Self::Write(_)
             | Self::WriteBatch(_)
             | Self::ReadReply(_)
+            | Self::ReadBatch(_)
+            | Self::ReadBatchReply(_)
             | Self::Forward(_)
             | Self::ForwardReply(_)
             | Self::Presence(_) => Urgency::Client,
@@ -127,6 +133,7 @@ impl Message {
             Self::Read(_)
             | Self::Write(_)
             | Self::WriteBatch(_)
+            | Self::ReadBatch(_)
             | Self::Pull(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
@@ -135,6 +142,7 @@ impl Message {
             Self::Forward(_)
             | Self::Cluster(_)
             | Self::ReadReply(_)
+            | Self::ReadBatchReply(_)
             | Self::WriteReply(_)
             | Self::WriteBatchReply(_)
             | Self::ForwardReply(_)
@@ -158,10 +166,12 @@ impl Message {
                 None
             }
             Self::Read(read) => Some(Some(read.op)),
+            Self::ReadBatch(batch) => Some(Some(batch.op)),
             Self::Write(write) => Some(write.op),
             Self::Forward(forward) => Some(Some(forward.op)),
             Self::Pull(pull) => Some(Some(pull.op)),
             Self::ReadReply(_)
+            | Self::ReadBatchReply(_)
             | Self::WriteReply(_)
             | Self::WriteBatchReply(_)
             | Self::ForwardReply(_)
@@ -191,7 +201,9 @@ impl Message {
             Self::WriteReply(reply) => reply.attempt,
             Self::WriteBatch(_) | Self::WriteBatchReply(_) => BATCHED_ATTEMPT,
             Self::Refused(refused) => refused.attempt,
-            Self::Forward(_)
+            Self::ReadBatch(_)
+            | Self::ReadBatchReply(_)
+            | Self::Forward(_)
             | Self::ForwardReply(_)
             | Self::Boot(_)
             | Self::BootReply(_)

@@ -6,6 +6,7 @@ pub mod consistent;
 pub mod effect;
 pub mod message;
 pub(crate) mod metadata;
+pub mod read_batch;
 pub mod relay;
 mod secrets;
 pub mod tombstone_gc;

@@ -175,6 +175,10 @@ impl<R> Admission<R> {
         self.running = self.running.saturating_sub(1);
     }
 
+    pub(crate) fn running(&self) -> usize {
+        self.running
+    }
+
     /// The next waiting request, if it may begin.
     pub fn next(&mut self, now: Time) -> Option<R> {
         if self.running >= self.limits.running_max {

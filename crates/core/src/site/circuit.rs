@@ -98,6 +98,12 @@ impl Circuit {
         self.slow_us(PEER_STALL_MS * 1_000)
     }
 
+    /// True if several reads have waited for longer than a stall.
+    fn has_overdue_reads(&self, now: Time) -> bool {
+        let last_of_several = self.in_flight.get(STALL_READS_MIN - 1);
+        last_of_several.is_some_and(|read| now.0.saturating_sub(read.2.0) > self.stall_us())
+    }
+
     /// Checks for overdue answers.
     fn check(&mut self, now: Time) {
         while let Some(&(_, _, asked_at)) = self.in_flight.front()
@@ -105,10 +111,8 @@ impl Circuit {
         {
             self.in_flight.pop_front();
         }
-        let stall_us = self.stall_us();
-        let is_over = |at: Time| now.0.saturating_sub(at.0) > stall_us;
-        let last_of_several = self.in_flight.get(STALL_READS_MIN - 1);
-        if !self.is_open && is_over(self.answered_at) && last_of_several.is_some_and(|read| is_over(read.2)) {
+        let is_silent = now.0.saturating_sub(self.answered_at.0) > self.stall_us();
+        if !self.is_open && is_silent && self.has_overdue_reads(now) {
             self.is_open = true;
             self.opened += 1;
             self.limit = PEER_READS_MIN;
@@ -189,7 +193,15 @@ impl Circuits {
             .is_some_and(|circuit| circuit.is_avoided(now))
     }
 
-    /// A read was sent.
+    /// True if the peer is slow by any sign but the number of reads in flight, which ordinary reads keep near the limit
+    /// whenever they are many.
+    pub(crate) fn is_behind(&self, node: NodeId, now: Time) -> bool {
+        self.circuits
+            .get(&node)
+            .is_some_and(|circuit| circuit.is_open || circuit.says_slow || circuit.has_overdue_reads(now))
+    }
+
+    /// A read, or a batch of them, was sent.
     pub(crate) fn on_asked(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.in_flight.push_back((op, attempt, now));

@@ -5,6 +5,7 @@ use crate::base::id::NodeId;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::protocol::message::{ReadAnswer, Refusal, WriteResult};
+use crate::protocol::read_batch::Copies;
 use crate::site::change::Changed;
 
 /// What can happen to an operation.
@@ -12,6 +13,8 @@ use crate::site::change::Changed;
 pub enum Event {
     /// A replica answered a read: which node, which of the operation's reads, what it holds.
     Read(NodeId, u16, ReadAnswer),
+    /// A replica answered a batch of reads.
+    Copies(NodeId, Copies),
     /// A replica answered a write: which node, which of the operation's writes, how.
     Wrote(NodeId, u16, WriteResult),
     /// The local replica made the changes asked for; they are not durable yet.

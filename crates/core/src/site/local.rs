@@ -66,4 +66,6 @@ pub enum Local {
     HandOver(Refusal, Origin, Box<Command>, Time),
     /// An operation is over: answer whoever asked for it.
     Finished(Origin, Outcome),
+    /// Several commands of one operation are over.
+    FinishedAll(Vec<(Origin, Outcome)>),
 }

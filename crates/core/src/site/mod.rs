@@ -148,6 +148,8 @@ pub struct Site {
     pub local: VecDeque<Local>,
     /// Set while the puts of a turn begin: their messages to other replicas are collected here.
     write_batches: Option<WriteBatches>,
+    /// No get joins a batch before this time, because the last ones have not paid.
+    pub read_batches_paused_until: Time,
     /// Effects of this step.
     pub out: Outbox,
     /// Whether each local replica is complete.
@@ -230,6 +232,7 @@ impl Site {
             corrupt: Vec::new(),
             local: VecDeque::new(),
             write_batches: None,
+            read_batches_paused_until: Time(0),
             out: Outbox::new(),
             replica_states: ReplicaStates::default(),
             generations: BTreeMap::new(),
@@ -462,6 +465,10 @@ impl Site {
     /// Ends an operation with its outcome.
     pub fn finish(&mut self, origin: Origin, outcome: Outcome) {
         self.local.push_back(Local::Finished(origin, outcome));
+    }
+
+    pub(crate) fn finish_all(&mut self, outcomes: Vec<(Origin, Outcome)>) {
+        self.local.push_back(Local::FinishedAll(outcomes));
     }
 
     /// Queues an event for an operation, to be delivered before this step ends.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::base::id::{NodeId, RequestId};
+use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::bucket::{Bucket, Conflict, Durability};
 use torc_core::model::causality::{Record, Value};
 use torc_core::model::command::{Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
@@ -13,7 +14,7 @@ use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 
-use crate::cluster::{Cluster, REDIS, target};
+use crate::cluster::{Cluster, REDIS, put, target};
 
 fn set(key: &str, value: &str, w: Option<u8>) -> Command {
     Command::Put(Put {
@@ -47,22 +48,6 @@ fn hset(key: &str, fields: &[&'static str]) -> Command {
     update(key, Update::HashSet(pairs(fields)))
 }
 
-fn lending(mut cluster: Cluster) -> (Cluster, NodeId) {
-    cluster.lends_disks = true;
-    let first = cluster.names[0];
-    (cluster, first)
-}
-
-/// Begins the commands within one turn, and ends it. Nothing is delivered.
-fn turn(cluster: &mut Cluster, node: NodeId, commands: impl IntoIterator<Item = Command>) -> Vec<RequestId> {
-    let ids = commands
-        .into_iter()
-        .map(|command| cluster.begin(node, command))
-        .collect();
-    cluster.end_turn(node);
-    ids
-}
-
 fn sets(count: usize, w: Option<u8>) -> Vec<Command> {
     (0..count).map(|number| set(&format!("key {number}"), "v", w)).collect()
 }
@@ -81,9 +66,9 @@ fn number(outcome: Option<Outcome>) -> i64 {
 
 #[test]
 fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_peer() {
-    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
     let before = cluster.commits;
-    let ids = turn(&mut cluster, node, sets(20, Some(3)));
+    let ids = cluster.turn(node, sets(20, Some(3)));
     let batches = cluster
         .wire
         .iter()
@@ -96,18 +81,13 @@ fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_pe
     cluster.deliver();
     assert!(are_written(&mut cluster, &ids));
     assert_eq!(cluster.commits - before, 3);
-    assert!(
-        cluster
-            .disks
-            .values()
-            .all(|disk| disk.records == cluster.disks[&node].records)
-    );
+    assert!(cluster.disks_agree());
     assert!(cluster.nodes.values().all(|node| node.in_flight() == 0));
 }
 
 #[test]
 fn a_tick_leaves_what_is_too_much_work_for_the_next() {
-    let (mut cluster, node) = lending(Cluster::upgraded(1, 16));
+    let (mut cluster, node) = Cluster::upgraded(1, 16).lending();
     let ids = Vec::from_iter(sets(2_500, None).into_iter().map(|set| cluster.begin(node, set)));
     cluster.step(node, Input::Tick);
     assert_eq!(ids.iter().filter(|id| cluster.is_answered(**id)).count(), 2_048);
@@ -117,8 +97,8 @@ fn a_tick_leaves_what_is_too_much_work_for_the_next() {
 
 #[test]
 fn no_batch_is_sent_while_a_member_might_not_read_it() {
-    let (mut cluster, node) = lending(Cluster::new(3));
-    let ids = turn(&mut cluster, node, sets(5, Some(3)));
+    let (mut cluster, node) = Cluster::new(3).lending();
+    let ids = cluster.turn(node, sets(5, Some(3)));
     assert!(
         cluster
             .wire
@@ -131,10 +111,10 @@ fn no_batch_is_sent_while_a_member_might_not_read_it() {
 
 #[test]
 fn each_put_of_a_batch_waits_for_its_own_quorum_of_durable_copies() {
-    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
     let last = cluster.names[2];
     cluster.stalled = vec![last];
-    let ids = turn(&mut cluster, node, [set("two", "v", Some(2)), set("all", "v", Some(3))]);
+    let ids = cluster.turn(node, [set("two", "v", Some(2)), set("all", "v", Some(3))]);
     cluster.deliver();
     assert_eq!(
         [cluster.is_answered(ids[0]), cluster.is_answered(ids[1])],
@@ -147,9 +127,9 @@ fn each_put_of_a_batch_waits_for_its_own_quorum_of_durable_copies() {
 
 #[test]
 fn a_replica_whose_store_fails_acknowledges_nothing_of_a_batch() {
-    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
     cluster.failing = vec![cluster.names[2]];
-    let ids = turn(&mut cluster, node, sets(3, Some(3)));
+    let ids = cluster.turn(node, sets(3, Some(3)));
     cluster.deliver();
     for id in ids {
         let outcome = cluster.outcome(id);
@@ -163,7 +143,7 @@ fn a_replica_whose_store_fails_acknowledges_nothing_of_a_batch() {
 /// The peer holds a write that was acknowledged earlier, and that the coordinator has missed.
 #[test]
 fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not() {
-    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
     assert!(matches!(
         cluster.ask_at_hand(node, set("key 1", "earlier", Some(3))),
         Some(Outcome::Written(_))
@@ -177,34 +157,24 @@ fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not()
         panic!("the bucket is last-writer-wins")
     };
     (record.timestamp.hlc, record.timestamp.dot.actor.node) = (Hlc::at(Wall(cluster.now.wall.0 + 50)), peer);
-    let ids = turn(&mut cluster, node, sets(3, Some(3)));
+    let ids = cluster.turn(node, sets(3, Some(3)));
     cluster.deliver();
     assert!(are_written(&mut cluster, &ids));
     assert_eq!(cluster.get(peer, REDIS, "key 1").siblings[0].value.data, "v");
-    assert!(
-        cluster
-            .disks
-            .values()
-            .all(|disk| disk.records == cluster.disks[&node].records)
-    );
+    assert!(cluster.disks_agree());
 }
 
 #[test]
 fn a_record_that_is_not_at_hand_takes_the_ordinary_path_at_either_end() {
-    let (mut cluster, node) = lending(Cluster::upgraded(3, 16));
+    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
     for (at, key) in [(0, "key 0"), (1, "key 1")] {
         let (name, node) = (cluster.name(REDIS, key), cluster.names[at]);
         cluster.disks.get_mut(&node).expect("a disk").uncached.insert(name);
     }
-    let ids = turn(&mut cluster, node, sets(3, Some(3)));
+    let ids = cluster.turn(node, sets(3, Some(3)));
     cluster.deliver();
     assert!(are_written(&mut cluster, &ids));
-    assert!(
-        cluster
-            .disks
-            .values()
-            .all(|disk| disk.records == cluster.disks[&node].records)
-    );
+    assert!(cluster.disks_agree());
 }
 
 #[test]
@@ -220,7 +190,7 @@ fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
         set("hash", "v", None),
         hset("", &["a"]),
     ];
-    let (mut slow, (mut quick, node)) = (Cluster::new(1), lending(Cluster::new(1)));
+    let (mut slow, (mut quick, node)) = (Cluster::new(1), Cluster::new(1).lending());
     for command in commands {
         let slowly = slow.ask(node, command.clone());
         assert_eq!(quick.ask_at_hand(node, command.clone()), Some(slowly), "{command:?}");
@@ -232,16 +202,12 @@ fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
 /// The `DEL` scans the store, which does not show the fields before their commit.
 #[test]
 fn hsets_build_on_each_other_before_their_commit_and_another_update_waits_for_them() {
-    let (mut cluster, node) = lending(Cluster::new(1));
+    let (mut cluster, node) = Cluster::new(1).lending();
     cluster.stalled = vec![node];
     let before = cluster.commits;
-    let mut ids = turn(&mut cluster, node, [hset("hash", &["a"]), hset("hash", &["a", "b"])]);
-    ids.extend(turn(&mut cluster, node, [hset("hash", &["b"])]));
-    ids.extend(turn(
-        &mut cluster,
-        node,
-        [update("hash", Update::Del), hset("hash", &["a"])],
-    ));
+    let mut ids = cluster.turn(node, [hset("hash", &["a"]), hset("hash", &["a", "b"])]);
+    ids.extend(cluster.turn(node, [hset("hash", &["b"])]));
+    ids.extend(cluster.turn(node, [update("hash", Update::Del), hset("hash", &["a"])]));
     assert!(ids.iter().all(|id| !cluster.is_answered(*id)));
     cluster.stalled.clear();
     cluster.sync(node);
@@ -250,4 +216,44 @@ fn hsets_build_on_each_other_before_their_commit_and_another_update_waits_for_th
         [1, 1, 0, 1, 1]
     );
     assert_eq!((cluster.commits - before, cluster.nodes[&node].in_flight()), (4, 0));
+}
+
+#[test]
+fn lone_writes_share_an_operation_only_within_one_bucket_and_one_deadline() {
+    let mut buckets = Bucket::initial();
+    buckets.push(Bucket {
+        durability: Durability::Buffered,
+        ..Bucket::available(BucketId(4), "buffered", Conflict::Lww)
+    });
+    let (mut cluster, node) = Cluster::with_buckets(1, 16, buckets).lending();
+    let set_in = |bucket, key: &str, timeout_ms| {
+        let options = Options {
+            timeout_ms: Some(timeout_ms),
+            ..Options::default()
+        };
+        put(bucket, key, "v", None, options)
+    };
+    cluster.stalled = vec![node];
+    let sets = [
+        (REDIS, 100),
+        (REDIS, 100),
+        (REDIS, 900),
+        (BucketId(4), 900),
+        (REDIS, 900),
+    ];
+    let ids = cluster.turn(
+        node,
+        (0..)
+            .zip(sets)
+            .map(|(at, (bucket, ms))| set_in(bucket, &at.to_string(), ms)),
+    );
+    cluster.run_for_ms(200);
+    for id in &ids[..2] {
+        assert!(matches!(cluster.outcome(*id), Some(Outcome::Failed(it)) if it.certainty == Certainty::Unknown));
+    }
+    for done in 2..5 {
+        assert!(ids[done..].iter().all(|id| !cluster.is_answered(*id)));
+        cluster.sync_first(node);
+        assert!(are_written(&mut cluster, &ids[done..=done]));
+    }
 }

@@ -110,7 +110,7 @@ impl Cluster {
         Self::with_features(torc_core::base::features::ALL, &[count], partitions, Bucket::initial())
     }
 
-    fn with_features(features: u64, sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
+    pub fn with_features(features: u64, sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
         let places = sizes.iter().enumerate();
         let dcs = places.flat_map(|(dc, &size)| std::iter::repeat_n(dc + 1, size));
         let members = (1..).zip(dcs).map(|(i, dc)| Member {
@@ -217,6 +217,15 @@ impl Cluster {
             let reply = self.store(id, op);
             self.step(id, Input::Stored { token, reply });
         }
+    }
+
+    /// A disk makes only its oldest commit of records durable.
+    pub fn sync_first(&mut self, node: NodeId) {
+        let is_commit = |asked: &(_, _, StoreOp)| asked.0 == node && matches!(asked.2, StoreOp::Commit { .. });
+        let at = self.unanswered.iter().position(is_commit).expect("a commit waits");
+        let (id, token, op) = self.unanswered.remove(at);
+        let reply = self.store(id, op);
+        self.step(id, Input::Stored { token, reply });
     }
 
     /// Takes the messages for a node off the wire, to be delivered later.
@@ -385,6 +394,25 @@ impl Cluster {
         }
     }
 
+    /// Begins the commands within one turn, and ends it. Nothing is delivered.
+    pub fn turn(&mut self, node: NodeId, commands: impl IntoIterator<Item = Command>) -> Vec<RequestId> {
+        let ids = commands.into_iter().map(|command| self.begin(node, command)).collect();
+        self.end_turn(node);
+        ids
+    }
+
+    /// The cluster with its disks lent to the nodes, and its first node.
+    pub fn lending(mut self) -> (Self, NodeId) {
+        self.lends_disks = true;
+        let first = self.names[0];
+        (self, first)
+    }
+
+    /// True if all disks hold the same records.
+    pub fn disks_agree(&self) -> bool {
+        (self.disks.values()).all(|disk| disk.records == self.disks[&self.names[0]].records)
+    }
+
     /// What a node answers without a step.
     pub fn ask_now(&mut self, node: NodeId, command: &Command) -> Option<Outcome> {
         let asked = self.nodes.get_mut(&node).expect("a node");
@@ -511,7 +539,10 @@ impl Cluster {
                     self.named += entries.len();
                 }
             }
-            let is_answer = matches!(envelope.message, Message::ReadReply(_) | Message::WriteReply(_));
+            let is_answer = matches!(
+                envelope.message,
+                Message::ReadReply(_) | Message::ReadBatchReply(_) | Message::WriteReply(_)
+            );
             if is_answer && self.silent.contains(&from) {
                 continue;
             }

@@ -35,6 +35,7 @@ mod outbid_updates;
 mod overload;
 mod paces;
 mod placements;
+mod read_batches;
 mod reading_first;
 mod repeats;
 mod ring_changes;

@@ -3,7 +3,7 @@
 //! reach every node, and all must know the same cluster. No node may forget a decision that it has exposed, since it
 //! may have acted on it.
 
-use torc_core::base::features::{UPKEEP, WRITE_BATCHES};
+use torc_core::base::features::{READ_BATCHES, UPKEEP, WRITE_BATCHES};
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;
 
@@ -33,7 +33,7 @@ impl AvailableRun {
     }
 
     /// In [`RunKind::Upgrading`]: proposes that the next member which lacks them gets the feature flags `UPKEEP` and
-    /// `WRITE_BATCHES`, as after its upgrade.
+    /// batches of reads and writes, as after its upgrade.
     pub(super) fn upgrade_a_member(&mut self) {
         let seed = self.world.setup.seed;
         if self.world.setup.kind != RunKind::Upgrading || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
@@ -42,7 +42,9 @@ impl AvailableRun {
         let host = self.decisions_rng.index(self.world.hosts.len());
         let next = |known: &Cluster| known.members().position(|(_, member)| member.features & UPKEEP == 0);
         if let Some(member) = self.world.cluster_at(host).and_then(next) {
-            self.propose(host, member, |member| member.features |= UPKEEP | WRITE_BATCHES);
+            self.propose(host, member, |member| {
+                member.features |= UPKEEP | WRITE_BATCHES | READ_BATCHES
+            });
         }
     }
 

@@ -1,5 +1,6 @@
-//! Writes that reach their replicas in a batch. A replica acknowledges a batch as a whole, so it must take out of it
-//! each write that has lost.
+//! Writes and reads that reach their replicas in a batch. A replica acknowledges a batch of writes as a whole, so it
+//! must take out of it each write that has lost. A batch of reads merges nothing, so it must take out each read whose
+//! copies differ.
 
 use bytes::Bytes;
 use torc_core::base::id::BucketId;
@@ -28,17 +29,33 @@ pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
         put(&mut fixture, AHEAD, &key, "earlier", Ttl::Never, &[BEHIND]);
         fixture.world.network.repair(THIRD, BEHIND);
         put(&mut fixture, BEHIND, &key, "later", Ttl::AfterMs(3_600_000), &[]);
-
-        let Command::Get(mut get) = fixture.to_read(QuorumSize::Quorum) else {
-            unreachable!("it makes a get")
-        };
-        get.target.key = key;
-        let outcome = fixture.ask(THIRD, Command::Get(get), &[]);
-        let Some(Outcome::Found(found)) = outcome else {
-            panic!("a read gave {outcome:?}")
-        };
-        assert_eq!(found.siblings[0].value.data, "later");
+        assert_eq!(get(&mut fixture, THIRD, &key), "later");
     }
+}
+
+/// A quorum read shows a put that a quorum has acknowledged, also at the replica that has missed it. One seed in three
+/// batches its reads.
+pub(crate) fn the_reader_has_missed_a_put(seed: u64) {
+    let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
+    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.has_upkeep = true);
+    fixture.is_strict = false;
+    for key in (0..KEYS).map(|number| Bytes::from(number.to_string())) {
+        put(&mut fixture, AHEAD, &key, "earlier", Ttl::Never, &[]);
+        put(&mut fixture, AHEAD, &key, "later", Ttl::Never, &[BEHIND]);
+        assert_eq!(get(&mut fixture, BEHIND, &key), "later");
+    }
+}
+
+fn get(fixture: &mut Fixture, host: usize, key: &Bytes) -> Bytes {
+    let Command::Get(mut get) = fixture.to_read(QuorumSize::Quorum) else {
+        unreachable!("it makes a get")
+    };
+    get.target.key = key.clone();
+    let outcome = fixture.ask(host, Command::Get(get), &[]);
+    let Some(Outcome::Found(found)) = outcome else {
+        panic!("a read gave {outcome:?}")
+    };
+    found.siblings[0].value.data.clone()
 }
 
 fn put(fixture: &mut Fixture, host: usize, key: &Bytes, value: &'static str, ttl: Ttl, unreached: &[usize]) {

@@ -46,6 +46,7 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::BatchHidesWinner,
         batches::a_later_put_is_stamped_below_an_earlier_one,
     ),
+    (Mutant::CopiesUncompared, batches::the_reader_has_missed_a_put),
     (Mutant::LeaverNotTold, fences::a_late_reader_asks_the_source),
     (Mutant::StayersNotTold, fences::a_late_reader_asks_a_removed_source),
     (

@@ -70,7 +70,7 @@ pub static KINDS: &[KindRow] = &[
         seeds: 200_000_000..300_000_000,
         search_seeds: 1_000,
         plain_sweep_percent: 20,
-        description: "members get UPKEEP and WRITE_BATCHES one by one, during faults and tombstone GC",
+        description: "members get UPKEEP and batches one by one, during faults and tombstone GC",
     },
     KindRow {
         kind: RunKind::Backlog,

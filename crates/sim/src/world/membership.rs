@@ -77,6 +77,10 @@ fn features_of(setup: &Setup) -> u64 {
     if setup.has_upkeep || setup.seed % 4 != 3 {
         features |= features::WRITE_BATCHES | features::APPLY_MARKERS | features::ROW_NODES;
     }
+    // Batches take most gets off the ordinary path, which needs its share of the seeds.
+    if setup.seed % 3 == 1 {
+        features |= features::READ_BATCHES;
+    }
     features
 }
 

@@ -51,6 +51,7 @@ fn needed_feature(message: &Message) -> Option<u64> {
         Message::TombstoneGc(GcMessage::Ask { is_aged: true, .. })
         | Message::Presence(RegistryMessage::AskRoom)
         | Message::Consistent(ConsistentMessage::Quiescent(_)) => Some(features::UPKEEP),
+        Message::ReadBatch(_) => Some(features::READ_BATCHES),
         Message::WriteBatch(_) => Some(features::WRITE_BATCHES),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),
         _ => None,

@@ -168,6 +168,8 @@ fn kind_of(message: &Message) -> u64 {
         Message::BootReply(reply) => 9 ^ (reply.nonce << 4),
         Message::Pull(pull) => 10 ^ (pull.op.0 << 4),
         Message::PullReply(reply) => 11 ^ (reply.op.0 << 4),
+        Message::ReadBatch(batch) => 1 ^ (batch.op.0 << 4),
+        Message::ReadBatchReply(reply) => 2 ^ (reply.op.0 << 4),
         Message::WriteBatch(batch) => 3 ^ batch.writes.iter().fold(0, |ops, write| ops ^ (write.op.0 << 4)),
         Message::WriteBatchReply(ops) => 4 ^ ops.iter().fold(0, |ops, op| ops ^ (op.0 << 4)),
         Message::Pulse => 12,

@@ -11,7 +11,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Direction, Range, ScanPage};
 
 use crate::base::ranges::within_bucket;
-use crate::memory::decoded::{copy_record, weight_of};
+use crate::memory::decoded::weight_of;
 
 /// The records of all `memory` buckets, in key order.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl MemoryRecords {
     pub(crate) fn put(&mut self, key: &RecordKey, record: Option<&Record>) {
         let replaced = match record {
             Some(record) => {
-                let record = Arc::new(copy_record(record));
+                let record = Arc::new(record.detached());
                 self.bytes += weight_of(key, &record);
                 self.records.insert(Bytes::copy_from_slice(key.as_bytes()), record)
             }

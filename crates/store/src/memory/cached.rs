@@ -4,13 +4,12 @@
 use std::hint::black_box;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::Kept;
 
 use crate::base::allocation::allocated_bytes;
-use crate::memory::decoded::{copy_record, weight_of};
+use crate::memory::decoded::weight_of;
 
 /// A record is short up to this `Record::weight`.
 const SHORT_BYTES_MAX: usize = 1_536;
@@ -43,7 +42,7 @@ impl Cached {
         if record.weight() <= SHORT_BYTES_MAX {
             Self::short(key, stored)
         } else {
-            Self::long(key, Arc::new(copy_record(record)))
+            Self::long(key, Arc::new(record.detached()))
         }
     }
 
@@ -74,7 +73,7 @@ impl Cached {
         match self {
             Self::Short(bytes) => match stored_in(bytes, key)? {
                 [] => Some(None),
-                stored => Some(Some(Arc::new(codec::decode_kept(&Bytes::copy_from_slice(stored))?))),
+                stored => Some(Some(Arc::new(codec::decode_kept(stored)?))),
             },
             Self::Long(long) => (long.key == *key).then(|| Some(Arc::clone(&long.record))),
         }

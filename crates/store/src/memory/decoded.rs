@@ -1,7 +1,6 @@
-//! Records that stay in memory in decoded form: their size, and their copies.
+//! The size of a record that stays in memory in decoded form.
 
-use bytes::Bytes;
-use torc_core::model::causality::{Payload, Record};
+use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 
 use crate::base::allocation::allocated_bytes;
@@ -14,24 +13,4 @@ const RECORD_BYTES: usize = 104;
 /// What a key and its record occupy, in bytes.
 pub(super) fn weight_of(key: &RecordKey, record: &Record) -> u64 {
     ENTRY_BYTES + (allocated_bytes(key.as_bytes().len()) + RECORD_BYTES + allocated_bytes(record.weight())) as u64
-}
-
-/// A deep copy, which shares no buffer with the original: a slice of a read buffer would pin the whole buffer.
-pub(super) fn copy_record(record: &Record) -> Record {
-    let mut copy = record.clone();
-    match &mut copy {
-        Record::Lww(lww) => own(&mut lww.payload),
-        Record::Siblings(record) => record
-            .siblings
-            .iter_mut()
-            .for_each(|(_, version)| own(&mut version.payload)),
-    }
-    copy
-}
-
-fn own(payload: &mut Payload) {
-    if let Payload::Value(value) = payload {
-        value.data = Bytes::copy_from_slice(&value.data);
-        value.content_type = Bytes::copy_from_slice(&value.content_type);
-    }
 }

@@ -11,8 +11,7 @@ use crate::base::time::Hlc;
 use crate::model::bucket::Bucket;
 use crate::model::causality::{ClientContext, Payload};
 use crate::model::command::{self, PutAction, PutContext};
-use crate::model::keyspace::UpdateReply;
-use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
+use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::protocol::message::WriteResult;
 use crate::site::Site;
 use crate::site::change::{PutKind, PutToStamp};
@@ -26,64 +25,52 @@ pub(crate) const ALONE: Answered = Answered {
     sloppy: false,
 };
 
+/// Writes that are in one commit, and whose deadlines are in one slot of the timer queue.
 #[derive(Debug)]
-pub(crate) struct WriteAlone {
-    pub origin: Origin,
-    pub done: Done,
-}
-
-/// What the write has done, which its client learns once that is durable.
-#[derive(Debug)]
-pub(crate) enum Done {
-    /// A put, with the clock of its timestamp.
-    Put(Hlc),
-    Update(Box<Updated>),
-}
-
-#[derive(Debug)]
-pub(crate) struct Updated {
-    pub reply: UpdateReply,
-    /// The name of the key's lock, and the id under which the update has taken it.
-    pub group: Bytes,
+pub(crate) struct WritesAlone {
     pub op: OpId,
+    /// What each client learns once the commit is durable.
+    pub outcomes: Vec<(Origin, Outcome)>,
+    /// The names of the locks that its updates have taken.
+    pub groups: Vec<Bytes>,
 }
 
-impl WriteAlone {
+impl WritesAlone {
+    pub(crate) fn new(op: OpId, capacity: usize) -> Self {
+        Self {
+            op,
+            outcomes: Vec::with_capacity(capacity),
+            groups: Vec::new(),
+        }
+    }
+
     /// Handles the end of the commit, or the deadline.
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         let (needed, answered, n) = (1, 0, 1);
         let cause = match event {
             Event::Wrote(_, _, WriteResult::Done { .. }) => None,
-            Event::Wrote(_, _, WriteResult::DiskFull) => Some(Cause::DiskFull),
-            Event::Wrote(_, _, WriteResult::Failed) => Some(Cause::NotEnoughReplicas { needed, answered, n }),
+            Event::Wrote(..) => Some(Cause::NotEnoughReplicas { needed, answered, n }),
             Event::Deadline => Some(Cause::Deadline { needed, answered, n }),
             Event::Read(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
             | Event::Refused(..)
             | Event::PeerDown(_)
+            | Event::Copies(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check
             | Event::Child(..) => return OperationProgress::Continue,
         };
-        if let Done::Update(updated) = &self.done {
-            site.unlock(&updated.group, updated.op);
+        self.groups.iter().for_each(|group| site.unlock(group, self.op));
+        if let Some(cause) = cause {
+            let certainty = Certainty::Unknown;
+            let failed = Outcome::Failed(Failure { cause, certainty });
+            self.outcomes
+                .iter_mut()
+                .for_each(|(_, outcome)| *outcome = failed.clone());
         }
-        let outcome = match (cause, &mut self.done) {
-            (Some(cause), _) => Outcome::Failed(Failure {
-                cause,
-                certainty: Certainty::Unknown,
-            }),
-            (None, Done::Put(stamped)) => Outcome::Written(Written {
-                context: ClientContext::Clock(*stamped),
-                answered: ALONE,
-            }),
-            (None, Done::Update(updated)) => {
-                Outcome::Updated(std::mem::replace(&mut updated.reply, UpdateReply::Done), ALONE)
-            }
-        };
-        site.finish(self.origin, outcome);
+        site.finish_all(std::mem::take(&mut self.outcomes));
         OperationProgress::Done
     }
 }

@@ -154,6 +154,7 @@ impl DigestRound {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
+            | Event::Copies(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}

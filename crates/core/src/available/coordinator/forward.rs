@@ -171,6 +171,7 @@ impl Forwarding {
             | Event::Read(..)
             | Event::Wrote(..)
             | Event::Changed(_)
+            | Event::Copies(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check

@@ -264,7 +264,7 @@ impl Walking {
             next_hash,
             answered: self.answered.unwrap_or_default(),
         };
-        site.finish(self.meta.origin, Outcome::Keys(page));
+        site.finish(self.meta.origin, Outcome::Keys(Box::new(page)));
         OperationProgress::Done
     }
 }

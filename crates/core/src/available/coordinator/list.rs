@@ -189,7 +189,10 @@ impl Listing {
     fn finish(&mut self, next: Option<Bytes>, site: &mut Site) -> OperationProgress {
         let items = std::mem::take(&mut self.items);
         let answered = self.answered.unwrap_or_default();
-        site.finish(self.meta.origin, Outcome::Listed(Listed { items, next, answered }));
+        site.finish(
+            self.meta.origin,
+            Outcome::Listed(Box::new(Listed { items, next, answered })),
+        );
         OperationProgress::Done
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod coalesced;
 pub(crate) mod digest_round;
 pub(crate) mod forward;
 pub(crate) mod get;
+pub(crate) mod get_batch;
 pub(crate) mod hedging;
 pub(crate) mod idempotence;
 pub(crate) mod import;
@@ -36,16 +37,18 @@ pub(crate) mod validate;
 pub(crate) mod view;
 pub(crate) mod visible_values;
 
-/// One operation in flight. All but the smallest variants are boxed: their sizes differ widely, and they are moved
-/// around while they start.
+/// One operation in flight. The variants are boxed: their sizes differ widely, and they are moved around while they
+/// start.
 #[derive(Debug)]
 pub(crate) enum Operation {
     /// Quorum reads.
     Get(Box<get::Getting>),
+    /// Quorum reads that share their messages.
+    GetBatch(Box<get_batch::GetBatch>),
     /// Puts and deletes.
     Put(Box<put::Putting>),
     /// Plain writes whose only replica is this node.
-    WriteAlone(alone::WriteAlone),
+    WritesAlone(Box<alone::WritesAlone>),
     /// Redis read-modify-writes.
     Update(Box<update::Updating>),
     /// Redis reads.
@@ -72,7 +75,8 @@ impl Operation {
         match self {
             Self::Get(operation) => operation.on(event, site),
             Self::Put(operation) => operation.on(event, site),
-            Self::WriteAlone(operation) => operation.on(event, site),
+            Self::GetBatch(operation) => operation.on(event, site),
+            Self::WritesAlone(operation) => operation.on(event, site),
             Self::Update(operation) => operation.on(event, site),
             Self::View(operation) => operation.on(event, site),
             Self::List(operation) => operation.on(event, site),

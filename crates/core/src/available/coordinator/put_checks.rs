@@ -19,7 +19,11 @@ pub(crate) fn replicas_of<'a>(command: &command::Put, site: &'a Site) -> Option<
     } else {
         placement_hash(&bucket.name, &command.target.key)
     };
-    Some(site.routing.replicas_at(hash, bucket))
+    Some(
+        site.routing
+            .ring()
+            .replica_slice((site.routing.partitions().of_hash(hash), bucket.id)),
+    )
 }
 
 /// Checks a put's target, which for the clear (FLUSHDB) of a partition is the partition's number.

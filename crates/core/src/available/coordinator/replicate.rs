@@ -184,6 +184,7 @@ impl Replication {
             | Event::Read(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
+            | Event::Copies(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}

@@ -12,15 +12,14 @@ use crate::available::full_disk;
 use crate::available::replica::held::{Current, JobId};
 use crate::available::replica::service::{Committer, LocalReplica};
 use crate::available::replica::writes::{Purpose, answer_op, is_in_time_at};
-use crate::base::id::{Epoch, NodeId, OpId};
+use crate::base::id::{NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, StorageClass};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, Space, Write};
+use crate::model::storage::{AtHand, Kept, Space, Write};
 use crate::protocol::message::{BATCHED_ATTEMPT, BatchedWrite, Message, WriteResult};
 use crate::site::Site;
-use crate::site::actor::Lineage;
 use crate::site::backlog::{Charge, JOB_BYTES, bytes_of};
 use crate::site::change::{Change, Changed, PutKind, PutToStamp};
 use crate::site::merkle::trees::Delta;
@@ -30,6 +29,8 @@ use crate::site::merkle::trees::Delta;
 pub(crate) struct Batch {
     from: NodeId,
     purpose: Purpose,
+    /// How many writes are expected; 0 once one has come.
+    pub capacity: usize,
     open: Option<Open>,
 }
 
@@ -54,43 +55,44 @@ pub(super) struct Waiting {
 /// A record before and after a write.
 pub(crate) struct Rewrite {
     pub key: RecordKey,
-    pub old: Option<Arc<Record>>,
+    /// What the old record adds to its Merkle tree.
+    pub old_hash: u128,
     pub new: Arc<Record>,
+}
+
+impl Rewrite {
+    pub(crate) fn new(key: RecordKey, old: Option<&Record>, new: Arc<Record>, site: &Site) -> Self {
+        let old_hash = site.trees.hash_of(&key, old.map(Kept::Decoded));
+        Self { key, old_hash, new }
+    }
 }
 
 impl Batch {
     /// For the writes that this node coordinates.
-    pub(crate) fn to_stamp(site: &Site) -> Self {
+    pub(crate) fn to_stamp(capacity: usize, site: &Site) -> Self {
         Self {
             from: site.id,
             purpose: Purpose::Stamp,
+            capacity,
             open: None,
         }
     }
 
     /// For the writes that a peer has sent.
-    pub(crate) fn to_merge(from: NodeId) -> Self {
+    pub(crate) fn to_merge(capacity: usize, from: NodeId) -> Self {
         Self {
             from,
             purpose: Purpose::Merge,
+            capacity,
             open: None,
         }
     }
 }
 
 impl LocalReplica {
-    /// True if nothing keeps a write that was planned in this epoch from being committed now.
-    pub(crate) fn takes_at_once(
-        &self,
-        batch: &Batch,
-        key: &RecordKey,
-        epoch: Epoch,
-        space: Space,
-        site: &Site,
-    ) -> bool {
-        let place = site.routing.place_of(key);
-        is_in_time_at(epoch, place, site)
-            && !site.out_of_service
+    /// True if nothing keeps a write that is planned for this replica from being committed now.
+    pub(crate) fn takes_at_once(&self, batch: &Batch, place: Place, space: Space, site: &Site) -> bool {
+        !site.out_of_service
             && !site.replica_states.clearing().contains(&place)
             && !full_disk::refuses_write(space, site)
             && self.may_commit(JobId::MAX, batch.purpose, site)
@@ -125,16 +127,25 @@ impl LocalReplica {
         site: &mut Site,
         storage: &mut dyn AtHand,
     ) -> Option<Changed> {
-        let old = self.latest(key, bucket, storage)?;
+        let held;
+        let old = match self.held.find(key) {
+            Some(_) => {
+                held = self.latest(key, bucket, storage)?;
+                held.as_deref().map(Kept::Decoded)
+            }
+            None if let Some(old) = storage.kept(key, bucket.storage) => old,
+            None => storage.at_hand(key, bucket.storage)?.map(|old| Kept::Decoded(old)),
+        };
+        let old_hash = site.trees.hash_of(key, old);
         if let PutKind::Lww { floor, .. } = &mut put.kind {
             *floor = (*floor).max(self.cleared.at(key));
         }
-        let changed = apply::stamped(key, put, old.as_ref(), Lineage::Record, site);
+        let changed = apply::stamped_plainly(put, old, site)?;
         let Changed::New { record, .. } = &changed else {
             unreachable!("a put without a request id is new")
         };
         let (key, new) = (key.clone(), Arc::clone(record));
-        self.add_to_batch(batch, op, bucket, [Rewrite { key, old, new }], site);
+        self.add_to_batch(batch, op, bucket, [Rewrite { key, old_hash, new }], site);
         Some(changed)
     }
 
@@ -148,7 +159,8 @@ impl LocalReplica {
     ) -> Option<()> {
         let BatchedWrite { key, record, .. } = write;
         let sent = record.as_lww()?.timestamp;
-        let is_taken = self.takes_at_once(batch, key, write.epoch, write.space, site);
+        let place = site.routing.place_of(key);
+        let is_taken = is_in_time_at(write.epoch, place, site) && self.takes_at_once(batch, place, write.space, site);
         let bucket = site
             .bucket(key.bucket())
             .filter(|_| is_taken && !key.is_partition_head())?;
@@ -161,12 +173,12 @@ impl LocalReplica {
         if self.winner_over(sent, key, new.as_lww()?).is_some() && !active(Mutant::BatchHidesWinner) {
             return None;
         }
-        let key = key.clone();
-        self.add_to_batch(batch, write.op, &bucket, [Rewrite { key, old, new }], site);
+        let rewrite = Rewrite::new(key.clone(), old.as_deref(), new, site);
+        self.add_to_batch(batch, write.op, &bucket, [rewrite], site);
         Some(())
     }
 
-    /// Adds all records that one operation writes. They were computed from [`Self::latest`].
+    /// Adds all records that one command writes. They were computed from [`Self::latest`].
     pub(crate) fn add_to_batch(
         &mut self,
         batch: &mut Batch,
@@ -179,24 +191,29 @@ impl LocalReplica {
         if batch.open.as_ref().is_some_and(|open| open.kept != kept) {
             self.commit_batch(batch, site);
         }
+        // Only the first commit gets all the room, or writes that alternate between buckets would each get it.
+        let capacity = std::mem::take(&mut batch.capacity);
         let open = batch.open.get_or_insert_with(|| Open {
             kept,
-            writes: Vec::new(),
+            writes: Vec::with_capacity(capacity),
             deltas: SmallVec::new(),
             waiting: Waiting {
                 from: batch.from,
                 ops: Vec::new(),
-                held: Vec::new(),
+                held: Vec::with_capacity(capacity),
             },
             charge: site.backlog.charge(batch.purpose.account(), 0),
         });
-        open.waiting.ops.push(op);
+        if open.waiting.ops.last() != Some(&op) {
+            open.waiting.ops.push(op);
+        }
         open.charge.add(JOB_BYTES);
-        for Rewrite { key, old, new } in rewrites {
+        for Rewrite { key, old_hash, new } in rewrites {
             self.cleared.note_record(&key, &new);
             self.held.hold_written(&key, Some(&new), self.last_commit + 1);
-            open.deltas
-                .extend(site.trees.delta(&key, Some(old.as_deref()), Some(&new)));
+            if let Some(delta) = site.trees.delta_after(&key, Some(old_hash), Some(&new)) {
+                open.deltas.push(delta);
+            }
             open.charge.add(bytes_of(&key, Some(&new)));
             open.waiting.held.push(key.clone());
             open.writes.push(Write {

@@ -71,11 +71,12 @@ impl HeldRecords {
 
     /// Releases one job's hold; the last one drops the record.
     pub(crate) fn release(&mut self, key: &RecordKey) {
-        if let Some(held) = self.held.get_mut(key) {
+        // Most records have one user, so this mostly takes a single look-up.
+        if let Some((key, mut held)) = self.held.remove_entry(key)
+            && held.users > 1
+        {
             held.users -= 1;
-            if held.users == 0 {
-                self.held.remove(key);
-            }
+            self.held.insert(key, held);
         }
     }
 

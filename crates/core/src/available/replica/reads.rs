@@ -8,15 +8,17 @@ use crate::available::replica::Asker;
 use crate::available::replica::held::{CommitId, Current, Held, JobId};
 use crate::available::replica::service::{Awaited, LocalReplica, ReplicaJob};
 use crate::available::replica::summaries::summarize;
+use crate::base::id::Epoch;
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
-use crate::model::bucket::Bucket;
-use crate::model::causality::Record;
+use crate::model::bucket::{Bucket, Mode};
+use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{AtHand, Direction, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{AtHand, Direction, Kept, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::protocol::message::{Message, ReadAnswer, ReadReply, Refusal};
+use crate::protocol::read_batch::{COPY_BYTES_MAX, CopiesBuilder};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::event::Event;
@@ -203,6 +205,32 @@ impl LocalReplica {
             return None;
         }
         storage.at_hand(key, bucket.storage)
+    }
+
+    /// Adds the record to the answer of a batch, if [`Self::read`] would answer a read of this epoch with a short one
+    /// at once. `None`: nothing was added.
+    pub(crate) fn copy_at_hand(
+        &self,
+        key: &RecordKey,
+        epoch: Epoch,
+        copies: &mut CopiesBuilder,
+        site: &Site,
+        storage: &mut dyn AtHand,
+    ) -> Option<()> {
+        let bucket = (site.catalog.bucket(key.bucket())).filter(|bucket| bucket.mode == Mode::Available)?;
+        let place = site.routing.place_of(key);
+        let is_own = site.routing.is_in_time(epoch, place) && site.routing.is_replica(site.id, place);
+        if !is_own || key.is_partition_head() || !self.may_show_stored(key, site) {
+            return None;
+        }
+        let cleared_at = self.cleared.at(key);
+        // Only the ordinary path loads a record, so that a cache does not take one read for two.
+        match storage.kept(key, bucket.storage)? {
+            None => copies.push(cleared_at, &[]),
+            Some(Kept::Encoded(stored)) => copies.push(cleared_at, stored),
+            Some(Kept::Decoded(record)) if record.weight() > COPY_BYTES_MAX => None,
+            Some(Kept::Decoded(record)) => copies.push(cleared_at, &codec::encode(record)),
+        }
     }
 
     /// The clock of the last clear of the key's partition and bucket; zero if there was none.

@@ -68,6 +68,7 @@ pub struct Ring {
 struct Layout {
     placement: PlacementId,
     rows: Vec<Replicas>,
+    has_lone_replica: bool,
 }
 
 impl Ring {
@@ -81,8 +82,13 @@ impl Ring {
         let row = |part: &Part| replicas_in(part, |node| dcs.get(&node).copied().unwrap_or_default());
         let mut layouts = BTreeMap::new();
         for (placement, placed) in cluster.placements() {
-            let rows = placed.parts.iter().map(row).collect();
-            let layout = Arc::new(Layout { placement, rows });
+            let rows = Vec::from_iter(placed.parts.iter().map(row));
+            let has_lone_replica = rows.iter().any(|replicas| replicas.len() == 1);
+            let layout = Arc::new(Layout {
+                placement,
+                rows,
+                has_lone_replica,
+            });
             let buckets = cluster.buckets().filter(|bucket| bucket.1 == placement);
             layouts.extend(buckets.map(|(bucket, _)| (bucket.id, Arc::clone(&layout))));
             if cluster.placement_of_unused() == Some(placement) {
@@ -172,6 +178,12 @@ impl Ring {
         counts.min().unwrap_or(0) as u8
     }
 
+    /// True if some partition of the bucket has only one replica.
+    #[must_use]
+    pub(crate) fn has_lone_replica(&self, bucket: BucketId) -> bool {
+        self.layouts.get(&bucket).is_some_and(|layout| layout.has_lone_replica)
+    }
+
     /// The replicas of a bucket's partition, in order.
     #[must_use]
     pub fn replicas(&self, place: Place) -> Replicas {
@@ -226,7 +238,8 @@ impl Ring {
             .filter(move |&partition| self.is_replica(node, (partition, bucket)))
     }
 
-    fn row(&self, (partition, bucket): Place) -> Option<&Replicas> {
+    #[inline]
+    pub(crate) fn row(&self, (partition, bucket): Place) -> Option<&Replicas> {
         self.layouts.get(&bucket)?.rows.get(usize::from(partition.0))
     }
 }

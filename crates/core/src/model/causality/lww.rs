@@ -96,6 +96,16 @@ impl LwwRecord {
         self.trim_marks();
     }
 
+    /// All that a new value keeps of the record. The old value is left out.
+    #[must_use]
+    pub(crate) fn without_payload(&self) -> Self {
+        Self {
+            payload: Payload::Tombstone,
+            marks: self.marks.clone(),
+            ..*self
+        }
+    }
+
     /// The highest clock in the record: what a token carries and the next write must exceed.
     #[must_use]
     pub fn highest(&self) -> Hlc {

@@ -128,7 +128,7 @@ impl Record {
 
     /// A deep copy of the record. A value that is a slice of a connection's buffer would keep that whole buffer alive.
     #[must_use]
-    pub(crate) fn detached(&self) -> Self {
+    pub fn detached(&self) -> Self {
         let detach = |payload: &mut Payload| {
             if let Payload::Value(value) = payload {
                 value.data = Bytes::copy_from_slice(&value.data);

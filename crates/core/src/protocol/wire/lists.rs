@@ -4,7 +4,7 @@
 //! ```text
 //! keys, fields:  (length u32, bytes)*            cleared:   (partition u16, bucket u32, hlc u64)*
 //! records:       (length u32, name, length u32, stored form)*    sessions:  (node u32, token u64)*
-//! writes:        (op u64, epoch u64, frees space u8, a record)*  ops:       (op u64)*
+//! writes:        (op u64, epoch u64, frees space u8, a record)*  ops: (op u64)*    reads: (epoch u64, a key)*
 //! ```
 
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
 use crate::model::storage::Space;
 use crate::protocol::message::{BATCH_WRITES_MAX, BatchedWrite};
+use crate::protocol::read_batch::BATCH_READS_MAX;
 use crate::protocol::wire::WireError;
 
 const SESSION_BYTES: usize = 12;
@@ -53,7 +54,7 @@ pub(super) fn keys(list: &Bytes) -> Result<Vec<RecordKey>, Malformed> {
     let mut cursor = Cursor::new(list);
     let mut keys = Vec::new();
     while cursor.left() > 0 {
-        keys.push(RecordKey::from_bytes(&item(list, &mut cursor)?).ok_or(Malformed)?);
+        keys.push(key(&mut cursor)?);
     }
     Ok(keys)
 }
@@ -116,6 +117,28 @@ pub(super) fn writes(list: &Bytes) -> Result<Vec<BatchedWrite>, WireError> {
     Ok(writes)
 }
 
+/// Encodes the reads of a batch.
+pub(super) fn push_reads(reads: &[(Epoch, RecordKey)]) -> Bytes {
+    let mut out = Vec::with_capacity(reads.iter().map(|(_, key)| 12 + key.as_bytes().len()).sum());
+    for (epoch, key) in reads {
+        out.extend_from_slice(&epoch.0.to_le_bytes());
+        push_item(key.as_bytes(), &mut out);
+    }
+    Bytes::from(out)
+}
+
+pub(super) fn reads(list: &Bytes) -> Result<Vec<(Epoch, RecordKey)>, Malformed> {
+    let mut cursor = Cursor::new(list);
+    let mut reads = Vec::new();
+    while cursor.left() > 0 {
+        if reads.len() == BATCH_READS_MAX {
+            return Err(Malformed);
+        }
+        reads.push((Epoch(cursor.u64()?), key(&mut cursor)?));
+    }
+    Ok(reads)
+}
+
 /// Encodes the operations whose writes of a batch are done.
 pub(super) fn push_ops(ops: &[OpId]) -> Bytes {
     Bytes::from(Vec::from_iter(ops.iter().flat_map(|op| op.0.to_le_bytes())))
@@ -142,9 +165,12 @@ fn push_record(key: &RecordKey, record: &Record, out: &mut Vec<u8>) {
 }
 
 fn record(list: &Bytes, cursor: &mut Cursor<'_>) -> Result<(RecordKey, Arc<Record>), WireError> {
+    Ok((key(cursor)?, Arc::new(codec::read(&item(list, cursor)?)?)))
+}
+
+fn key(cursor: &mut Cursor<'_>) -> Result<RecordKey, Malformed> {
     let length = cursor.u32()? as usize;
-    let key = RecordKey::from_bytes(cursor.take(length)?).ok_or(Malformed)?;
-    Ok((key, Arc::new(codec::read(&item(list, cursor)?)?)))
+    RecordKey::from_bytes(cursor.take(length)?).ok_or(Malformed)
 }
 
 /// Encodes the session token of each receiver, which shows the receiver that a write is recent.

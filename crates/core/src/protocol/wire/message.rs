@@ -17,6 +17,7 @@ use crate::protocol::message::{
     Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read, ReadAnswer,
     ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
 };
+use crate::protocol::read_batch::{Copies, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::{
     EncodeError, Frame, WireError, anti_entropy, cluster, command, counted, gossip, handshake, lists, outcome, raft,
     tombstone_gc, v1,
@@ -55,6 +56,14 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             want: unpack_want(read)?,
         }),
         v1::Body::ReadReply(reply) => Message::ReadReply(unpack_read_reply(reply)?),
+        v1::Body::ReadBatch(batch) => Message::ReadBatch(ReadBatch {
+            op: OpId(batch.op),
+            reads: lists::reads(&batch.list)?,
+        }),
+        v1::Body::ReadBatchReply(reply) => Message::ReadBatchReply(ReadBatchReply {
+            op: OpId(reply.op),
+            copies: Copies::checked(reply.list).ok_or(WireError::Malformed)?,
+        }),
         v1::Body::Write(write) => Message::Write(WriteRecords {
             op: write.op.map(OpId),
             attempt: attempt(write.attempt)?,
@@ -174,6 +183,14 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             ),
             counted: reply.answer.summary.as_ref().map_or(0, |summary| summary.counted),
             attempt: u32::from(reply.attempt),
+        }),
+        Message::ReadBatch(batch) => v1::Body::ReadBatch(v1::OpWithList {
+            op: batch.op.0,
+            list: lists::push_reads(&batch.reads),
+        }),
+        Message::ReadBatchReply(reply) => v1::Body::ReadBatchReply(v1::OpWithList {
+            op: reply.op.0,
+            list: reply.copies.to_bytes(),
         }),
         Message::Write(write) => v1::Body::Write(v1::Write {
             op: write.op.map(|op| op.0),

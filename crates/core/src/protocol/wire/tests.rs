@@ -21,6 +21,7 @@ use crate::model::storage::{Range, Space};
 use crate::protocol::message::{
     BATCH_WRITES_MAX, BatchedWrite, BootReply, Envelope, Forward, ForwardReply, Message, Pull, WriteBatch, WriteRecords,
 };
+use crate::protocol::read_batch::{BATCH_READS_MAX, CopiesBuilder, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::arbitrary::envelope;
 use crate::protocol::wire::{
     EncodeError, Frame, FrameDecoder, HEADER_BYTES, VERSION, WireError, decode, encode, encode_frame, v1,
@@ -116,6 +117,34 @@ fn batches_of_writes_have_these_bytes_for_ever() {
             encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
             assert_eq!(decode(out.freeze()).is_ok(), is_read);
         }
+    }
+}
+
+#[test]
+fn batches_of_reads_have_these_bytes_for_ever() {
+    let body = |message| hex(&framed(&Envelope { message, ..pulse() })[41..]);
+    let (op, read) = (OpId(9), (Epoch(3), RecordKey::new(BucketId(1), 5, b"k", b"")));
+    let batch = |count| {
+        let reads = vec![read.clone(); count];
+        Message::ReadBatch(ReadBatch { op, reads })
+    };
+    assert_eq!(
+        body(batch(1)),
+        "820226090900000000000000121b03000000000000000f0000000000000100000000000000056b0001"
+    );
+    let mut copies = CopiesBuilder::default();
+    copies.push_unknown();
+    copies.push(Hlc(7), b"");
+    copies.push(Hlc(7), b"form");
+    let copies = copies.finish();
+    assert_eq!(
+        body(Message::ReadBatchReply(ReadBatchReply { op, copies })),
+        "8a02220909000000000000001217000807000000000000000c0700000000000000666f726d"
+    );
+    for (count, is_read) in [(BATCH_READS_MAX, true), (BATCH_READS_MAX + 1, false)] {
+        let (message, mut out) = (batch(count), BytesMut::new());
+        encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
+        assert_eq!(decode(out.freeze()).is_ok(), is_read);
     }
 }
 

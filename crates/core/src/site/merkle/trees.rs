@@ -18,9 +18,9 @@ use crate::cluster;
 use crate::cluster::ring::{Partitions, Ring};
 use crate::model::bucket::{Bucket, Mode};
 use crate::model::causality::Record;
-use crate::model::causality::codec::record_hash;
+use crate::model::causality::codec::{kept_hash, record_hash};
 use crate::model::key::RecordKey;
-use crate::model::storage::{Range, ScanPage};
+use crate::model::storage::{Kept, Range, ScanPage};
 use crate::protocol::anti_entropy::TreeSet;
 use crate::site::merkle::checkpoint;
 use crate::site::merkle::outdated::OutdatedTrees;
@@ -224,12 +224,29 @@ impl Trees {
     /// What a commit changes, if the record is in a tree. `new` of `None`: it is removed.
     #[must_use]
     pub(crate) fn delta(&self, key: &RecordKey, old: Option<Option<&Record>>, new: Option<&Record>) -> Option<Delta> {
+        self.delta_after(key, old.map(|old| self.hash_of(key, old.map(Kept::Decoded))), new)
+    }
+
+    /// [`Self::delta`], given the [`Self::hash_of`] the old record.
+    #[must_use]
+    #[inline]
+    pub(crate) fn delta_after(&self, key: &RecordKey, old: Option<u128>, new: Option<&Record>) -> Option<Delta> {
         let group = self.group_in_trees(key.bucket())?;
         if active(Mutant::LeafForgetsDeletes) && new.is_some_and(Record::is_tombstone) {
             return None;
         }
-        let hash = |record: Option<&Record>| record.map_or(0, |record| record_hash(key, record));
-        Some(self.delta_in(group, key, old.map(hash), hash(new)))
+        Some(self.delta_in(group, key, old, new.map_or(0, |new| record_hash(key, new))))
+    }
+
+    /// What a record adds to its leaf: 0 if it is absent, or in no tree.
+    #[must_use]
+    #[inline]
+    pub(crate) fn hash_of(&self, key: &RecordKey, record: Option<Kept<'_>>) -> u128 {
+        match record.filter(|_| self.group_in_trees(key.bucket()).is_some()) {
+            None => 0,
+            Some(Kept::Decoded(record)) => record_hash(key, record),
+            Some(Kept::Encoded(stored)) => kept_hash(key, stored, &mut Vec::new()),
+        }
     }
 
     /// What a commit changes if cleanup removes a record unread. That matters only for a dropped bucket, whose trees

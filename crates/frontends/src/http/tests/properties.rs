@@ -37,18 +37,18 @@ fn outcome_of(command: &Command) -> Outcome {
             context: ClientContext::Dots(Context::new()),
             answered: Answered::default(),
         }),
-        Command::List(_) => Outcome::Listed(Listed {
+        Command::List(_) => Outcome::Listed(Box::new(Listed {
             items: Vec::new(),
             next: Some(Bytes::from_static(b"\xff")),
             answered: Answered::default(),
-        }),
-        Command::Keys(_) => Outcome::Keys(KeysPage {
+        })),
+        Command::Keys(_) => Outcome::Keys(Box::new(KeysPage {
             items: Vec::new(),
             counted: 0,
             next: Some(Bytes::from_static(b"\xff")),
             next_hash: Some(1),
             answered: Answered::default(),
-        }),
+        })),
         Command::Batch(batch) => Outcome::Batch(batch.commands.iter().map(outcome_of).collect()),
         Command::Inspect(_) => Outcome::Inspected(Inspected {
             replicas: Vec::new(),

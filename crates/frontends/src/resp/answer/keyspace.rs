@@ -132,7 +132,7 @@ impl Keyspace {
             database.next = None;
             let kept_ms = match outcomes.next() {
                 Some(Outcome::Replies(replies, _)) => database.on_replies(&replies.decode().unwrap_or_default()),
-                Some(Outcome::Keys(page)) => Some(database.on_page(page, self.pages, now)),
+                Some(Outcome::Keys(page)) => Some(database.on_page(*page, self.pages, now)),
                 Some(Outcome::Failed(failure)) if self.is_named => return Err(of_failure(&failure)),
                 Some(_) | None => None,
             };

@@ -77,7 +77,7 @@ pub(crate) enum Answer {
     /// Nothing: the reply is written already.
     Silent,
     /// The replies of a consistent bucket.
-    Job(JobRun),
+    Job(Box<JobRun>),
     /// A request for the host, which is sent once all earlier commands are answered.
     HostRequest(Box<HostRequest>),
     /// Passes on the reply with which the host has answered a request.
@@ -97,7 +97,7 @@ pub(crate) enum Answer {
     /// A string or nil.
     Value,
     /// GET, STRLEN, GETRANGE: a part of a string, from a plain read of the key's head.
-    String(StringPart, Target),
+    String(StringPart, Box<Target>),
     /// As `String`, but from a view. The head was that of a hash, and only a view tells whether any field is left.
     ViewedString(StringPart),
     /// Whether the key is there: 0 or 1.
@@ -111,7 +111,7 @@ pub(crate) enum Answer {
     /// TTL, PTTL, EXPIRETIME, PEXPIRETIME.
     Ttl(TtlForm),
     /// DEL in a bucket with siblings: deletes what was found.
-    DeleteFound(Target),
+    DeleteFound(Box<Target>),
     /// HGET.
     Field,
     /// HEXISTS.
@@ -237,7 +237,7 @@ impl Answer {
             }
             Outcome::View(view, _) => self.on_view(*view, turn),
             Outcome::Keys(page) => match self {
-                Self::Walk(walk) => walk.on(page, turn),
+                Self::Walk(walk) => walk.on(*page, turn),
                 other => Err(misfit(&other)),
             },
             Outcome::Listed(_)
@@ -254,7 +254,7 @@ impl Answer {
             Self::String(part, target) if found.is_hash => {
                 // The head alone does not say whether any field is left.
                 let options = turn.session.options;
-                let want = Want::Head;
+                let (target, want) = (*target, Want::Head);
                 let view = ViewKey { target, want, options };
                 return Ok(Next::Ask(Command::View(view), Self::ViewedString(part)));
             }
@@ -267,7 +267,7 @@ impl Answer {
             Self::Kind => turn.reply.simple(if is_there { "string" } else { "none" }),
             Self::DeleteFound(_) if !is_there => turn.reply.integer(0),
             Self::DeleteFound(target) => {
-                let delete = delete_found(target, found.context, turn.session.options);
+                let delete = delete_found(*target, found.context, turn.session.options);
                 return Ok(Next::Ask(delete, Self::One));
             }
             Self::Siblings(_) if found.is_hash => return Err(Refused::WRONG_TYPE.0),

@@ -155,9 +155,9 @@ impl Call<'_> {
     ///
     /// # Errors
     /// NOBUCKET.
-    pub(crate) fn get(&mut self, answer: impl FnOnce(Target) -> Answer) -> Result<CommandPlan, Refused> {
+    pub(crate) fn get(&mut self, answer: impl FnOnce(Box<Target>) -> Answer) -> Result<CommandPlan, Refused> {
         let (scope, key) = (self.scope()?, self.args.bytes(1));
-        let answer = answer(scope.target(key.clone()));
+        let answer = answer(Box::new(scope.target(key.clone())));
         Ok(CommandPlan::Key(scope.get(key), answer))
     }
 

@@ -87,10 +87,14 @@ impl Session {
         else {
             return;
         };
-        if let Some(operation) = operation {
+        match operation {
+            None => {}
+            Some(operation) if joined == 0 && !reply.is_empty() => self.count_request(operation, verdict_on(reply)),
             // Pipelined HSETs that were merged into one update have one line of the reply each.
-            for line in reply.split_inclusive(|byte| *byte == b'\n').take(1 + joined) {
-                self.count_request(operation, verdict_on(line));
+            Some(operation) => {
+                for line in reply.split_inclusive(|byte| *byte == b'\n').take(1 + joined) {
+                    self.count_request(operation, verdict_on(line));
+                }
             }
         }
         let shown = || {

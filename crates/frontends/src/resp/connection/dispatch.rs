@@ -51,7 +51,7 @@ impl Connection {
         {
             let batches_sets = bucket.conflict == Conflict::Lww;
             let mut keys = commands
-                .filter(|args| args.len() > 1 && !(batches_sets && args.is(0, "set")))
+                .filter(|args| args.len() > 1 && !(batches_sets && matches!(args.at(0), b"SET" | b"set")))
                 .map(|args| args.at(1));
             host.look_ahead(bucket.id, &mut keys);
         }

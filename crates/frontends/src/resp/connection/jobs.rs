@@ -205,7 +205,7 @@ impl Connection {
         self.push(
             OrderingKey::BARRIER,
             PendingState::Waiting(None),
-            Answer::Job(run),
+            Answer::Job(Box::new(run)),
             0,
             ReplyLength::Short,
         );
@@ -238,7 +238,7 @@ impl Connection {
         if let Some(rest) = rest {
             self.pending.hold(0, 0, rest.held_bytes());
             let entry = self.pending.at(0);
-            (entry.state, entry.answer) = (PendingState::Waiting(None), Answer::Job(rest));
+            (entry.state, entry.answer) = (PendingState::Waiting(None), Answer::Job(Box::new(rest)));
             return self.start_job(host);
         }
         self.session

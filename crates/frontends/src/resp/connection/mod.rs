@@ -340,7 +340,7 @@ impl Connection {
         }
         let answer = std::mem::replace(&mut entry.answer, Answer::Silent);
         if let Answer::Job(run) = answer {
-            return self.settle_job(run, outcome, host);
+            return self.settle_job(*run, outcome, host);
         }
         let (protocol, reply_length, mut held) = (entry.protocol, entry.length, answer.held_bytes());
         let room = self.room_for_reply(held);

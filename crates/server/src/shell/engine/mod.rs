@@ -32,7 +32,8 @@ use torc_core::model::storage::{CleanMarker, StoreError, StoreHealth, StoreOp, S
 use torc_core::node::Node;
 use torc_core::protocol::client_registry::Change;
 use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
-use torc_core::protocol::message::{Envelope, Message};
+use torc_core::protocol::message::{Envelope, Message, PullReply, ReadReply};
+use torc_core::protocol::read_batch::ReadBatchReply;
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 use torc_frontends::requests::Operation;
@@ -508,14 +509,11 @@ impl Engine {
     /// unknown.
     fn send(&mut self, to: &[NodeId], envelope: &Envelope) {
         for node in self.links.send_guarded(to, envelope, self.node.group().cluster()) {
-            if let Message::ReadReply(reply) = &envelope.message {
-                self.unsent.push_back(Input::Unanswered {
-                    node,
-                    op: reply.op,
-                    attempt: reply.attempt,
-                });
-            } else if let Message::PullReply(reply) = &envelope.message {
-                let (op, attempt) = (reply.op, 0);
+            if let Message::ReadReply(ReadReply { op, .. })
+            | Message::ReadBatchReply(ReadBatchReply { op, .. })
+            | Message::PullReply(PullReply { op, .. }) = envelope.message
+            {
+                let attempt = envelope.message.attempt();
                 self.unsent.push_back(Input::Unanswered { node, op, attempt });
             } else if let Message::ForwardReply(reply) = &envelope.message {
                 // The substitute is short, so it is accepted however long the queue is.
@@ -552,6 +550,9 @@ impl Engine {
             if self.slow_us > 0 && took_us >= self.slow_us {
                 slow_requests::note(&self.shared, request, &waiting, took_us / 1_000, &outcome);
             }
+        }
+        if matches!(outcome, Outcome::Written(_)) {
+            return waiting.waiter.answer(outcome);
         }
         // From here on the client accounts for the outcome's memory, so the reads' share must release it first.
         self.share.holds(self.node.read_budget_taken());

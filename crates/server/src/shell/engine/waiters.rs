@@ -93,7 +93,7 @@ pub struct Subject {
     /// The client's id for the request.
     pub client_id: Option<ClientRequestId>,
     /// How many commands the request has.
-    pub commands: usize,
+    pub commands: u32,
     /// For a call to a consistent bucket, the protocol of the commands that it carries: Redis or DynamoDB.
     pub language: Option<LanguageId>,
 }
@@ -102,7 +102,7 @@ impl Subject {
     pub fn of(command: &Command) -> Self {
         if let Command::Batch(batch) = command {
             let first = batch.commands.first().map(Self::of).unwrap_or_default();
-            let commands = batch.commands.len();
+            let commands = batch.commands.len() as u32;
             return Self { commands, ..first };
         }
         let client_id = if let Command::Put(put) = command {

@@ -15,7 +15,8 @@ use torc_core::base::random::Random;
 use torc_core::base::time::Time;
 use torc_core::cluster::{Cluster, LinkSecurity};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
-use torc_core::protocol::message::{Envelope, ForwardReply, Message, Urgency};
+use torc_core::protocol::message::{Envelope, ForwardReply, Message, Read, Urgency};
+use torc_core::protocol::read_batch::ReadBatch;
 use torc_core::protocol::wire::encode_frame;
 
 use outgoing::Outgoing;
@@ -336,7 +337,7 @@ impl Links {
         let queue_bytes_max = self.usable_bytes(from);
         let link = self.links.get_mut(&from);
         let (
-            Message::Read(read),
+            Message::Read(Read { op, .. }) | Message::ReadBatch(ReadBatch { op, .. }),
             Some(Link {
                 outgoing: Some(outgoing),
                 stats,
@@ -350,9 +351,10 @@ impl Links {
         if postponed.is_empty() && !is_crowded(outgoing, queue_bytes_max) {
             return Postponed::No(envelope);
         }
-        if postponed.len() >= POSTPONED_MAX {
+        // The gets of a refused batch come again one by one, and then wait their turn.
+        if postponed.len() >= POSTPONED_MAX || matches!(envelope.message, Message::ReadBatch(_)) {
             stats.refused += 1;
-            return Postponed::Full(read.op, read.attempt);
+            return Postponed::Full(*op, envelope.message.attempt());
         }
         stats.postponed += 1;
         postponed.push_back((now, envelope));
@@ -431,13 +433,17 @@ pub enum Resumed {
 /// messages, so no client can fill a queue.
 fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<usize> {
     match message {
-        Message::ReadReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
+        Message::ReadReply(_) | Message::ReadBatchReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 4),
         // A write without an operation id is a repair, for which nobody waits. If it is refused, anti-entropy makes up
         // for it.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
-        Message::Read(_) | Message::ReadReply(_) | Message::Write(_) | Message::WriteBatch(_) | Message::Forward(_) => {
-            Some(queue_bytes_max / 4 * 3)
-        }
+        Message::Read(_)
+        | Message::ReadReply(_)
+        | Message::ReadBatch(_)
+        | Message::ReadBatchReply(_)
+        | Message::Write(_)
+        | Message::WriteBatch(_)
+        | Message::Forward(_) => Some(queue_bytes_max / 4 * 3),
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
         // A refused piece of a snapshot is asked for again.
         Message::PullReply(_) if bytes > LONG_ANSWER_BYTES => Some(queue_bytes_max / 2),

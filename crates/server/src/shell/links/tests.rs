@@ -131,6 +131,19 @@ fn reads_of_a_peer_wait_in_order_while_earlier_answers_have_not_left() {
 }
 
 #[test]
+fn a_batch_of_reads_is_refused_where_a_single_read_would_wait() {
+    let (mut links, peer, _outgoing) = linked();
+    let (op, reads) = (OpId(7), Vec::new());
+    let batch = Box::new(envelope(Message::ReadBatch(ReadBatch { op, reads })));
+    assert!(matches!(links.postpone(peer, batch.clone(), Time(0)), Postponed::No(_)));
+    assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX / 7)).is_empty());
+    assert!(matches!(
+        links.postpone(peer, batch, Time(0)),
+        Postponed::Full(OpId(7), 0)
+    ));
+}
+
+#[test]
 fn too_many_reads_that_wait_are_refused() {
     let (mut links, peer, _outgoing) = linked();
     assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX / 7)).is_empty());

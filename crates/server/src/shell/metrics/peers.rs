@@ -70,7 +70,7 @@ pub(super) fn overload(shell: &Shell, exposition: &mut Exposition) {
     );
     exposition.gauges(
         "torc_circuit_reads_in_flight",
-        "Reads that the peer has not answered",
+        "Reads, or batches of them, that the peer has not answered",
         of(|view| view.in_flight as f64),
     );
     exposition.gauges(

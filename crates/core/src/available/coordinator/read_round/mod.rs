@@ -257,6 +257,7 @@ impl ReadRound {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
+            | Event::Copies(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}

@@ -57,12 +57,24 @@ fn push_replaced(replaced: &[ReplacedRequest], out: &mut Vec<u8>) {
     }
 }
 
+#[inline]
 pub(super) fn read(
     cursor: &mut Cursor<'_>,
     form: Form,
+    read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
+) -> Result<RequestMarks, Malformed> {
+    match (cursor.count(MARK_BYTES_MIN)?, form) {
+        (0, Form::Plain) => Ok(RequestMarks::new()),
+        (count, _) => read_marks(cursor, count, form, read_actor),
+    }
+}
+
+fn read_marks(
+    cursor: &mut Cursor<'_>,
+    count: usize,
+    form: Form,
     mut read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
 ) -> Result<RequestMarks, Malformed> {
-    let count = cursor.count(MARK_BYTES_MIN)?;
     let mut marks = Vec::with_capacity(count);
     for _ in 0..count {
         let order = Hlc(cursor.u64()?);

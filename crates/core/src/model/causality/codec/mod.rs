@@ -14,7 +14,7 @@ use crate::base::cursor::{Cursor, Malformed, crc32c};
 #[cfg(doc)]
 use crate::model::causality::SiblingsRecord;
 use crate::model::causality::codec::marks::Form;
-use crate::model::causality::{LwwRecord, Record};
+use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
 
 mod marks;
@@ -86,6 +86,13 @@ pub fn decode(bytes: &Bytes) -> Result<Record, CodecError> {
 
 /// Values are sliced from `values`, which is either `bytes` or empty.
 fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Record, CodecError> {
+    let body = verified(bytes)?;
+    Ok(read_body(body[0], values, Cursor::within(body, items_max))?)
+}
+
+/// A stored form without its checksum, if that and the version are right.
+#[inline]
+fn verified(bytes: &[u8]) -> Result<&[u8], CodecError> {
     let version = *bytes.first().ok_or(CodecError::Malformed)?;
     if !(VERSION..=VERSION_MARKED).contains(&version) {
         return Err(CodecError::BadVersion(version));
@@ -98,15 +105,25 @@ fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Recor
     if crc32c(&bytes[..end]).to_le_bytes() != bytes[end..] {
         return Err(CodecError::BadChecksum);
     }
-    Ok(read_body(version, values, Cursor::within(&bytes[..end], items_max))?)
+    Ok(&bytes[..end])
 }
 
-/// [`decode`] without the checksum, for a stored form that this process has encoded and kept in memory. `None` if it
-/// is malformed.
+/// [`decode`] without the checksum, for a stored form that this process has encoded and kept in memory. Values are
+/// copied. `None` if it is malformed.
 #[must_use]
-pub fn decode_kept(bytes: &Bytes) -> Option<Record> {
+#[inline]
+pub fn decode_kept(bytes: &[u8]) -> Option<Record> {
+    if bytes.get(1)? & v1::LWW_CONTENT_TYPE == 0
+        && let Some((mut record, data)) = lend_kept(bytes)
+    {
+        match &mut record.payload {
+            Payload::Value(value) => value.data = Bytes::copy_from_slice(data),
+            Payload::Tombstone | Payload::HashHead => data.is_empty().then_some(())?,
+        }
+        return Some(Record::Lww(record));
+    }
     let (body, _) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
-    read_body(*body.first()?, bytes, Cursor::new(body)).ok()
+    read_body(*body.first()?, &Bytes::copy_from_slice(body), Cursor::new(body)).ok()
 }
 
 /// Like [`decode_kept`], but the record's value and content type are left empty, and the value's bytes are lent beside
@@ -150,6 +167,13 @@ pub fn read_within(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError
     decode_within(bytes, bytes, items_max).map(healed)
 }
 
+/// [`read`] that copies the values, and so keeps nothing of `bytes` in memory. `None` for any [`CodecError`].
+#[inline]
+pub(crate) fn read_copying(bytes: &[u8]) -> Option<Record> {
+    verified(bytes).ok()?;
+    decode_kept(bytes).map(healed)
+}
+
 /// [`read`] that leaves all values and content types empty, and so borrows nothing. The checksum still covers them.
 ///
 /// # Errors
@@ -184,10 +208,16 @@ pub fn stored_hash(key: &RecordKey, stored: &[u8], buffer: &mut Vec<u8>) -> Resu
     if healed(record.clone()) != record {
         return Ok(record_hash(key, &read(&Bytes::copy_from_slice(stored))?));
     }
+    Ok(kept_hash(key, stored, buffer))
+}
+
+/// The [`record_hash`] of the record that [`encode`] has made `stored` of. `buffer` is overwritten.
+pub(crate) fn kept_hash(key: &RecordKey, stored: &[u8], buffer: &mut Vec<u8>) -> u128 {
     buffer.clear();
+    buffer.reserve(8 + key.as_bytes().len() + stored.len());
     append_hashed_name(key, buffer);
     buffer.extend_from_slice(stored);
-    Ok(XxHash3_128::oneshot(buffer))
+    XxHash3_128::oneshot(buffer)
 }
 
 fn append_hashed_name(key: &RecordKey, out: &mut Vec<u8>) {
@@ -476,6 +506,7 @@ mod tests {
         fn a_kept_record_gives_itself_back_and_lends_its_value(record in record()) {
             let stored = Bytes::from(encode(&record));
             prop_assert_eq!(decode_kept(&stored), Some(record.clone()));
+            prop_assert_eq!(read_copying(&stored), read(&stored).ok());
             let expected = record.as_lww().filter(|_| stored[0] == VERSION).map(|record| match &record.payload {
                 Payload::Value(value) => {
                     let payload = Payload::Value(Value::plain(Bytes::new()));

@@ -34,7 +34,7 @@ use crate::model::causality::{
 // The bits of the form byte.
 pub(super) const LWW: u8 = 1;
 const LWW_PAYLOAD_SHIFT: u8 = 1;
-const LWW_CONTENT_TYPE: u8 = 1 << 3;
+pub(super) const LWW_CONTENT_TYPE: u8 = 1 << 3;
 const LWW_CLEARED: u8 = 1 << 4;
 const LWW_EXPIRY_SHIFT: u8 = 5;
 const LWW_EXPIRES: u8 = 1 << 7;
@@ -143,6 +143,7 @@ fn push_timestamp(timestamp: Timestamp, out: &mut Vec<u8>) {
     push_varint(out, timestamp.dot.counter);
 }
 
+#[inline]
 fn read_timestamp(cursor: &mut Cursor<'_>) -> Result<Timestamp, Malformed> {
     let hlc = Hlc(cursor.u64()?);
     let actor = read_actor(cursor)?;
@@ -369,6 +370,7 @@ fn push_actor(actor: ActorId, out: &mut impl Sink) {
     push_varint(out, actor.key_epoch);
 }
 
+#[inline]
 fn read_actor(cursor: &mut Cursor<'_>) -> Result<ActorId, Malformed> {
     Ok(ActorId {
         node: NodeId(cursor.u32()?),

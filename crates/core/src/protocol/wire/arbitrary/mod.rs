@@ -29,6 +29,7 @@ use crate::protocol::message::{
     BatchedWrite, Boot, BootReply, Envelope, Forward, ForwardReply, Generations, Message, Pull, PullReply, Read,
     ReadReply, Refusal, Refused, WriteBatch, WriteRecords, WriteReply, WriteResult,
 };
+use crate::protocol::read_batch::{CopiesBuilder, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::arbitrary::reads::{read_answer, read_want};
 use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
 
@@ -421,6 +422,22 @@ fn message() -> impl Strategy<Value = Message> {
                 sessions: vec![(NodeId(to.0), to.1)].into(),
                 writes: records.into_iter().map(write).collect(),
             })
+        }),
+        (op(), epoch(), records()).prop_map(|(op, epoch, records)| {
+            let reads = records.into_iter().map(|(key, _)| (epoch, key)).collect();
+            Message::ReadBatch(ReadBatch { op, reads })
+        }),
+        (op(), records()).prop_map(|(op, records)| {
+            let mut copies = CopiesBuilder::default();
+            copies.push_unknown();
+            for (_, record) in records {
+                copies.push(
+                    crate::base::time::Hlc(op.0),
+                    &crate::model::causality::codec::encode(&record),
+                );
+            }
+            let copies = copies.finish();
+            Message::ReadBatchReply(ReadBatchReply { op, copies })
         }),
         gossip_message().prop_map(Message::Gossip),
         anti_entropy().prop_map(Message::AntiEntropy),

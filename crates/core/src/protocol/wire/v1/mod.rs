@@ -26,7 +26,7 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
     )]
     pub(super) body: Option<Body>,
 }
@@ -83,6 +83,10 @@ pub(super) enum Body {
     /// A list of operations.
     #[prost(bytes = "bytes", tag = "31")]
     WriteBatchReply(Bytes),
+    #[prost(message, tag = "32")]
+    ReadBatch(OpWithList),
+    #[prost(message, tag = "33")]
+    ReadBatchReply(OpWithList),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -146,6 +150,15 @@ pub(super) struct ReadReply {
     pub(super) digest: Bytes,
     #[prost(uint32, tag = "11")]
     pub(super) counted: u32,
+}
+
+/// A batch of reads, or the copies that answer it.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct OpWithList {
+    #[prost(fixed64, tag = "1")]
+    pub(super) op: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(super) list: Bytes,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
