@@ -208,10 +208,10 @@ fn collection_costs(root: &Path) -> anyhow::Result<String> {
     ignored_tests(root, "collection-costs", words, 1)
 }
 
-/// The model test of DynamoDB's indexes finds the bugs that are planted in backfills.
+/// The tests of DynamoDB's tables find the bugs that are planted in backfills and in the repair after a rescue.
 fn backfill_mutants(root: &Path) -> anyhow::Result<String> {
-    let words = "--package torc-dynamodb --features mutants --test it the_planted_bugs_of_backfills";
-    ignored_tests(root, "backfill-mutants", words, 1)
+    let words = "--package torc-dynamodb --features mutants --test it the_planted_bug";
+    ignored_tests(root, "backfill-mutants", words, 2)
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {

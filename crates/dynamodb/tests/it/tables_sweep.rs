@@ -360,6 +360,17 @@ fn after_a_rescue_all_records_are_brought_in_line_with_schemas_and_items() {
     assert_eq!(count(&mut db, "Orders"), 0);
 }
 
+#[cfg(feature = "mutants")]
+#[test]
+#[ignore = "needs a build of its own: cargo xtask ci backfill-mutants"]
+#[should_panic = "left: [200, 200, 1, 0]"]
+fn the_planted_bug_that_keeps_orphans_is_caught() {
+    use torc_dynamodb::mutants::{ACTIVE, Mutant};
+
+    ACTIVE.set(Some(Mutant::RepairKeepsOrphans));
+    after_a_rescue_all_records_are_brought_in_line_with_schemas_and_items();
+}
+
 #[test]
 fn the_repair_after_a_rescue_spares_a_table_that_has_lost_its_owner_record() {
     let mut db = Db::default();

@@ -47,6 +47,8 @@ impl Bug {
                     .chain(tables::Mutant::OF_SPLIT_POOL)
                     .chain(tables::Mutant::OF_RESCUES)
                     .copied()
+                    // One run in thousands leaves orphans, so a test of `torc-dynamodb` plants this bug instead.
+                    .filter(|mutant| *mutant != tables::Mutant::RepairKeepsOrphans)
                     .map(Self::Table),
             )
     }
