@@ -31,6 +31,9 @@ const CONNECTIONS: usize = 25;
 const ROUND_TIME: Duration = Duration::from_millis(2);
 /// A consistent bucket applies its last entries this long after their replies, at the latest.
 const APPLY_TIME: Duration = Duration::from_millis(60);
+/// This long passes before a count, so that rare timers run then and not within it. Tombstone GC's estimate alone
+/// takes a million instructions, which is 5 % of the count of a `GET`.
+const TIMERS_TIME: Duration = Duration::from_secs(5);
 /// So many steps of `APPLY_TIME` pass after a fill, in which leaders move to their preferred nodes.
 const SETTLING_STEPS: usize = 50;
 /// The consistent bucket of a new cluster.
@@ -160,6 +163,12 @@ impl<'a> Subject<'a> {
 
     /// The figures of each node. The first is the coordinator or the leader.
     pub fn count(&mut self, case: Case) -> anyhow::Result<Vec<Figures>> {
+        // Three nodes would hold an election after such a step.
+        if self.nodes.len() == 1 {
+            self.stop_and_step(TIMERS_TIME)?;
+            self.resume()?;
+            self.await_rest()?;
+        }
         let mut load = self.load(1 + u64::from(case.writes()));
         let mut callers = (0..CONNECTIONS)
             .map(|_| self.connect())
