@@ -108,7 +108,7 @@ impl RecordCopy {
         self.0 == other
     }
 
-    /// The clock of the last FLUSHDB, and the record. `None` if the stored form is none.
+    /// The clock of the last FLUSHDB, and the record. `None` if the copy can't be decoded.
     pub(crate) fn decode(&self) -> Option<(Hlc, Option<Record>)> {
         let (clock, stored) = self.0.split_first_chunk()?;
         let record = match stored {

@@ -148,7 +148,7 @@ pub struct Site {
     pub local: VecDeque<Local>,
     /// Set while the puts of a turn begin: their messages to other replicas are collected here.
     write_batches: Option<WriteBatches>,
-    /// No get joins a batch before this time, because the last ones have not paid.
+    /// No get joins a batch before this time, because a recent batch was refused, or restarted most of its gets.
     pub read_batches_paused_until: Time,
     /// Effects of this step.
     pub out: Outbox,

@@ -29,7 +29,7 @@ use crate::site::merkle::trees::Delta;
 pub(crate) struct Batch {
     from: NodeId,
     purpose: Purpose,
-    /// How many writes are expected; 0 once one has come.
+    /// How many writes the first commit makes room for; 0 once that commit is open.
     pub capacity: usize,
     open: Option<Open>,
 }
