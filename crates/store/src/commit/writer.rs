@@ -220,11 +220,11 @@ impl Writer {
     /// them. Raft items are left out: they have their own index.
     fn note_names(&self, batch: &mut Batch) {
         let mut unflushed = lock(&self.shared.unflushed);
-        let memtable = unflushed.newest();
+        let mut memtable = unflushed.newest().inserter();
         let mut marked = std::mem::take(&mut batch.marked).into_iter();
         let note = |Item { name, stored, extent }: Item<'_>| {
             if is_marker(name) {
-                Marker::read(name, stored, extent.at)?.index(&marked.next()?, memtable);
+                Marker::read(name, stored, extent.at)?.index(&marked.next()?, &mut memtable);
             } else if !is_raft_item(name) {
                 memtable.insert(name, extent);
             }
@@ -232,7 +232,8 @@ impl Writer {
         };
         let noted = read_items(&batch.bytes[BATCH_HEAD_BYTES..], batch.end(), note);
         noted.expect("this program has encoded them");
-        if memtable.is_full(self.memtable_bytes_max) {
+        drop(memtable);
+        if unflushed.newest().is_full(self.memtable_bytes_max) {
             self.shared.queue.end_segment(self.segment.number);
         }
     }

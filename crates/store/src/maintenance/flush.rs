@@ -230,7 +230,7 @@ mod tests {
                 segment,
                 memtable: Memtable::default(),
             };
-            (0..names).for_each(|number| indexed.memtable.insert(&name(number), Extent::stored(at, 1)));
+            (0..names).for_each(|number| indexed.memtable.inserter().insert(&name(number), Extent::stored(at, 1)));
             lock(&shared.unflushed).begin(indexed);
         };
         lock(&shared.unflushed).segments.clear();

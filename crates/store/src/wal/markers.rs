@@ -11,7 +11,7 @@ use torc_core::base::id::BucketId;
 use torc_core::consistent::records::{self, Change};
 
 use crate::wal::format::{Batch, Extent, Position, ValueSum};
-use crate::wal::memtable::Memtable;
+use crate::wal::memtable::Inserter;
 
 const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffa";
 
@@ -60,7 +60,7 @@ impl Marker {
 
     /// Adds the entry's records to the memtable of its segment. `data` must be known to be intact, since the values'
     /// checksums are computed from them.
-    pub(crate) fn index(&self, data: &[u8], memtable: &mut Memtable) {
+    pub(crate) fn index(&self, data: &[u8], memtable: &mut Inserter<'_>) {
         assert_eq!(data.len(), self.bytes, "they are this marker's");
         for Change { name, value } in records::changes_in(data) {
             let extent = value.map_or(Extent::stored(self.at, 0), |value| Extent {
@@ -102,7 +102,7 @@ mod tests {
             let marker = Marker::read(b"\xff\xff\xff\xffa\0\0\0\x03", &stored[..stored_bytes], Position::new(1, 60));
             prop_assert_eq!(marker.is_some(), stored_bytes == 8 && offset + bytes <= 60);
             let mut memtable = Memtable::default();
-            marker.inspect(|marker| marker.index(marker.data_in(&segment), &mut memtable));
+            marker.inspect(|marker| marker.index(marker.data_in(&segment), &mut memtable.inserter()));
             prop_assert!(memtable.from(b"").all(|(_, extent)| extent.at.offset() + u64::from(extent.bytes) <= 60));
         }
     }

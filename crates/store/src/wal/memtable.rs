@@ -7,6 +7,7 @@
 
 use std::cmp::Ordering;
 use std::hash::{BuildHasher, RandomState};
+use std::hint::black_box;
 
 use hashbrown::HashTable;
 use itertools::Itertools;
@@ -32,6 +33,8 @@ const CHUNK_ENTRIES: usize = 512;
 const RUN_NAMES_MIN: usize = 64;
 /// Runs of this length are not merged, because readers wait meanwhile.
 const RUN_NAMES_MAX: usize = 1 << 16;
+/// An [`Inserter`] prefetches the entries of so many names at a time.
+const PREFETCHED_NAMES: usize = 32;
 
 /// The storage key of a record, or of a piece of the node's metadata.
 pub(crate) type Name = SmallVec<[u8; IN_PLACE_BYTES]>;
@@ -54,11 +57,15 @@ pub(crate) struct Memtable {
     halvings: u32,
 }
 
+/// An entry fills one cache line.
 #[derive(Debug)]
+#[repr(align(64))]
 struct Entry {
     name: Name,
     extent: Extent,
 }
+
+const _: () = assert!(size_of::<Entry>() == 64);
 
 /// The entries, numbered in the order of their arrival.
 #[derive(Debug, Default)]
@@ -77,6 +84,61 @@ pub(crate) struct Sample {
     pub names: Vec<Name>,
     /// How many names of the memtable each of these stands for.
     pub weight: u64,
+}
+
+/// Sets the latest extents of names, in the order given. The memtable has them all once this is dropped.
+pub(crate) struct Inserter<'a> {
+    memtable: &'a mut Memtable,
+    waiting: Vec<Waiting>,
+    /// The names of `waiting`, one after another.
+    names: Vec<u8>,
+}
+
+struct Waiting {
+    hash: u64,
+    name_bytes: usize,
+    extent: Extent,
+    /// The number of the entry that probably has the name.
+    guess: Option<u32>,
+}
+
+impl Inserter<'_> {
+    #[inline]
+    pub(crate) fn insert(&mut self, name: &[u8], extent: Extent) {
+        self.waiting.push(Waiting {
+            hash: XxHash3_64::oneshot_with_seed(self.memtable.seed, name),
+            name_bytes: name.len(),
+            extent,
+            guess: None,
+        });
+        self.names.extend_from_slice(name);
+        if self.waiting.len() == PREFETCHED_NAMES {
+            self.flush();
+        }
+    }
+
+    /// In the first loop, which compares no names, the processor overlaps the cache misses of many look-ups.
+    fn flush(&mut self) {
+        let Memtable { numbers, entries, .. } = &*self.memtable;
+        for waiting in &mut self.waiting {
+            waiting.guess = numbers.find(waiting.hash, |_| true).copied();
+            black_box(waiting.guess.map(|number| entries.at(number).extent.bytes));
+        }
+        let mut names = &self.names[..];
+        for waiting in &self.waiting {
+            let name;
+            (name, names) = names.split_at(waiting.name_bytes);
+            self.memtable.insert(name, waiting);
+        }
+        self.waiting.clear();
+        self.names.clear();
+    }
+}
+
+impl Drop for Inserter<'_> {
+    fn drop(&mut self) {
+        self.flush();
+    }
 }
 
 impl Default for Memtable {
@@ -106,11 +168,22 @@ impl Memtable {
         self.bytes > bytes_max || self.numbers.len() > NAMES_MAX
     }
 
-    /// Sets a name's latest extent.
-    pub(crate) fn insert(&mut self, name: &[u8], extent: Extent) {
+    pub(crate) fn inserter(&mut self) -> Inserter<'_> {
+        Inserter {
+            memtable: self,
+            waiting: Vec::with_capacity(PREFETCHED_NAMES),
+            names: Vec::with_capacity(PREFETCHED_NAMES * IN_PLACE_BYTES),
+        }
+    }
+
+    #[inline]
+    fn insert(&mut self, name: &[u8], waiting: &Waiting) {
+        let (hash, extent) = (waiting.hash, waiting.extent);
         self.removals += usize::from(extent.is_removal());
-        let hash = XxHash3_64::oneshot_with_seed(self.seed, name);
-        if let Some(number) = self.find(hash, name) {
+        let guess = waiting
+            .guess
+            .filter(|number| self.entries.at(*number).name[..] == *name);
+        if let Some(number) = guess.or_else(|| self.find(hash, name)) {
             let before = std::mem::replace(&mut self.entries.at_mut(number).extent, extent);
             self.removals -= usize::from(before.is_removal());
             return;
@@ -263,7 +336,7 @@ mod tests {
         let (mut names, count) = (Memtable::default(), 2 * RUN_NAMES_MAX + 3 * RUN_NAMES_MIN + 5);
         for number in 0..count as u64 {
             let name = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
-            names.insert(&name, Extent::stored(Position::first_of(1), 1));
+            names.inserter().insert(&name, Extent::stored(Position::first_of(1), 1));
         }
         let lengths = Vec::from_iter(names.runs.iter().map(Vec::len));
         assert_eq!(
@@ -280,11 +353,13 @@ mod tests {
         #[test]
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..600), from in name()) {
             let (mut names, mut model) = (Memtable::sized_for(40 * ENTRY_BYTES), BTreeMap::new());
+            let mut inserter = names.inserter();
             for (length, name) in written.iter().enumerate() {
                 let extent = Extent::stored(Position::first_of(1), length as u32);
-                names.insert(name, extent);
+                inserter.insert(name, extent);
                 model.insert(name.clone(), extent);
             }
+            drop(inserter);
             prop_assert_eq!(names.bytes, model.len() * ENTRY_BYTES);
             prop_assert_eq!(names.removals, model.values().filter(|extent| extent.is_removal()).count());
             prop_assert!(model.iter().all(|(name, extent)| names.get(name) == Some(*extent)));

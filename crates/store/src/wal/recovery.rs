@@ -135,19 +135,21 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64>
     };
     while let Some(StoredBatch { items, durable }) = read_batch(segment, found.end, salt) {
         let end = found.end.plus(BATCH_HEAD_BYTES + items.len());
+        let mut memtable = found.memtable.inserter();
         let note = |Item { name, stored, extent }: Item<'_>| {
             if is_raft_item(name) {
                 found.raft_items.push((Name::from_slice(name), extent));
             } else if is_marker(name) {
                 // All that precedes the marker has passed the checksums of its batches.
                 let marker = Marker::read(name, stored, extent.at)?;
-                marker.index(marker.data_in(segment), &mut found.memtable);
+                marker.index(marker.data_in(segment), &mut memtable);
             } else {
-                found.memtable.insert(name, extent);
+                memtable.insert(name, extent);
             }
             Some(())
         };
         read_items(items, end, note).ok_or(found.end.offset())?;
+        drop(memtable);
         if found.end.offset() == 0 {
             found.begin = durable;
         }
