@@ -18,8 +18,7 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, BufMut, BytesMut};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use torc_core::model::outcome::Outcome;
-use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Ticket, Total};
+use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Total};
 
 use crate::shell::clients::timeouts::KEEPALIVE_TIME;
 use crate::shell::clients::{
@@ -95,7 +94,6 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, id: u64, client: &Rc<Clien
         delivery: Wait::default(),
         granted: 0,
         last_read_at: None,
-        outcomes: Vec::new(),
         client: Rc::clone(client),
         shard: Rc::clone(shard),
     };
@@ -169,8 +167,6 @@ struct RespSession {
     granted: usize,
     /// When to read the connection's last pipeline; set once that has begun to arrive.
     last_read_at: Option<Instant>,
-    /// A buffer for outcomes that is kept for its capacity. It is empty between turns.
-    outcomes: Vec<(Ticket, Outcome)>,
     client: Rc<Client>,
     shard: Rc<Shard>,
 }
@@ -381,14 +377,14 @@ impl RespSession {
         if !self.client.has_outcomes() {
             return;
         }
-        let mut outcomes = std::mem::take(&mut self.outcomes);
+        let mut outcomes = Vec::new();
         self.client.swap_outcomes(&mut outcomes);
         let mut host = RespHost::new(&self.shard, &self.client, self.id);
         for (ticket, outcome) in outcomes.drain(..) {
             self.connection.on_outcome(ticket, outcome, &mut host);
         }
-        if outcomes.capacity() <= OUTCOMES_KEPT {
-            self.outcomes = outcomes;
+        if outcomes.capacity() <= OUTCOMES_KEPT && !self.client.has_outcomes() {
+            self.client.swap_outcomes(&mut outcomes);
         }
         if self.is_stalled && self.connection.wants_input() {
             self.receive();
