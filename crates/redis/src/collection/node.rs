@@ -7,6 +7,7 @@
 //! ```
 //! Rows are little-endian. A load checks only the node's length: each access checks its own row, or gives `None`.
 
+use std::hint::black_box;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -23,6 +24,8 @@ const LEAF_ROW_BYTES: usize = 2;
 const INNER_ROW_BYTES: usize = 8;
 /// Where the count lies in a row that is read as one number.
 const COUNT_SHIFT: u32 = 16;
+/// Processors fetch cache lines in pairs, or have lines of this size.
+const PREFETCH_BYTES: usize = 128;
 
 /// No node reaches these limits, and a record that exceeds one is damaged. Edits can't overflow a row within them.
 pub(super) const HEIGHT_MAX: u8 = 48;
@@ -74,6 +77,7 @@ impl Node {
     /// Reads a record that has one node, in either form.
     #[inline(always)]
     pub(crate) fn load(record: Bytes) -> Option<Node> {
+        prefetch(&record);
         if *record.first()? < TAG {
             return old_form::decode(&mut Reader::new(&record));
         }
@@ -354,6 +358,13 @@ impl Node {
             Record::Stored(_) => unreachable!("it was just copied"),
         }
     }
+}
+
+/// Brings a record into the processor's cache. These reads overlap, where those of a binary search wait for each other.
+#[inline(always)]
+fn prefetch(record: &[u8]) {
+    let pieces = record.as_chunks::<PREFETCH_BYTES>().0;
+    black_box(pieces.iter().fold(0, |all, piece| all | piece[PREFETCH_BYTES - 1]));
 }
 
 impl Default for Node {

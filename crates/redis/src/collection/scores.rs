@@ -100,7 +100,8 @@ impl Collection<'_> {
         let key = match found.entry {
             Some(old) => {
                 let rank = self.rank_of(member, &old).await?;
-                let key = self.sequence.remove(rank).await?.key;
+                self.sequence.remove_known(rank).await?;
+                let key = old.key.clone();
                 self.members.replace(found.rank, Entry { note: order, ..old }).await?;
                 key
             }

@@ -228,12 +228,20 @@ impl<'a> Tree<'a> {
     /// Removes the entry at a rank, and returns it. The caller deletes the parts of its long texts.
     pub(crate) async fn remove(&mut self, rank: u64) -> Result<Entry> {
         let place = self.seek(rank..rank + 1).await?;
-        let leaf = &mut self.nodes[place.index];
-        let entry = leaf.entry(place.at).ok_or(Error::DAMAGED)?;
-        leaf.remove(place.at).ok_or(Error::DAMAGED)?;
+        let entry = self.nodes[place.index].entry(place.at).ok_or(Error::DAMAGED)?;
+        self.remove_at(place).await.map(|()| entry)
+    }
+
+    /// [`Tree::remove`], for a caller that knows the entry.
+    pub(crate) async fn remove_known(&mut self, rank: u64) -> Result<()> {
+        let place = self.seek(rank..rank + 1).await?;
+        self.remove_at(place).await
+    }
+
+    async fn remove_at(&mut self, place: Step) -> Result<()> {
+        self.nodes[place.index].remove(place.at).ok_or(Error::DAMAGED)?;
         self.mend(place, -1, Split::Never).ok_or(Error::DAMAGED)?;
-        self.lower_root().await?;
-        Ok(entry)
+        self.lower_root().await
     }
 
     /// Cuts the entries at some ranks out of the tree, reading only the paths to the first and the last. Returns the
