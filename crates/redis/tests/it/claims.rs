@@ -24,6 +24,20 @@ fn filled() -> Memory {
     memory
 }
 
+/// Each collection has a root above several leaves.
+fn filled_with_trees(has_row_nodes: bool) -> Memory {
+    let mut memory = Memory::new(None);
+    memory.context.has_row_nodes = has_row_nodes;
+    let numbers = String::from_iter((0..150).map(|number| format!(" {number} {number}")));
+    for command in ["hset hash", "rpush list", "sadd set", "zadd sorted-set"] {
+        ask(&mut memory, &format!("{command}{numbers}"));
+    }
+    for number in 1..150 {
+        ask(&mut memory, &format!("xadd stream 1-{number} f v"));
+    }
+    memory
+}
+
 /// Any command with enough words. Its first key is mostly of the type that it needs.
 fn any_command() -> impl Strategy<Value = Job> {
     let words: Vec<_> = [KEYS, NUMBERS, NUMBERS, NUMBERS, OPTIONS]
@@ -117,6 +131,30 @@ proptest! {
             run(&mut memory, &job);
             memory.pass(1);
             memory.sweep_once();
+        }
+    }
+
+    #[test]
+    fn damaged_nodes_cause_no_panic(
+        has_row_nodes: bool,
+        damages in vec((any::<Index>(), any::<Index>(), any::<u8>()), 40),
+        jobs in vec(any_command(), 60),
+    ) {
+        let mut memory = filled_with_trees(has_row_nodes);
+        assert!(memory.records.len() > 20, "the collections have nodes below their roots");
+        // A node that has another length than its rows claim is refused as a whole, so the length stays.
+        for (which, place, byte) in damages {
+            let which = which.index(memory.records.len());
+            let record = memory.records.values_mut().nth(which).unwrap();
+            let mut bytes = record.to_vec();
+            if let Some(old) = bytes.get_mut(place.index(record.len() + 1)) {
+                *old = byte;
+            }
+            *record = bytes.into();
+        }
+        memory.change_leader();
+        for job in jobs {
+            run(&mut memory, &job);
         }
     }
 
