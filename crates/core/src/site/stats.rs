@@ -30,6 +30,8 @@ pub struct Stats {
     pub read_repairs: u64,
     /// Reads that asked other nodes.
     pub remote_reads: u64,
+    /// Batched gets that began again as ordinary ones.
+    pub batched_reads_restarted: u64,
     /// Reads that left out a slow replica.
     pub reads_held_back: u64,
     /// Slow replicas that a read had left out, and then had to ask after all.

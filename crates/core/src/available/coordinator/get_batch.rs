@@ -328,6 +328,7 @@ fn restart(get: Option<BatchedGet>, site: &mut Site) {
         (!site.backlog.is_full(Account::Repairs)).then_some((Origin::Nobody, Get { target, options }))
     };
     if let Some((origin, command)) = client.or_else(to_repair) {
+        site.stats.batched_reads_restarted += 1;
         site.begin_at(RunsAt::Here, origin, Command::Get(command), deadline);
     }
 }

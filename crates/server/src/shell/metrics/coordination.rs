@@ -30,6 +30,11 @@ fn operations(node: &Node, exposition: &mut Exposition) {
             stats.read_repairs,
         ),
         (
+            "torc_batched_reads_restarted",
+            "Batched gets that took a second round trip, since a replica failed, or sent no copy or a different one",
+            stats.batched_reads_restarted,
+        ),
+        (
             "torc_write_backs",
             "Strict reads that wrote back before they answered",
             stats.write_backs,
