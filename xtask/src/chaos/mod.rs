@@ -11,6 +11,7 @@ mod reporting;
 mod scenarios;
 
 use std::ffi::OsStr;
+use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
@@ -46,6 +47,15 @@ pub fn check(root: &Path, words: &str, programs: &[(&str, &Path)]) -> anyhow::Re
     run(root, &Line::try_parse_from(words.chain(programs))?.options)
 }
 
+/// Keeps a second run from deleting the folders of this one's nodes, until the file is dropped.
+fn lock(folder: &Path) -> anyhow::Result<File> {
+    std::fs::create_dir_all(folder)?;
+    let file = File::create(folder.join("lock"))?;
+    let refusal = || format!("another chaos test runs in {}: wait for its end", folder.display());
+    file.try_lock().with_context(refusal)?;
+    Ok(file)
+}
+
 /// Runs the chaos test, and fails if a promise was broken. The nodes' directories and logs stay until the next run.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let program = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
@@ -53,6 +63,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let judge = (!is_calm).then(|| history::build_judge(root)).transpose()?;
     children::adopt_orphans()?;
     let dir = root.join("target/chaos/nodes");
+    let _lock = lock(&root.join("target/chaos"))?;
     let _ = std::fs::remove_dir_all(&dir);
     std::fs::create_dir_all(&dir)?;
     println!(
@@ -185,4 +196,18 @@ fn inject_fault(
     unequal?;
     ensure!(report.is_clean(), "the run was not clean");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_second_run_is_refused_until_the_first_has_ended() -> anyhow::Result<()> {
+        let folder = tempfile::tempdir()?;
+        let first = super::lock(folder.path())?;
+        let error = super::lock(folder.path()).expect_err("the first has the lock");
+        assert!(error.to_string().contains("another chaos test runs"), "{error}");
+        drop(first);
+        // A process that another test is just starting may hold a copy of the file for a moment.
+        crate::base::retry::retry_for(std::time::Duration::from_secs(5), || super::lock(folder.path())).map(drop)
+    }
 }

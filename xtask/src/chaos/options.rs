@@ -47,10 +47,10 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave"])]
     pub stages: bool,
     /// The `torc` to run; by default a release build of this tree.
-    #[arg(long)]
+    #[arg(long, value_parser = program)]
     pub torc: Option<PathBuf>,
     /// No faults but restarts: replace --torc by this one, node by node.
-    #[arg(long, value_name = "TORC", requires = "torc",
+    #[arg(long, value_name = "TORC", value_parser = program, requires = "torc",
         conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
     pub upgrade_to: Option<PathBuf>,
     /// Secure the cluster, and rotate its token during the faults. With --upgrade-to: secure it after the upgrade.
@@ -77,4 +77,9 @@ pub struct WaveShape {
 fn now_ms() -> u64 {
     let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     since.as_millis() as u64
+}
+
+/// The path is made absolute, since nodes run in folders of their own.
+fn program(path: &str) -> std::io::Result<PathBuf> {
+    std::fs::canonicalize(path)
 }
