@@ -52,9 +52,11 @@ fn make_hash(cluster: &Cluster, key: &str) {
     let mut redis = cluster[0].resp();
     for first in (0..FIELDS).step_by(500) {
         let pairs = String::from_iter((first..first + 500).map(|field| format!(" f{field} v")));
-        assert_eq!(redis.call(&format!("HSET {key}{pairs}")), Reply::Integer(500));
+        let command = format!("HSET {key}{pairs}");
+        redis.insist(&Vec::from_iter(command.split(' ').map(str::as_bytes)));
     }
-    assert_eq!(redis.call(&format!("HSET {key} last v")), Reply::Integer(1));
+    redis.insist(&[b"HSET", key.as_bytes(), b"last", b"v"]);
+    assert_eq!(redis.call(&format!("HLEN {key}")), Reply::Integer(FIELDS as i64 + 1));
 }
 
 fn replace_and_delete(cluster: &Cluster, node: usize, key: &str) {
