@@ -1,7 +1,7 @@
-//! Batches of plain writes to last-writer-wins buckets. The writes of a turn wait for its tick, and then share one
-//! commit and one message to each peer. Each keeps its own timestamp, epoch, quorum and outcome. A write whose records
-//! are not *at hand* (in memory), or that meets any other obstacle, takes the ordinary path, which gives the same
-//! answer.
+//! Batches of plain writes to last-writer-wins buckets. The writes of a turn wait for its tick, or until a batch is
+//! full, and then share one commit and one message to each peer. Each keeps its own timestamp, epoch, quorum and
+//! outcome. A write whose records are not *at hand* (in memory), or that meets any other obstacle, takes the ordinary
+//! path, which gives the same answer.
 
 use std::sync::Arc;
 
@@ -41,15 +41,30 @@ use crate::site::local::{Origin, RunsAt};
 
 /// The records of so many writes are prefetched at a time.
 const PREFETCHED_WRITES: usize = 32;
+/// So many writes of one record each run without waiting for the tick, while their commands and then their records are
+/// still in the processor's cache. The commits of a turn usually share a sync all the same.
+const FULL_BATCH_WRITES: usize = 64;
 /// A tick begins no further write after so many records, about 2 ms of work, so that reads and heartbeats get a turn.
 const TICK_RECORDS_MAX: usize = 4 * STEP_RECORDS_MAX as usize;
 
-/// The writes that wait for the end of the turn.
-#[derive(Debug, Default)]
+/// The writes that wait for the end of the turn, or for a full batch.
+#[derive(Debug)]
 pub(super) struct TurnWrites {
     writes: Vec<TurnWrite>,
     /// The record of each write, or for an update the head of its key.
     keys: Vec<RecordKey>,
+    /// How many writes make a full batch.
+    full_at: usize,
+}
+
+impl Default for TurnWrites {
+    fn default() -> Self {
+        Self {
+            writes: Vec::new(),
+            keys: Vec::new(),
+            full_at: FULL_BATCH_WRITES,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -59,9 +74,28 @@ struct TurnWrite {
     deadline: Time,
 }
 
+impl TurnWrite {
+    fn records(&self) -> usize {
+        match &self.command {
+            Command::Update(UpdateKey {
+                update: Update::HashSet(fields) | Update::HashSetEach(fields),
+                ..
+            }) => fields.len(),
+            _ => 1,
+        }
+    }
+}
+
 impl TurnWrites {
     pub(super) fn len(&self) -> usize {
         self.writes.len()
+    }
+
+    /// True if the writes should run now. Once an `MSET` has passed the count, or a write has several records, all wait
+    /// for a tick, which bounds their work.
+    #[inline]
+    pub(super) fn is_full_batch(&self) -> bool {
+        self.len() == self.full_at && self.writes.iter().all(|write| write.records() == 1)
     }
 
     /// How many of the first writes one tick runs.
@@ -69,13 +103,7 @@ impl TurnWrites {
         let mut records = 0;
         let fits = |write: &&TurnWrite| {
             let fits = records < TICK_RECORDS_MAX;
-            records += match &write.command {
-                Command::Update(UpdateKey {
-                    update: Update::HashSet(fields) | Update::HashSetEach(fields),
-                    ..
-                }) => fields.len(),
-                _ => 1,
-            };
+            records += write.records();
             fits
         };
         self.writes.iter().take_while(fits).count()
@@ -98,6 +126,11 @@ fn coordinated<'a>(key: &RecordKey, site: &'a Site) -> Option<&'a Replicas> {
 }
 
 impl Node {
+    /// Changes how many writes make a full batch: a simulated turn has only a few.
+    pub fn set_full_batch_writes(&mut self, writes: usize) {
+        self.turn_writes.full_at = writes;
+    }
+
     /// Begins a client's command, or keeps it for a batch of this turn and returns true.
     #[inline]
     pub(super) fn begin_or_batch(&mut self, origin: Origin, command: Command, deadline: Time) -> bool {
@@ -145,7 +178,8 @@ impl Node {
             return;
         }
         let due = self.turn_writes.due();
-        let TurnWrites { mut writes, mut keys } = std::mem::take(&mut self.turn_writes);
+        let mut writes = std::mem::take(&mut self.turn_writes.writes);
+        let mut keys = std::mem::take(&mut self.turn_writes.keys);
         let (mut left, mut others) = (writes.drain(..due), Vec::new());
         if let Some(storage) = storage {
             let (mut batch, mut open) = (Batch::to_stamp(due, &self.site), None);
@@ -166,7 +200,7 @@ impl Node {
             self.begin(write.origin, write.command, write.deadline, RunsAt::Anywhere);
         }
         keys.drain(..due);
-        self.turn_writes = TurnWrites { writes, keys };
+        (self.turn_writes.writes, self.turn_writes.keys) = (writes, keys);
     }
 
     /// Begins a write as a part of the batch. Hands it back if it needs the ordinary path.

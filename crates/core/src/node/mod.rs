@@ -252,6 +252,10 @@ impl Node {
         if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
             self.on_time();
         }
+        self.leave_without_timers(may_batch, out);
+    }
+
+    fn leave_without_timers(&mut self, may_batch: bool, out: &mut Outbox) {
         self.gossip_to_world();
         self.advance_clients();
         self.settle(may_batch);

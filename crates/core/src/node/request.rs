@@ -13,17 +13,19 @@ use crate::site::local::Origin;
 
 impl Node {
     /// A step with `Input::Request`, except that a plain write, or a get that needs peers, waits for the next
-    /// [`Self::tick`], which is due at once.
-    pub fn request(&mut self, now: Now, request: Request, out: &mut Outbox) {
+    /// [`Self::tick`], which is due at once. A full batch of writes runs earlier. Timers are left to ticks.
+    pub fn request(&mut self, now: Now, request: Request, storage: &mut impl AtHand, out: &mut Outbox) {
         self.enter(now, out);
         if let Some(Request { id, command }) = self.admit(request) {
             let deadline = self.deadline_of(&command);
-            // A command that only waits for the tick leaves nothing to do, once the timers have run for this time.
-            if self.begin_or_batch(Origin::Client(id), command, deadline) && self.timed_at == now.time {
-                return std::mem::swap(out, &mut self.site.out);
+            if self.begin_or_batch(Origin::Client(id), command, deadline) {
+                if !self.turn_writes.is_full_batch() {
+                    return std::mem::swap(out, &mut self.site.out);
+                }
+                self.run_turn_writes(Some(storage));
             }
         }
-        self.leave(true, out);
+        self.leave_without_timers(true, out);
     }
 
     /// A step with `Input::Message`, which may be a batch of reads or writes.

@@ -86,13 +86,27 @@ fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_pe
 }
 
 #[test]
-fn a_tick_leaves_what_is_too_much_work_for_the_next() {
+fn a_full_batch_does_not_wait_for_the_tick() {
     let (mut cluster, node) = Cluster::upgraded(1, 16).lending();
-    let ids = Vec::from_iter(sets(2_500, None).into_iter().map(|set| cluster.begin(node, set)));
-    cluster.step(node, Input::Tick);
-    assert_eq!(ids.iter().filter(|id| cluster.is_answered(**id)).count(), 2_048);
+    let before = cluster.commits;
+    let ids = Vec::from_iter(sets(2 * 64 + 63, None).into_iter().map(|set| cluster.begin(node, set)));
+    assert_eq!(cluster.commits - before, 2);
+    assert!(ids[..128].iter().all(|id| cluster.is_answered(*id)) && !cluster.is_answered(ids[128]));
     cluster.end_turn(node);
     assert!(are_written(&mut cluster, &ids));
+}
+
+#[test]
+fn writes_of_several_records_wait_for_a_tick_which_leaves_what_is_too_much_work_for_the_next() {
+    let (mut cluster, node) = Cluster::upgraded(1, 16).lending();
+    let hsets = (0..1_250).map(|number| hset(&format!("key {number}"), &["a", "b"]));
+    let ids = Vec::from_iter(hsets.map(|hset| cluster.begin(node, hset)));
+    let answered = |cluster: &Cluster| ids.iter().filter(|id| cluster.is_answered(**id)).count();
+    assert_eq!(answered(&cluster), 0);
+    cluster.step(node, Input::Tick);
+    assert_eq!(answered(&cluster), 1_024);
+    cluster.end_turn(node);
+    assert!(ids.iter().all(|id| number(cluster.outcome(*id)) == 2));
 }
 
 #[test]

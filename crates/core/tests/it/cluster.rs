@@ -465,7 +465,7 @@ impl Cluster {
         now.wall.0 = now.wall.0.saturating_add_signed(off_ms);
         let node = self.nodes.get_mut(&id).expect("a node");
         match (input, self.disks.get_mut(&id).filter(|_| self.lends_disks)) {
-            (Input::Request(request), Some(_)) => node.request(now, *request, &mut out),
+            (Input::Request(request), Some(disk)) => node.request(now, *request, disk, &mut out),
             (Input::Message { from, envelope }, Some(disk)) => node.message(now, from, *envelope, disk, &mut out),
             (Input::Stored { token, reply }, Some(disk)) => node.stored(now, token, reply, disk, &mut out),
             (Input::Tick, Some(disk)) => node.tick(now, disk, &mut out),

@@ -90,6 +90,9 @@ impl World {
         if self.setup.seed % 7 != 5 {
             node.skip_batching();
         }
+        if let writes @ 1..=3 = self.setup.seed % 11 {
+            node.set_full_batch_writes(writes as usize);
+        }
         node.set_backlog_bytes_max(self.setup.backlog_bytes_max);
         node.set_context_limits(self.setup.contexts);
         node.set_short_answer_bytes(self.setup.short_answer_bytes);

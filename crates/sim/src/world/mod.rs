@@ -383,7 +383,7 @@ impl World {
         let mut out = std::mem::take(&mut self.outbox);
         match input {
             // As in the server, these inputs may read the store's cache directly.
-            Input::Request(request) => node.request(now, *request, &mut out),
+            Input::Request(request) => node.request(now, *request, disk, &mut out),
             Input::Message { from, envelope } => node.message(now, from, *envelope, disk, &mut out),
             Input::Stored { token, reply } => node.stored(now, token, reply, disk, &mut out),
             Input::Tick => node.tick(now, disk, &mut out),

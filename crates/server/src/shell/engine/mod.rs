@@ -243,7 +243,7 @@ impl Engine {
         });
         let id = RequestId(u64::from(id));
         let request = Request { id, command };
-        self.node.request(self.now, request, &mut self.out);
+        self.node.request(self.now, request, &mut self.store, &mut self.out);
         self.run_effects();
     }
 
