@@ -80,6 +80,7 @@ mod tests {
 
     use super::*;
     use crate::wal::format::BATCH_HEAD_BYTES;
+    use crate::wal::memtable::Memtable;
 
     #[test]
     fn a_marker_has_these_bytes_for_ever() {
