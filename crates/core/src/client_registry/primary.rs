@@ -6,8 +6,8 @@ use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 
-/// A primary that is still ready gives way only to a node that has ranked first for so long, in milliseconds. Each
-/// switch makes clients connect anew.
+/// A primary that is still ready, and stays in the cluster, gives way only to a node that has ranked first for so long,
+/// in milliseconds. Each switch makes clients connect anew.
 const STEADY_MS: u64 = 1_000;
 
 /// The node that clients are told is the primary, and the one that may replace it.
@@ -23,8 +23,10 @@ pub(crate) struct Primary {
 
 impl Primary {
     /// Returns the node to name as the primary from now on. `ready` has the best node first.
-    pub(crate) fn choose(&mut self, ready: &[NodeId], now: Time) -> Option<NodeId> {
+    pub(crate) fn choose(&mut self, ready: &[NodeId], leaves: impl Fn(NodeId) -> bool, now: Time) -> Option<NodeId> {
         let best = ready.first().copied();
+        // A node with little data closes its ports within a second of the order to leave.
+        let must_go = self.named.is_some_and(&leaves) && best.is_some_and(|best| !leaves(best));
         let is_ready = |named: NodeId| ready.contains(&named) || active(Mutant::DeadPrimaryNamed);
         self.successor = best.filter(|_| best != self.named).map(|best| match self.successor {
             Some(known) if known.0 == best => known,
@@ -33,7 +35,7 @@ impl Primary {
         let is_steady = self.successor.is_some_and(|(_, since)| since.plus_ms(STEADY_MS) <= now);
         self.first_at = self.first_at.or(best.map(|_| now));
         let is_early = self.first_at.is_none_or(|at| now < at.plus_ms(STEADY_MS));
-        if is_steady || is_early || !self.named.is_some_and(is_ready) {
+        if is_steady || is_early || must_go || !self.named.is_some_and(is_ready) {
             (self.named, self.successor) = (best, None);
         }
         self.named
@@ -49,7 +51,9 @@ mod tests {
         let mut primary = Primary::default();
         let mut choose = |ready: &[u32], ms| {
             let ready: Vec<NodeId> = ready.iter().copied().map(NodeId).collect();
-            primary.choose(&ready, Time(0).plus_ms(ms)).map(|node| node.0)
+            primary
+                .choose(&ready, |_| false, Time(0).plus_ms(ms))
+                .map(|node| node.0)
         };
         assert_eq!(choose(&[3], 0), Some(3));
         assert_eq!(choose(&[1, 2, 3], 5), Some(1));
@@ -59,5 +63,17 @@ mod tests {
         assert_eq!(choose(&[1, 2, 3], 3_800), Some(2));
         assert_eq!(choose(&[1, 2, 3], 3_900), Some(1));
         assert_eq!(choose(&[], 3_901), None);
+    }
+
+    #[test]
+    fn a_primary_that_leaves_is_replaced_at_once_but_not_by_another_leaver() {
+        let mut primary = Primary::default();
+        let mut choose = |ready: [u32; 2], leavers: &[u32], ms| {
+            let leaves = |node: NodeId| leavers.contains(&node.0);
+            primary.choose(&ready.map(NodeId), leaves, Time(0).plus_ms(ms))
+        };
+        assert_eq!(choose([1, 2], &[], 0), Some(NodeId(1)));
+        assert_eq!(choose([2, 1], &[1, 2], 2_000), Some(NodeId(1)));
+        assert_eq!(choose([2, 1], &[1], 2_100), Some(NodeId(2)));
     }
 }

@@ -120,7 +120,7 @@ impl Node {
             Arc::clone(&clients.topology.owners)
         };
         let topology = Topology {
-            primary: clients.primary.choose(&ready, now),
+            primary: clients.primary.choose(&ready, |node| self.is_leaver(node), now),
             endpoints,
             owners,
             waits_for,
@@ -210,15 +210,17 @@ impl Node {
     /// The ready nodes, the best first: the leader, then the group's other replicas, which may lead next. Nodes that
     /// leave come last.
     fn rank(&self, statuses: &[(NodeId, Status)], group: Option<BucketId>) -> Vec<NodeId> {
-        let cluster = self.ring().cluster();
         let replicas = group.map_or(&[][..], |bucket| self.replicas_of_group(bucket));
         let mut ready: Vec<_> = statuses.iter().filter(|(_, status)| status.is_ready).collect();
         ready.sort_by_cached_key(|(id, status)| {
             let position = replicas.iter().take_while(|replica| *replica != id).count();
-            let is_leaving = cluster.member(*id).is_some_and(Member::is_leaving);
-            (is_leaving, std::cmp::Reverse(status.leads), position, *id)
+            (self.is_leaver(*id), std::cmp::Reverse(status.leads), position, *id)
         });
         ready.into_iter().map(|(id, _)| *id).collect()
+    }
+
+    fn is_leaver(&self, node: NodeId) -> bool {
+        self.ring().cluster().member(node).is_some_and(Member::is_leaving)
     }
 }
 
