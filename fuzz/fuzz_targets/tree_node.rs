@@ -51,7 +51,7 @@ fuzz_target!(|data: &[u8]| {
     memory.change_leader();
     for command in commands.split(';') {
         memory.abort_after = Some(STEPS_MAX);
-        memory.call(&Job::of(&Vec::from_iter(command.split(' '))));
+        memory.call(&Job::of(&Vec::from_iter(command.split(' ').map(str::as_bytes))));
         memory.sweep_once();
     }
 });
