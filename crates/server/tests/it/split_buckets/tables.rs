@@ -80,26 +80,42 @@ fn describe(node: &Node) -> Value {
     ask(node, "DescribeTable", json!({ "TableName": "Orders" }))["Table"].take()
 }
 
-/// The keys of the stream's records, shard by shard.
+/// The keys of a shard's records, and whether the shard ends after them.
+fn read_shard(node: &Node, arn: &Value, shard: &Value) -> (Vec<String>, bool) {
+    let start = json!({ "StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON" });
+    let (mut iterator, mut keys) = (ask(node, "GetShardIterator", start)["ShardIterator"].take(), Vec::new());
+    loop {
+        let mut page = ask(node, "GetRecords", json!({ "ShardIterator": iterator }));
+        iterator = page["NextShardIterator"].take();
+        let records = page["Records"].as_array().expect("records");
+        keys.extend(records.iter().map(|record| record["dynamodb"]["Keys"].to_string()));
+        if records.is_empty() || iterator.is_null() {
+            return (keys, iterator.is_null());
+        }
+    }
+}
+
+/// The keys of the stream's records, shard by shard. Exactly the shards that are described as closed must end.
+///
+/// A group learns its size late, so it may split after the last write, and close a shard that is being read. The stream
+/// is then read again.
 pub(super) fn streamed(node: &Node) -> Vec<Vec<String>> {
     let arn = describe(node)["LatestStreamArn"].take();
-    let shards = ask(node, "DescribeStream", json!({ "StreamArn": arn }))["StreamDescription"]["Shards"].take();
-    let read = |shard: &Value| {
-        let start = json!({ "StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON" });
-        let (mut iterator, mut keys) = (ask(node, "GetShardIterator", start)["ShardIterator"].take(), Vec::new());
-        loop {
-            let mut page = ask(node, "GetRecords", json!({ "ShardIterator": iterator }));
-            iterator = page["NextShardIterator"].take();
-            let records = page["Records"].as_array().expect("records");
-            keys.extend(records.iter().map(|record| record["dynamodb"]["Keys"].to_string()));
-            if records.is_empty() || iterator.is_null() {
-                let is_closed = shard["SequenceNumberRange"].get("EndingSequenceNumber").is_some();
-                assert_eq!(iterator.is_null(), is_closed, "{shard}");
-                return keys;
-            }
+    let list = || ask(node, "DescribeStream", json!({ "StreamArn": arn }))["StreamDescription"]["Shards"].take();
+    let mut streamed = Vec::new();
+    eventually("the stream is read between two splits", SOON, || {
+        let listed = list();
+        let shards = listed.as_array().expect("shards");
+        let (keys, ends): (Vec<_>, Vec<_>) = shards.iter().map(|shard| read_shard(node, &arn, shard)).unzip();
+        if list() != listed {
+            return false;
         }
-    };
-    shards.as_array().expect("shards").iter().map(read).collect()
+        let is_closed = |shard: &Value| shard["SequenceNumberRange"].get("EndingSequenceNumber").is_some();
+        assert_eq!(ends, Vec::from_iter(shards.iter().map(is_closed)), "{listed}");
+        streamed = keys;
+        true
+    });
+    streamed
 }
 
 #[test]
@@ -144,7 +160,7 @@ fn tables_split_by_their_size_with_their_indexes_and_streams() {
     });
     assert_eq!(ask(&cluster[2], "Query", query)["Count"], items / 50);
 
-    eventually("the splits are over", SOON, || groups() >= 4);
+    eventually("the pool has four groups", SOON, || groups() >= 4);
     run(&cluster, "cluster wait --timeout 60");
     let shards = streamed(&cluster[2]);
     let keys = shards.concat();
