@@ -64,6 +64,10 @@ fn is_idle(cluster: &Cluster) -> bool {
     cluster.nodes.values().all(|node| node.in_flight() == 0)
 }
 
+fn restarted(cluster: &Cluster, node: NodeId) -> u64 {
+    cluster.nodes[&node].stats().batched_reads_restarted
+}
+
 fn begin_get(cluster: &mut Cluster, node: NodeId, options: Options) -> RequestId {
     cluster.turn(node, [get(REDIS, "key", options)])[0]
 }
@@ -76,6 +80,7 @@ fn the_gets_of_a_turn_take_one_message_to_each_peer_up_to_the_limit() {
     cluster.repeats = true;
     cluster.deliver();
     assert!(ids.into_iter().all(|id| value(&mut cluster, id) == "old") && is_idle(&cluster));
+    assert_eq!(restarted(&cluster, node), 0);
 }
 
 #[test]
@@ -131,6 +136,9 @@ fn a_stale_or_damaged_replica_is_outvoted_and_repaired_whenever_it_answers() {
         let id = begin_get(&mut cluster, node, USUAL);
         cluster.deliver();
         assert_eq!(value(&mut cluster, id), "new");
+        // A get whose coordinator has a damaged copy is ordinary from the start.
+        let is_batched = !(is_damaged && odd == node);
+        assert_eq!(restarted(&cluster, node), u64::from(is_batched), "{at} {is_damaged}");
         assert!(
             cluster.disks_agree() && cluster.disks[&odd].damaged.is_empty(),
             "{at} {is_damaged}"
