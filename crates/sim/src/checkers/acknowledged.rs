@@ -3,6 +3,9 @@
 //!
 //! A *fallback* is a node that takes a write for an unreachable replica, and keeps it as a *hint*. A durable hint
 //! counts for its replica, unless the put was *strict*. Where a quorum counts by data centre, so does this check.
+//!
+//! The copy of a removed node that still runs counts too, since nodes that have not heard of the removal can't tell it
+//! from one that is removed just after the put. The durability checker demands that the put survives without that copy.
 
 use std::collections::BTreeSet;
 

@@ -211,10 +211,11 @@ impl History {
 
     /// The fallbacks that keep a put, or something that replaced it, for some replica.
     pub(crate) fn keepers<'a>(&'a self, id: PutId, world: &'a World) -> impl Iterator<Item = usize> + 'a {
-        self.keepers_for(id, world, |_| true)
+        let keepers = self.keepers_for(id, world, |_| true);
+        keepers.filter(|host| !world.is_removed(*host))
     }
 
-    /// As [`Self::keepers`], but only hints for the replicas that `is_for` accepts count.
+    /// As [`Self::keepers`], but removed hosts count too, and only hints for the replicas that `is_for` accepts.
     pub(crate) fn keepers_for<'a>(
         &'a self,
         id: PutId,

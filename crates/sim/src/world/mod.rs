@@ -256,17 +256,17 @@ impl World {
         }
     }
 
-    /// A host's hints of a record (copies kept for other replicas) that are believed to be durable.
+    /// A host's hints of a record (copies kept for other replicas) that are believed to be durable. A removed host has
+    /// none.
     pub(crate) fn kept<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = &'a Record> {
-        self.kept_for(host, key).map(|(_, record)| record)
+        let records = self.kept_for(host, key).map(|(_, record)| record);
+        records.filter(move |_| !self.is_removed(host))
     }
 
-    /// As [`Self::kept`], with the host of the replica that each hint is for.
+    /// As [`Self::kept`], but also for a removed host, and with the host of the replica that each hint is for.
     pub(crate) fn kept_for<'a>(&'a self, host: usize, key: &'a RecordKey) -> impl Iterator<Item = (usize, &'a Record)> {
         let hints = self.hosts[host].disk.believed_hints();
-        let of_key = hints
-            .iter()
-            .filter(move |hint| hint.0.1 == *key && !self.is_removed(host));
+        let of_key = hints.iter().filter(move |hint| hint.0.1 == *key);
         of_key.map(|hint| (self.index_of(hint.0.0), &**hint.1))
     }
 

@@ -504,3 +504,11 @@ fn a_part_of_a_batch_is_judged_by_the_ring_that_its_host_knew() {
 fn the_time_to_come_to_rest_begins_when_lost_nodes_can_be_removed() {
     is_clean(6_500_004_394);
 }
+
+/// A removed node that still ran, and one peer that had not heard of the removal, made a sloppy quorum. The checker
+/// counted a removed node as a replica, but not as a fallback. The put must still survive through the peer's hint.
+#[test]
+fn a_put_that_a_removed_fallback_helped_to_acknowledge_survives() {
+    is_clean(1_000_003_521);
+    is_clean(1_000_004_151);
+}
