@@ -53,6 +53,9 @@ pub const WRITE_BATCHES: u64 = 1 << 14;
 /// Replicas answer several point reads in one message (`Message::ReadBatch`).
 pub const READ_BATCHES: u64 = 1 << 15;
 
+/// On once no member runs a release before 0.4.0. It guards additions to jobs that came without a bit of their own.
+pub const RELEASE_0_4: u64 = SPLIT_RECOVERY;
+
 /// The features of this release.
 pub const ALL: u64 = DATABASES
     | LARGE_JOBS

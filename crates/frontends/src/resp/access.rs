@@ -98,8 +98,8 @@ pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut
 /// NOPERM, if the script must be restricted to some channels and a leader may be too old to enforce that.
 pub(crate) fn caller(bucket: &str, database: Option<u64>, host: &dyn Host) -> Result<Option<Caller>, Refused> {
     let rights = rights_of_caller(bucket, host)?;
-    // The release that brought this feature is the first whose leaders read a caller's database.
-    Ok(match database.filter(|_| host.has_feature(features::ROW_NODES)) {
+    // Older leaders can't read a caller's database.
+    Ok(match database.filter(|_| host.has_feature(features::RELEASE_0_4)) {
         Some(number) => Some(rights.unwrap_or(Caller::OPEN).in_database(number)),
         None => rights,
     })

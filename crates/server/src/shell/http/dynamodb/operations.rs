@@ -136,8 +136,7 @@ async fn plan(
         return Err(frontend::forbidden(&request.who.user, operation.name, &denied));
     }
     match plan {
-        // This feature is on once no member runs a release before 0.4.0.
-        RequestPlan::Call(call) if !shard.ring().cluster().has_feature(features::SPLIT_RECOVERY) => {
+        RequestPlan::Call(call) if !shard.ring().cluster().has_feature(features::RELEASE_0_4) => {
             operation.for_older_nodes(call).map(RequestPlan::Call)
         }
         plan => Ok(plan),
