@@ -10,7 +10,7 @@ use torc_host::config::Config;
 use torc_host::data_dir::departure::Departure;
 
 use crate::shell::listeners::shard_threads::Shards;
-use crate::shell::listeners::{is_followed, redirects};
+use crate::shell::listeners::{begin_redirects, is_followed, redirects};
 use crate::shell::shared::Stage;
 use crate::shell::state::Shell;
 
@@ -47,7 +47,7 @@ pub async fn send_clients_away(shell: &Rc<Shell>, time_max: Duration) {
     tokio::time::sleep(LEAVE_TIME.min(time_max / 20)).await;
     engine().withdraw();
     tokio::time::sleep(MOVE_TIME.min(time_max / 10)).await;
-    if redirects.is_some_and(|redirects| redirects.begin(shared.discovery(), shared.clock.now().wall)) {
+    if begin_redirects(shared) {
         tokio::time::sleep(REDIRECT_TIME.min(time_max / 10)).await;
     }
 }

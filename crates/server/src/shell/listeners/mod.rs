@@ -21,8 +21,8 @@ use shard_threads::Shards;
 /// How often a leaving node checks whether it is about to be removed. The removal follows a second after the node has
 /// handed over its data.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// How much of that second Sentinel and Cluster clients get to move on. The rest is for the last commands of all
-/// clients.
+/// How long Sentinel and Cluster clients get to move on from a leaving node. The rest of the second before its removal
+/// is for the last commands of all clients.
 const MOVE_TIME_MAX: Duration = Duration::from_millis(300);
 /// How long after this node the other nodes, and the clients that listen to them, may name the next primary.
 const SWITCH_TIME: Duration = Duration::from_millis(200);
@@ -86,6 +86,11 @@ pub fn redirects(shared: &SharedState) -> Option<&Redirects> {
     (shared.config.redis_cluster_redirects).then_some(&shared.clients.resp.redirects)
 }
 
+/// Starts to send go-redis's cluster clients to the next primary. Returns whether this node may have any.
+pub fn begin_redirects(shared: &SharedState) -> bool {
+    redirects(shared).is_some_and(|redirects| redirects.begin(shared.discovery(), shared.clock.now().wall))
+}
+
 async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
     let (clients, security) = (&shell.shared.clients, &shell.shared.security);
     loop {
@@ -114,7 +119,7 @@ async fn becomes_dispensable(shell: &Shell) {
             named_at = Instant::now();
         }
     }
-    if redirects(shared).is_some_and(|redirects| redirects.begin(shared.discovery(), shared.clock.now().wall)) {
+    if begin_redirects(shared) {
         sleep_until(until.into()).await;
     }
 }

@@ -20,9 +20,7 @@ pub async fn refuse(stream: &mut Stream, line: &str) -> std::io::Result<()> {
     let mut first = [0; REFUSAL_LOOKS_AT_BYTES];
     let count = timeout(WAIT_MAX, stream.read(&mut first)).await.unwrap_or(Ok(0))?;
     stream.write_all(&refusal(&first[..count], line)).await?;
-    stream.shutdown().await?;
-    // A connection that is closed over unread bytes is reset, and the refusal may go with it.
-    drop(timeout(WAIT_MAX, tokio::io::copy(stream, &mut tokio::io::sink())).await);
+    stream.linger(WAIT_MAX).await;
     Ok(())
 }
 

@@ -3,8 +3,9 @@
 use std::io::{ErrorKind, IoSlice, Result};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsStream;
 
@@ -25,6 +26,16 @@ impl Stream {
             TlsStream::Server(server) => server.get_mut().1.set_buffer_limit(Some(TLS_UNSENT_BYTES_MAX)),
         }
         Self::Tls(Box::new(tls))
+    }
+
+    /// Shuts the connection down, and drains what the client still sends. Closing a socket with unread bytes resets it,
+    /// which can destroy a reply that the client has not read yet.
+    pub async fn linger(&mut self, time_max: Duration) {
+        let ended = async {
+            self.shutdown().await?;
+            tokio::io::copy(self, &mut tokio::io::sink()).await
+        };
+        drop(tokio::time::timeout(time_max, ended).await);
     }
 
     /// The TCP socket below it, for its options.

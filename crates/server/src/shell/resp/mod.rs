@@ -103,7 +103,7 @@ pub async fn serve(shard: &Rc<Shard>, mut stream: Stream, id: u64, client: &Rc<C
     shard.abandon(client);
     match ended {
         Ok(()) if session.connection.is_closing() || session.connection.is_refusing() || session.has_unread() => {
-            linger(&mut session.stream).await;
+            session.stream.linger(LINGER_TIME_MAX).await;
         }
         // A command that comes just now would turn the close into a reset. Lettuce repeats it only after an orderly
         // end.
@@ -126,18 +126,8 @@ pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
 
 async fn refuse(mut stream: Stream, error: String) {
     if stream.write_all(error.as_bytes()).await.is_ok() {
-        linger(&mut stream).await;
+        stream.linger(LINGER_TIME_MAX).await;
     }
-}
-
-/// Shuts the connection down, and drains what the client still sends. Closing a socket with unread bytes resets it,
-/// which can destroy a reply that the client has not read yet.
-async fn linger(stream: &mut Stream) {
-    let ended = async {
-        stream.shutdown().await?;
-        tokio::io::copy(stream, &mut tokio::io::sink()).await
-    };
-    drop(tokio::time::timeout(LINGER_TIME_MAX, ended).await);
 }
 
 /// The IO state of one connection: its socket, its buffers, and its waits for a turn.
