@@ -1,7 +1,7 @@
 // The documents that several screens share.
 
-import { place } from "../place.js";
-import { isOld, poll } from "../poll.js";
+import { parameter, place } from "../place.js";
+import { isOld, poll, whileShown } from "../poll.js";
 
 /** @import { Source } from "../poll.js" */
 /** @import { Buckets, Cluster, Member, Partitions, Status } from "../documents.js" */
@@ -15,11 +15,15 @@ export const cluster = () => poll("v1/cluster");
 export const ownStatus = () => poll("v1/status", 2000);
 
 /**
- * Listing tables is a request like a client's, and would show in the charts. So it is fetched when the user goes
- * somewhere, and otherwise only for the screen that lists the buckets.
+ * Listing tables is a request like a client's, and would show in the charts. So the overview, which has those and
+ * offers no choice of buckets, fetches the list only when the user goes there.
  * @returns {Source<Buckets>}
  */
-export const bucketList = () => poll("v1/buckets", place().screen === "buckets" ? 5000 : 3_600_000);
+export function bucketList() {
+  // A user who may not see the cluster begins at the keys instead.
+  const isOverview = place().screen === "overview" || (place().screen === "" && cluster().error === null);
+  return poll("v1/buckets", isOverview ? 3_600_000 : 5000);
+}
 
 /**
  * @param {string} bucket
@@ -77,6 +81,19 @@ export function colourOf(name) {
  */
 export function usualBucket({ buckets }) {
   return (buckets.find(({ mode }) => mode === "available") ?? buckets[0])?.name ?? "";
+}
+
+/**
+ * The bucket that the address names, or else the one that the screen began with. A new bucket that is first in the
+ * list must not take its place while the user works in it.
+ * @param {string} screen
+ * @param {{name: string}[]} all
+ * @param {string} usual
+ */
+export function chosenBucket(screen, all, usual) {
+  const first = whileShown(`first bucket ${screen}`, () => ({ name: "" }));
+  if (all.length > 0 && !all.some(({ name }) => name === first.name)) first.name = usual;
+  return parameter("bucket") || first.name;
 }
 
 /**

@@ -69,7 +69,9 @@ export async function run(bucket, commands) {
   const error = replies.find((reply) => reply?.error !== undefined)?.error;
   if (error === undefined) return replies;
   const [code] = error.split(" ");
-  throw new ApiError(code === "NOPERM" ? 403 : 0, code, error, code === "UNKNOWN");
+  // The script that has failed is the console's own, so its hash and line would tell the user nothing.
+  const message = error.replace(/ script: [0-9a-f]{40}, on @user_script.*/, "");
+  throw new ApiError(code === "NOPERM" ? 403 : 0, code, message, code === "UNKNOWN");
 }
 
 /**

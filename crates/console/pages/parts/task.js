@@ -27,7 +27,11 @@ export class Task extends Action {
   handler(work, done) {
     return this.of(async () => {
       this.done = "";
-      await work().finally(() => (this.question = null));
+      await work().finally(() => {
+        // The button that has the focus goes with the question, also if the work has failed.
+        if (this.question !== null) focusOn(this.home);
+        this.question = null;
+      });
       [this.done, this.doneAt] = [done, Date.now()];
       focusOn(this.home);
     });

@@ -6,6 +6,8 @@ import { bytesOf, hexDump, utf8, visible } from "../text.js";
 import { formatJson, fromEscaped, toEscaped } from "../words.js";
 import { area, button, switcher } from "./widgets.js";
 
+/** @import { Bucket } from "../documents.js" */
+
 const SHOWN_FIRST = 2048;
 const SHOWN_MAX = 65_536;
 const EDITED_BYTES_MAX = 1 << 20;
@@ -87,6 +89,15 @@ export class Text {
     ];
   }
 }
+
+/**
+ * What an editor says in a bucket that can't test and write in one step.
+ * @param {Bucket} bucket
+ */
+export const raceNote = ({ mode, conflict }) =>
+  mode === "available" &&
+  conflict === "lww" &&
+  h("p.muted.note", {}, "In this bucket the last writer wins: a write that comes just as you save can be lost.");
 
 /**
  * A time to live as the user has typed it.

@@ -128,25 +128,28 @@ const hasEnded = ({ state }) => state === "done" || state === "failed";
 
 /** @param {BackupJob[]} all */
 function jobs(all) {
-  const failures = all.flatMap(({ kind, error }) => (error === null ? [] : [`the last ${kind} has failed: ${error}`]));
+  const failures = all
+    .filter(({ error }) => error !== null)
+    .map(({ kind, error }) => notice("bad", sentence(`the last ${kind} has failed: ${error}`)));
   const running = all.find((job) => !hasEnded(job));
   const cancel = () =>
     screen().task.ask(`Cancel the ${running?.kind} that runs?`, "Yes, cancel it", () => order("DELETE", STATUS), "");
   return card(
     "Jobs",
     running ? button(`Cancel the ${running.kind}`, cancel, "danger") : "The last one of each kind",
-    failures.map((text) => notice("bad", sentence(text))),
+    // One child, however many they are: otherwise the table would move, and lose the keyboard's focus.
+    failures.length > 0 && h("div.stack.failures", {}, failures),
     table(
       "Jobs",
       all,
       [
         ["Job", ({ kind }) => capital(`${kind} `)],
-        ["Backup", ({ backup }) => backup],
         ["State", ({ state }) => badge({ done: "good", failed: "bad" }[state] ?? "info", state)],
         ["Progress", progress],
+        ["Backup", ({ backup }) => backup],
         ["Records>", ({ records }) => count(records)],
         ["Size>", ({ bytes }) => size(bytes)],
-        ["Nodes", ({ nodes }) => h("div.row", {}, nodes.map(nodeLink))],
+        ["Nodes", ({ nodes }) => h("div.row", {}, [...new Set(nodes)].map(nodeLink))],
       ],
       "No job has run yet.",
     ),
@@ -175,11 +178,12 @@ function stored(all) {
       found,
       [
         ["ID", ({ id }) => id],
+        // A phone shows only the first columns without scrolling.
+        ["", (backup) => actions(backup, all.every(hasEnded))],
         ["Cluster", ({ own, cluster_id }) => (own ? "this one" : cluster_id)],
         ["Kind", ({ content }) => content && (content.base === null ? "full" : "incremental")],
         ["Size>", ({ content }) => content && size(content.bytes)],
         ["State", condition],
-        ["", (backup) => actions(backup, all.every(hasEnded))],
       ],
       "The target has no backup.",
     );

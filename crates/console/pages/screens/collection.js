@@ -5,7 +5,7 @@ import { COLLECTIONS } from "../data/collections.js";
 import { bytesIn, change, run, send } from "../data/redis.js";
 import { focusOn, h } from "../dom.js";
 import { cursorPages, table } from "../parts/table.js";
-import { Text, Viewer, secondsIn } from "../parts/value.js";
+import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
 import { badge, button, empty, field, loaded, muted, notice } from "../parts/widgets.js";
 import { ONCE, poll, whileShown } from "../poll.js";
 import { bytesOf, count, duration, oneLine, percentDecode, plural, size, toBase64 } from "../text.js";
@@ -40,6 +40,7 @@ import { bytesOf, count, duration, oneLine, percentDecode, plural, size, toBase6
 const PAGE_SIZES = [50, 5, 1];
 /** A scan with a pattern reads this many elements at a time, and so often before it shows an empty page. */
 const [MATCHED_AT_ONCE, SCANS_MAX] = [500, 20];
+const IF_CUT = "A Redis client shows all of it.";
 
 /** What the user is doing with the collection. */
 class Work {
@@ -48,7 +49,7 @@ class Work {
   viewer = new Viewer();
   /** @type {Row | null} The element that is open, as it was read. */
   row = null;
-  /** @type {{name: string, value: Text} | null} A change of that element, or else a new one. */
+  /** @type {{name: string, value: Text, isRebased?: boolean} | null} A change of that element, or else a new one. */
   draft = null;
   /** @type {string | null} The time to live that is being typed. */
   ttl = null;
@@ -73,7 +74,10 @@ class Work {
     if (this.reads === this.panel.reads) return;
     this.reads = this.panel.reads;
     const name = this.row && type.name && toBase64(this.row.name);
-    this.row = rows.find((row) => this.row && type.name && toBase64(row.name) === name) ?? this.row;
+    const now = rows.find((row) => this.row && type.name && toBase64(row.name) === name);
+    if (now === undefined || this.row === null) return;
+    if (this.draft && toBase64(now.value) !== toBase64(this.row.value)) this.draft.isRebased = true;
+    this.row = now;
   }
 
   /** @param {Row | null} row */
@@ -301,8 +305,12 @@ function element(work, type) {
       row === null && type.isNamedByUser && field(type.name, draft.name, (name) => (draft.name = name)),
       draft.value.view(type.value, type === COLLECTIONS.zset ? 1 : 6),
       type === COLLECTIONS.stream && muted('Words as in a command: name Ana city "New York"'),
-      isConflict &&
-        notice("info", "Your text is kept. “Read again” shows the new value below, and lets you replace it."),
+      isConflict && notice("info", "Your text is kept. “Read again” shows the new value, and lets you replace it."),
+      // The table has only the start of a value, which may not be where it has changed.
+      row !== null &&
+        draft.isRebased &&
+        h("div.stack", {}, muted("Saving replaces this:"), work.viewer.view(row.value, IF_CUT)),
+      raceNote(work.bucket),
       h("div.row", {}, button("Save", panel.task.handler(save, "Saved."), "primary"), button("Cancel", close)),
     );
   }
@@ -310,7 +318,7 @@ function element(work, type) {
   const remove = () => work.apply(type.remove(key, row));
   const drop = () => panel.task.ask(`Delete this ${type.noun}?`, "Yes, delete", remove, "Deleted.");
   return frame(
-    work.viewer.view(row.value, "A Redis client shows all of it."),
+    work.viewer.view(row.value, IF_CUT),
     h(
       "div.row.between",
       {},

@@ -1,11 +1,11 @@
 // The command box: Redis commands in a bucket, with a history, and help from the node's command table.
 
-import { bucketList, usualBucket } from "../data/cluster.js";
+import { bucketList, chosenBucket, usualBucket } from "../data/cluster.js";
 import { bytesIn, run, send } from "../data/redis.js";
 import { h } from "../dom.js";
 import { Task } from "../parts/task.js";
 import { area, button, card, choice, empty, heading, loaded, muted } from "../parts/widgets.js";
-import { go, parameter } from "../place.js";
+import { go } from "../place.js";
 import { ONCE, poll, whileShown } from "../poll.js";
 import { bytesOf, count, names, oneLine, visible } from "../text.js";
 import { quoted, splitWords } from "../words.js";
@@ -19,10 +19,16 @@ const [HISTORY_MAX, HISTORY_CHARACTERS_MAX] = [100, 10_000];
 const [TRANSCRIPT_MAX, LINES_MAX, SHOWN_BYTES_MAX, HELP_MAX] = [30, 500, 4096, 12];
 /** The arguments of these commands may be keys or passwords. */
 const HAS_SECRETS = /^(auth|hello|migrate|acl|config set) /;
-const DESTROYS = new RegExp(
-  "^(flush|swapdb|migrate|unlink|rename |getdel|hgetdel|del|[hx]del|xackdel|[lsz]rem|[lx]trim|" +
-    "xgroup (destroy|delconsumer)|(function|script) (flush|delete|restore)|client kill)",
-);
+const IS_SCRIPT = /^(eval|evalsha|fcall) /;
+const DESTROYS = [
+  IS_SCRIPT,
+  /^(flush|swapdb|migrate|unlink|rename |h?getdel|[hx]?del|xackdel|torc\.kvdel|[lsz]rem|[lx]trim)/,
+  /^([lrsz]m?pop|lmove|xadd \S* (nomkstream |keepref |delref |acked )*(maxlen|minid) )/,
+  // These replace their destination.
+  /^(([sz]|geosearch)\w*store |bitop |(sort|georadius|georadiusbymember) .* store(dist)? )/,
+  /^((copy|restore|restore-asking) .* replace |function load replace )/,
+  /^(xgroup (destroy|delconsumer)|(function|script) (flush|delete|restore)|client kill)/,
+];
 
 let typed = "";
 /** How many steps back in the history the box is, and what was typed before the first. */
@@ -38,7 +44,8 @@ export const forgetHistory = () => sessionStorage.removeItem(HISTORY_ITEM);
 export function commandBox() {
   const list = bucketList().data;
   const all = list?.buckets.map(({ name }) => name) ?? [];
-  const bucket = parameter("bucket") || (all.includes("redis") ? "redis" : list ? usualBucket(list) : "");
+  const usual = all.includes("redis") ? "redis" : list ? usualBucket(list) : "";
+  const bucket = chosenBucket("commands", list?.buckets ?? [], usual);
   return h(
     "div.stack",
     {},
@@ -63,16 +70,15 @@ function box(bucket) {
     const lines = input.split("\n").filter((line) => line.trim() !== "");
     if (lines.length === 0) return;
     const commands = lines.map(splitWords);
-    const starts = commands.map((words) => words.slice(0, 2).map((word) => `${new TextDecoder().decode(word)} `));
-    const [secret, destroying] = [HAS_SECRETS, DESTROYS].map((kind) =>
-      starts.map((start) => kind.test(start.join("").toLowerCase())),
-    );
+    const outlines = commands.map(outline);
+    const secret = outlines.map((line) => HAS_SECRETS.test(line));
+    const destroying = outlines.filter(destroys);
     const execute = async () => {
       if (!secret.includes(true)) remember(input);
       const answers = await send(bucket, commands);
       const entries = answers.map((reply, at) => ({
         bucket,
-        line: secret[at] ? `${starts[at][0]}…` : lines[at],
+        line: secret[at] ? `${new TextDecoder().decode(commands[at][0])} …` : lines[at],
         reply: layOut(reply).join("\n"),
         isError: reply?.error !== undefined,
       }));
@@ -81,12 +87,14 @@ function box(bucket) {
     };
     task.clear();
     recalled = 0;
-    if (!destroying.includes(true)) return execute();
-    const which = names([...new Set(starts.filter((_, at) => destroying[at]).map(([name]) => name.trim()))]);
-    const reach = /flushall/i.test(which) ? " FLUSHALL may empty the other databases too." : "";
-    const question = `Run ${which.toUpperCase()} in the bucket ${bucket}?${reach} It can't be undone.`;
-    task.ask(question, "Yes, run it", execute, "");
+    if (destroying.length === 0) return execute();
+    task.ask(questionBefore(destroying, bucket), "Yes, run it", execute, "");
   });
+  // A question is about what the box held when it was asked, so it goes when that does.
+  const move = (/** @type {number} */ step) => {
+    recall(step);
+    task.question = null;
+  };
   const onkeydown = (/** @type {KeyboardEvent & {target: HTMLTextAreaElement}} */ event) => {
     const { key, shiftKey, isComposing, target } = event;
     if (shiftKey || isComposing) return;
@@ -95,7 +103,7 @@ function box(bucket) {
     const step = key === "ArrowUp" && isAtTop ? 1 : key === "ArrowDown" && isAtEnd ? -1 : 0;
     if (key !== "Enter" && step === 0) return;
     event.preventDefault();
-    return step === 0 ? submit && submit() : recall(step);
+    return step === 0 ? submit && submit() : move(step);
   };
   const type = (/** @type {string} */ text) => {
     typed = text;
@@ -113,13 +121,44 @@ function box(bucket) {
       "div.row",
       {},
       button("Run", submit, "primary"),
-      button("Earlier", recalled < pastInputs().length && (() => recall(1))),
-      button("Later", recalled > 0 && (() => recall(-1))),
+      button("Earlier", recalled < pastInputs().length && (() => move(1))),
+      button("Later", recalled > 0 && (() => move(-1))),
       button("Clear the history", clear, "plain"),
       h("span.muted.note", {}, "Enter runs, Shift+Enter adds a line, ↑ and ↓ recall."),
     ),
     task.view(),
   );
+}
+
+/**
+ * A command as the patterns expect it: in lower case, with a space after each word and none inside.
+ * @param {Uint8Array[]} words
+ */
+const outline = (words) =>
+  words.map((word) => `${new TextDecoder().decode(word).toLowerCase().replace(/\s/g, "_")} `).join("");
+
+/** @param {string} line An outline. */
+function destroys(line) {
+  const expiry = /^h?(p?)expire(at)? \S* (-?\d+) /.exec(line);
+  if (expiry === null) return DESTROYS.some((pattern) => pattern.test(line));
+  // An expiry that is not in the future deletes at once.
+  const [, isInMs, isAbsolute, time] = expiry;
+  return Number(time) * (isInMs ? 1 : 1000) <= (isAbsolute ? Date.now() : 0);
+}
+
+/**
+ * @param {string[]} destroying Outlines.
+ * @param {string} bucket
+ */
+function questionBefore(destroying, bucket) {
+  const which = [...new Set(destroying.map((line) => line.split(" ")[0].toUpperCase()))];
+  const sentences = [
+    `Run ${names(which)} in the bucket ${bucket}?`,
+    which.includes("FLUSHALL") && "FLUSHALL may empty the other databases too.",
+    destroying.some((line) => IS_SCRIPT.test(line)) && "A script may change or delete keys.",
+    "It can't be undone.",
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 function replies() {

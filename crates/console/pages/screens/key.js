@@ -8,7 +8,7 @@ import { focusOn, h } from "../dom.js";
 import { dot, dotLegend, held, standing } from "../parts/replicas.js";
 import { paged } from "../parts/table.js";
 import { Task } from "../parts/task.js";
-import { Text, Viewer, secondsIn } from "../parts/value.js";
+import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
 import { badge, button, card, empty, field, loaded, muted, nodeName, notice } from "../parts/widgets.js";
 import { ONCE, forget, poll, refresh } from "../poll.js";
 import { bytesOf, clock, duration, recordName, size } from "../text.js";
@@ -238,6 +238,7 @@ function editor(draft, basis) {
     "div.stack",
     {},
     draft.text.view("New value"),
+    raceNote(basis.bucket),
     h(
       "div.row.opener",
       {},

@@ -1,6 +1,6 @@
 // The key browser: the keys of a bucket that match a search, beside the key that is open.
 
-import { bucketList, usualBucket } from "../data/cluster.js";
+import { bucketList, chosenBucket, usualBucket } from "../data/cluster.js";
 import { h } from "../dom.js";
 import { card, choice, empty, field, heading, loaded, notice, switcher } from "../parts/widgets.js";
 import { go, parameter } from "../place.js";
@@ -18,7 +18,7 @@ let [typed, reads] = ["", READS[0]];
 export function keys() {
   const list = bucketList().data;
   const all = list?.buckets ?? [];
-  const name = parameter("bucket") || (list ? usualBucket(list) : "");
+  const name = chosenBucket("keys", all, list ? usualBucket(list) : "");
   if (name.startsWith("ddb.") || (name === "" && list?.tables?.length)) return tables();
   const bucket = all.find((bucket) => bucket.name === name);
   return h(

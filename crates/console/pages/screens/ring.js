@@ -1,11 +1,19 @@
 // The ring of one bucket: which node has which partitions, what moves, and where a key lives.
 
-import { bucketList, cluster, colourOf, conditionOf, partitionsOf, usualBucket } from "../data/cluster.js";
+import {
+  bucketList,
+  chosenBucket,
+  cluster,
+  colourOf,
+  conditionOf,
+  partitionsOf,
+  usualBucket,
+} from "../data/cluster.js";
 import { h } from "../dom.js";
 import { table } from "../parts/table.js";
 import { wheel, wheelCaption } from "../parts/wheel.js";
 import { badge, card, choice, facts, field, heading, loaded, meter, muted, nodeLink } from "../parts/widgets.js";
-import { go, href, parameter } from "../place.js";
+import { go, href } from "../place.js";
 import { poll } from "../poll.js";
 import { bytesOf, count, duration, percentEncode, plural, size } from "../text.js";
 
@@ -18,7 +26,7 @@ let [typed, chosenNode] = ["", ""];
 
 export function ring() {
   const list = bucketList().data;
-  const bucket = parameter("bucket") || (list ? usualBucket(list) : "");
+  const bucket = chosenBucket("ring", list?.buckets ?? [], list ? usualBucket(list) : "");
   const all = list ? [...list.buckets, ...(list.pool ? [list.pool] : [])].map(({ name }) => name) : [];
   return h(
     "div.stack",

@@ -1,13 +1,13 @@
 // A DynamoDB table: its schema and indexes, and the items that a scan, a query or a statement finds.
 
-import { bucketList } from "../data/cluster.js";
+import { bucketList, chosenBucket } from "../data/cluster.js";
 import { ask, isSame, keyNames, keyOf, typeOf } from "../data/dynamodb.js";
 import { h } from "../dom.js";
 import { Search } from "../parts/search.js";
 import { table } from "../parts/table.js";
 import { Task } from "../parts/task.js";
 import { badge, button, card, choice, empty, heading, loaded, muted } from "../parts/widgets.js";
-import { go, parameter } from "../place.js";
+import { go } from "../place.js";
 import { ONCE, poll, whileShown } from "../poll.js";
 import { bytesOf, oneLine, plural, size } from "../text.js";
 import { ItemPanel } from "./item.js";
@@ -103,7 +103,8 @@ function searchFor({ operation, request }) {
 export function tables() {
   const all = bucketList().data?.tables ?? [];
   const shortNames = all.filter(({ mode }) => mode === "table").map(({ name }) => name.slice("ddb.".length));
-  const [name, index] = (parameter("bucket").replace(/^ddb\./, "") || (shortNames[0] ?? "")).split("/");
+  const chosen = chosenBucket("tables", all, shortNames.length > 0 ? `ddb.${shortNames[0]}` : "");
+  const [name, index] = (chosen.replace(/^ddb\./, "") || (shortNames[0] ?? "")).split("/");
   const describe = async () => ({ json: (await ask("DescribeTable", { TableName: name })).Table, bytes: 0 });
   return h(
     "div.stack",
@@ -118,9 +119,11 @@ export function tables() {
       return loaded(poll(`table ${name}`, ONCE, describe), (/** @type {Table} */ described) => {
         const browser = whileShown(`table ${name} ${index}`, () => new Browser(described, index));
         const entry = all.find((bucket) => bucket.name === `ddb.${name}`);
+        // A question is about the statement as it was, so it goes when that is changed.
+        const oninput = () => (browser.task.question = null);
         return [
           schema(described, entry),
-          browser.form.view(browser.task.of(() => browser.submit())),
+          h("div", { oninput }, browser.form.view(browser.task.of(() => browser.submit()))),
           browser.task.view(),
           browser.returned && card("Returned", null, h("pre.data", { tabindex: 0 }, browser.returned)),
           browser.panel.view(),

@@ -6,7 +6,7 @@ import { table } from "../parts/table.js";
 import { Task } from "../parts/task.js";
 import { button, card, choice, command, field, heading, loaded, muted, notice } from "../parts/widgets.js";
 import { go, href, parameter } from "../place.js";
-import { ONCE, poll, refresh, whileShown } from "../poll.js";
+import { ONCE, forget, poll, refresh, whileShown } from "../poll.js";
 import { clock, names, plural } from "../text.js";
 
 /** @import { Source } from "../poll.js" */
@@ -145,6 +145,12 @@ function userCard(screen, { name, grants, keys }) {
     );
   const revoke = (/** @type {Key} */ { id }) =>
     ending("Revoke", `the key ${id} of ${name}`, () => screen.change("DELETE", [name, "keys", id]));
+  const drop = async () => {
+    await screen.change("DELETE", [name]);
+    if (screen.issued?.user === name) screen.issued = null;
+    // The card goes at once, so that the keyboard's focus is not put into it.
+    forget(USERS);
+  };
   const ofGrants = h(
     "div.stack",
     {},
@@ -186,7 +192,7 @@ function userCard(screen, { name, grants, keys }) {
   );
   return card(
     h("span.data", {}, name),
-    ending("Drop", `the user ${name} with all its keys`, () => screen.change("DELETE", [name])),
+    ending("Drop", `the user ${name} with all its keys`, drop),
     h("div.columns.top.user", {}, ofGrants, ofKeys),
   );
 }

@@ -43,6 +43,9 @@ fn a_user_is_created_gets_and_loses_grants_and_keys_and_is_dropped() {
     assert!(!browser.text("body").contains(&key));
     browser.click("Yes, drop");
     browser.sees("main", "Done.");
+    browser.until("the form of a new user has the focus", || {
+        browser.count(".user") == 0 && browser.count("main input:focus") == 1
+    });
     assert_eq!(status(&key, "GET"), 401);
 }
 
@@ -90,6 +93,11 @@ fn a_bucket_is_backed_up_verified_and_restored_beside_itself_and_a_job_is_cancel
     browser.sees("[aria-label=Jobs] tr:first-child", "Verification");
     put(node, "strong/k", "text/plain", b"now");
     browser.click("Restore");
+    browser.emulate(375, "light");
+    let last_button = r#"document.querySelector('[aria-label="At the target"] tbody button:last-child')"#;
+    let fits = browser.value(&format!("{last_button}.getBoundingClientRect().left < 375"));
+    assert_eq!(fits, true, "a phone shows Restore without scrolling");
+    browser.emulate(1440, "light");
     browser.click("Plan the restore");
     browser.sees("[role=alertdialog]", "as strong-restored?");
     look_at(&browser, "restore");
@@ -118,5 +126,6 @@ fn a_bucket_is_backed_up_verified_and_restored_beside_itself_and_a_job_is_cancel
     assert_eq!(browser.count("[aria-label=Jobs] progress"), 1);
     browser.click("Yes, cancel it");
     browser.sees("[role=alert]", "cancel");
+    browser.until("the focus is back", || browser.count("[aria-label=Jobs]:focus") == 1);
     assert_eq!(node.json("/v1/backup")["jobs"][0]["state"], "failed");
 }

@@ -1,6 +1,6 @@
 //! Hashes, lists, sets, sorted sets and streams in the key browser.
 
-use super::{MARKUP, at, look_at};
+use super::{MARKUP, RACE, at, look_at};
 use crate::console::small;
 use crate::harness::browser::{ENTER, ESCAPE};
 use crate::harness::{Browser, Cluster, Reply, done, torc};
@@ -65,6 +65,8 @@ fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
         assert_eq!(redis.call("HGET user name"), text("Cy"));
         browser.click("Read again");
         browser.sees(".key table", "Cy");
+        browser.sees(".panel pre", "Cy");
+        assert_eq!(browser.text(".panel").contains(RACE), bucket == "redis");
         // A write to another field is no conflict.
         redis.call("HSET user cart none");
         save(&browser);
@@ -87,6 +89,7 @@ fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
         redis.call("HSET user late 1");
         browser.click("Yes, delete");
         browser.sees("[role=alert]", CONFLICT);
+        browser.until("the focus is back", || browser.count(".tools button:focus") == 1);
         browser.click("Read again");
         browser.sees(".summary", "5 fields");
         browser.click("Delete key");
@@ -132,7 +135,10 @@ fn lists_sets_sorted_sets_and_streams_are_paged_created_changed_and_deleted() {
     open("scores");
     browser.sees(".summary", "600 members");
     browser.fill("Find members", &format!("yer599{ENTER}"));
-    edit(&browser, "player599", "Score", "-1");
+    edit(&browser, "player599", "Score", "many");
+    browser.click("Save");
+    browser.sees("[role=alert]", "not a valid float.");
+    browser.fill("Score", "-1");
     save(&browser);
     assert_eq!(redis.call("ZRANGE scores 0 0"), texts(&["player599"]));
 

@@ -42,3 +42,42 @@ fn commands_run_with_help_and_a_history_without_secrets_and_destroy_only_when_co
     browser.sees(".transcript", "OK");
     assert_eq!(redis.call("DBSIZE"), Reply::Integer(0));
 }
+
+#[test]
+#[ignore = "needs Chromium"]
+fn scripts_pops_and_commands_that_replace_a_key_ask_first_and_a_question_goes_with_its_input() {
+    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let mut redis = cluster[0].database(1);
+    redis.call("RPUSH list 1");
+    browser.open(&at(&cluster[0], "commands?bucket=strong"));
+    for line in [
+        "EVAL_RO 'return 1' 0",
+        "SET other store",
+        "SORT list",
+        "COPY list other",
+        "EXPIRE other 600",
+    ] {
+        browser.fill("Command", &format!("{line}{ENTER}"));
+        browser.sees(".transcript li:first-child", line);
+    }
+    for (name, arguments) in [
+        ("EVAL", "'return 1' 0"),
+        ("EVALSHA", "00 0"),
+        ("FCALL", "f 0"),
+        ("LPOP", "list"),
+        ("ZMPOP", "1 scores MIN"),
+        ("SUNIONSTORE", "list none"),
+        ("SORT", "none LIMIT 0 1 store list"),
+        ("BITOP", "NOT list other"),
+        ("COPY", "other list REPLACE"),
+        ("RESTORE", "list 0 'a b' REPLACE"),
+        ("EXPIRE", "list 0"),
+        ("PEXPIREAT", "list 9999999999"),
+    ] {
+        browser.fill("Command", &format!("{name} {arguments}{ENTER}"));
+        browser.sees("[role=alertdialog]", &format!("Run {name} in the bucket strong?"));
+    }
+    browser.click("Earlier");
+    browser.until("the question is gone", || browser.count("[role=alertdialog]") == 0);
+    assert_eq!(redis.call("LLEN list"), Reply::Integer(1));
+}

@@ -1,6 +1,6 @@
 //! The key browser: merging, editing, grants, and data that must stay text.
 
-use super::{MARKUP, at, create_orders, put};
+use super::{MARKUP, RACE, at, create_orders, put};
 use crate::console::{Gateway, small};
 use crate::harness::browser::ENTER;
 use crate::harness::{Browser, Cluster, Reply, percent};
@@ -46,6 +46,7 @@ fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
     browser.sees(".sibling", "100");
     browser.click("Edit");
     browser.fill("New value", "90");
+    assert!(!browser.text(".key").contains(RACE));
     put(&cluster[0], "strong/balance", "text/plain", b"50");
     // Coming back reads the key anew, and the draft is still one of the old value.
     browser.click("Overview");
@@ -129,6 +130,7 @@ fn json_is_only_shown_formatted_bytes_are_edited_exactly_and_the_last_writer_is_
     browser.sees(".sibling pre", formatted);
     browser.click("Edit");
     browser.fill("Seconds to live, or never", "500");
+    browser.sees(".key", RACE);
     super::look_at(&browser, "string");
     browser.click("Save");
     browser.sees("main", "Saved.");
@@ -175,6 +177,19 @@ fn keys_are_found_by_prefix_or_pattern_and_shown_as_a_tree() {
     ] {
         browser.fill("Prefix or pattern", &format!("{text}{ENTER}"));
         browser.sees("main", found);
+    }
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn a_new_bucket_is_offered_while_the_screen_stays_open() {
+    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    for screen in ["keys", "commands", "ring"] {
+        browser.open(&at(&cluster[0], screen));
+        browser.sees(&format!("[data-screen={screen}] option"), "strong");
+        let name = format!("new-in-{screen}");
+        cluster.make_bucket(&name, "{}");
+        browser.sees("main option", &name);
     }
 }
 

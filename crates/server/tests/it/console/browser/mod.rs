@@ -12,6 +12,8 @@ mod tables;
 use crate::harness::{Browser, Node};
 
 const MARKUP: &str = "<img src=x onerror=\"window.hit=1\"></pre><script>window.hit=1</script>";
+/// What the editors say in a last-writer-wins bucket.
+const RACE: &str = "a write that comes just as you save can be lost";
 
 /// Checks that the page fits a phone and a laptop, and has taken no text for markup. Saves a picture of each.
 #[track_caller]

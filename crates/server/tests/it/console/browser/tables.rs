@@ -76,12 +76,28 @@ fn items_are_found_by_scan_query_index_and_partiql() {
     browser.click("PartiQL");
     browser.fill("Statement", r#"SELECT * FROM "Orders" WHERE "user" = 'ana'"#);
     finds("4 items in all");
+    browser.fill("Statement", r#"DELETE FROM "Orders" WHERE "user" = 'ana' AND n = 3"#);
+    browser.click("Run");
+    browser.sees("[role=alertdialog]", "Run this statement?");
     browser.fill("Statement", r#"DELETE FROM "Orders" WHERE "user" = 'ana' AND n = 4"#);
+    browser.until("the question is gone", || browser.count("[role=alertdialog]") == 0);
     browser.click("Run");
     browser.sees("[role=alertdialog]", "Run this statement?");
     assert_eq!(ask(&cluster[0], "Scan", json!({}))["Count"], 5);
     browser.click("Yes, run it");
     browser.sees(".items", "3 items in all");
+
+    // A new table that is first in the list is offered, and the open one stays.
+    let first = br#"{"TableName":"Accounts","BillingMode":"PAY_PER_REQUEST",
+        "KeySchema":[{"AttributeName":"id","KeyType":"HASH"}],
+        "AttributeDefinitions":[{"AttributeName":"id","AttributeType":"S"}]}"#;
+    let node = &cluster[0];
+    node.ask("POST", "/v1/dynamodb/CreateTable", &[], first).expect(200);
+    browser.sees(".heading option", "Accounts");
+    assert_eq!(
+        browser.value("document.querySelector('.heading select').value"),
+        "Orders"
+    );
 }
 
 #[test]
