@@ -103,15 +103,22 @@ fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
         let answers = showing(&value);
         assert!(answers.starts_with("STORED|END|CLIENT_ERROR NOPERM "), "{answers}");
     }
-    for value in [format!("ann {password}"), format!("ann {}", "0".repeat(64))] {
+    for wrong in [password, &"0".repeat(64), "a-mistyped-pasword"] {
+        assert_eq!(showing(&format!("ann {wrong}")), "CLIENT_ERROR authentication failure|");
+    }
+    for value in [format!("svc:ann {key}"), format!("ann {key}\n"), format!("ann  {key} ")] {
         assert_eq!(showing(&value), "CLIENT_ERROR authentication failure|");
     }
+    assert!(showing(&key).starts_with("STORED|END|CLIENT_ERROR NOPERM "));
     assert_eq!(said("get auth|"), "END|");
     // Text that is nobody's key is an item, and its client keeps the rights of anonymous ones.
     assert_eq!(
         showing("bob is on holiday now"),
         "STORED|VALUE auth 0 21|bob is on holiday now|END|DELETED|"
     );
+    // A digest looks like a key, but no user has that name.
+    assert_eq!(said(&digest), "STORED|");
+    assert_eq!(said("set k 0 0 25|default configuration_one|"), "STORED|");
 }
 
 #[test]

@@ -20,7 +20,7 @@ use crate::memcached::errors::write_error;
 use crate::memcached::frame::Frame;
 use crate::resp::access;
 use crate::resp::consistent::early_replies::MISFIT;
-use crate::resp::host::Host;
+use crate::resp::host::{Host, UserFacts};
 use crate::resp::session::choice::BucketChoice;
 use crate::resp::statistics::Total;
 use crate::resp::wire::args::OwnedArgs;
@@ -266,20 +266,22 @@ fn user_and_key(value: &[u8]) -> (Option<&[u8]>, &[u8]) {
 
 /// True if the value of an anonymous client's `set` is `USER KEY`, and no item.
 ///
-/// A key of the form that the cluster makes counts even if it is wrong. Any other text is tried as a password, whoever
-/// `USER` is. That is a guess, so a miss is audited like any wrong key; the client then stays anonymous.
+/// A user's name and one long word count even if the word is no key: it may be a mistyped or revoked one. Other text
+/// is tried if it may be a key or a password, whoever `USER` is. That is a guess, so a miss is audited like any wrong
+/// key; the client then stays anonymous.
 fn shows_key(value: &[u8], host: &mut dyn Host) -> bool {
-    let (Some(user), key) = user_and_key(value) else {
+    // A key that the client has read from a file may end with a newline.
+    let (user, key) = user_and_key(value.trim_ascii());
+    let key = key.trim_ascii();
+    let is_name = |user: &[u8]| (user.iter()).all(|byte| byte.is_ascii_alphanumeric() || b"._-@".contains(byte));
+    let may_be_key = key.len() == 64 && key.iter().all(u8::is_ascii_hexdigit);
+    let may_be_password = PASSWORD_BYTES.contains(&key.len()) && !key.iter().any(u8::is_ascii_control);
+    if !(may_be_key || may_be_password && user.is_some_and(is_name)) {
         return false;
-    };
-    if key.len() == 64 && key.iter().all(u8::is_ascii_hexdigit) {
-        return true;
     }
-    let may_be_name = user
-        .iter()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"._-@".contains(byte));
-    if !may_be_name || !PASSWORD_BYTES.contains(&key.len()) || key.iter().any(u8::is_ascii_control) {
-        return false;
+    let is_user = |known: &UserFacts| user == Some(known.name.as_bytes()) && known.rights != Rights::Anonymous;
+    if !key.contains(&b' ') && host.users().iter().any(is_user) {
+        return true;
     }
     let is_known = host.authenticate(None, key);
     host.forget_identity();
