@@ -1,6 +1,7 @@
 """`torc load` copies and follows all primaries of a Redis Cluster, and stops when a slot changes its owner."""
 
 import contextlib
+import time
 from urllib.parse import urlparse
 
 from cluster import URLS, kill_leader, same, until
@@ -44,6 +45,15 @@ def compare(nodes):
     same_contents(contents(Plain(URLS[1])), expected)
 
 
+def is_refused(node, *words):
+    second = load("--from", node.url, "--follow", *words)
+    assert second.returncode == 1 and "another load follows" in second.stderr, second
+
+
+def claims():
+    return [key for key in Plain(URLS[1])("KEYS", "*") if key.startswith(b"\xfftorc-import:primary-")]
+
+
 def copies_all(nodes, is_leader_killed):
     write(nodes, "early")
     for node in nodes[:3]:
@@ -53,6 +63,9 @@ def copies_all(nodes, is_leader_killed):
     compare(nodes)
     flush()
     with following(nodes[1].url) as loader:
+        # A load for each primary would apply every write three times.
+        is_refused(nodes[2])
+        is_refused(nodes[2], "--one-shard")
         write(nodes, "early")
         nodes[1]("FLUSHALL")
         if is_leader_killed:
@@ -65,6 +78,51 @@ def copies_all(nodes, is_leader_killed):
         loader.stop()
     compare(nodes)
     same(Plain(URLS[0])("FCALL", "seven", 0), 7)
+    flush()
+
+
+def copies_shard_by_shard(nodes):
+    """As through tunnels: each load knows only its own server, and its FLUSHALL spares what the others have copied."""
+    write(nodes, "early")
+    for source in (nodes[3], nodes[2]):
+        loaded = load("--from", source.url, "--one-shard")
+        assert loaded.returncode == 0, loaded
+    same(Plain(URLS[1])("DBSIZE"), nodes[0]("DBSIZE") + nodes[2]("DBSIZE"))
+    flush()
+    with contextlib.ExitStack() as stack:
+        # Only the first finds the bucket empty, and so may apply a FLUSHALL.
+        # It follows the replica of the first primary.
+        loaders = [stack.enter_context(following(nodes[3].url, "--one-shard"))]
+        is_refused(nodes[0], "--one-shard")
+        is_refused(nodes[1])
+        loaders += [stack.enter_context(following(node.url, "--one-shard")) for node in nodes[1:3]]
+        nodes[0]("FLUSHALL")
+        write(nodes, "late")
+        for loader in loaders:
+            loader.wait_for("nobody writes to this shard")
+        loaders[0].stop()
+        # No key expires while other shards are followed.
+        Plain(URLS[1])("SET", "brief", 1, "PX", 1)
+        time.sleep(0.1)
+        same(Plain(URLS[1])("DEL", "brief"), 1)
+        for loader in loaders[1:]:
+            loader.stop()
+        assert not any("safe to switch" in loader.said() for loader in loaders)
+    compare(nodes)
+    flush()
+
+
+def keeps_its_claims(nodes):
+    """A followed FLUSHALL spares them. If the user empties the bucket and another load takes one, this load stops."""
+    write(nodes, "early")
+    with following(nodes[1].url) as loader:
+        for node in nodes[:3]:
+            node("FLUSHALL")
+        until(lambda: not Plain(URLS[1])("KEYS", "early*"))
+        same(len(claims()), 3)
+        Plain(URLS[1])("SET", claims()[0], "another load")
+        loader.ends(1)
+        assert "another load follows" in loader.said(), loader.said()
     flush()
 
 
@@ -97,6 +155,8 @@ def fail_over(nodes):
 for server_name in ("redis-8", "valkey"):
     with cluster(server_name) as members:
         copies_all(members, is_leader_killed=server_name == "valkey")
+        copies_shard_by_shard(members)
+        keeps_its_claims(members)
         stops_at(members, begin_migration)
         refused = load("--from", members[2].url)
         assert "nothing was loaded" in refused.stderr and "migrate" in refused.stderr, refused

@@ -57,11 +57,12 @@ def compare(url, databases=DATABASES, **options):
 class Follower:
     """A running `torc load --follow`."""
 
-    def __init__(self, process):
+    def __init__(self, process, output):
         self.process = process
+        self.output = output
 
     def said(self):
-        return Path("said.txt").read_text()
+        return self.output.read_text()
 
     def wait_for(self, words):
         until(lambda: words in self.said() or self.process.poll() is not None)
@@ -79,9 +80,10 @@ class Follower:
 @contextlib.contextmanager
 def following(url, *words):
     command = [*LOAD, "--from", url, "--follow", *words]
-    with open("said.txt", "w") as said, subprocess.Popen(command, stdout=said, stderr=said) as process:
+    output = Path(f"said-{urlparse(url).port}.txt")
+    with output.open("w") as said, subprocess.Popen(command, stdout=said, stderr=said) as process:
         try:
-            follower = Follower(process)
+            follower = Follower(process, output)
             follower.wait_for("in step")
             yield follower
         finally:

@@ -90,7 +90,7 @@ pub fn run(servers: &mut Servers, mut shards: Vec<Shard>, mut replay: Replay) ->
             let state = check(servers, &mut shards, &replay)?;
             checked_at = Instant::now();
             if said != Some(state) || (state != State::Quiet && said_at.elapsed() >= SAY_EVERY) {
-                say(state, shards.iter().map(Shard::lag_bytes).sum(), replay.report);
+                say(state, shards.iter().map(Shard::lag_bytes).sum(), servers, replay.report);
                 (said, said_at) = (Some(state), checked_at);
             }
         }
@@ -143,9 +143,7 @@ fn take(servers: &mut Servers, index: usize, words: Command, replay: &mut Replay
         return replay.empty_slots(&Effect::FlushAll, &[slot..=slot]);
     }
     match translate(words) {
-        flush @ (Effect::FlushDatabase | Effect::FlushAll) if servers.all.len() > 1 => {
-            replay.empty_slots(&flush, slots)
-        }
+        flush @ (Effect::FlushDatabase | Effect::FlushAll) if servers.is_sharded() => replay.empty_slots(&flush, slots),
         Effect::Libraries(words) if libraries::may_remove(&words) => {
             replay.take(Effect::Libraries(words))?;
             for source in &mut servers.all {
@@ -175,13 +173,16 @@ fn check(servers: &mut Servers, shards: &mut [Shard], replay: &Replay) -> Result
     servers.check_slots().map(|()| worst)
 }
 
-fn say(state: State, lag_bytes: u64, report: &Report) {
+fn say(state: State, lag_bytes: u64, servers: &Servers, report: &Report) {
     let counts = format!("{} writes applied, {lag_bytes} bytes behind", report.commands);
     report.say(&match (state, report.left_out()) {
         (State::CutOff, _) => "waiting: the server is a replica that has lost its primary; don't switch".into(),
         (State::Behind, _) => format!("catching up: {counts}"),
         (State::InStep, 0) => format!("in step: {counts}; to switch, stop those who write to the old server"),
         (State::InStep, count) => format!("in step: {counts}, but {count} keys or writes were left out"),
+        (State::Quiet, 0) if servers.is_partial() => {
+            "nobody writes to this shard, and all is applied; switch once the loads of all shards say so".into()
+        }
         (State::Quiet, 0) => "safe to switch: nobody writes, and all is applied; press Ctrl-C, and use Torc".into(),
         (State::Quiet, count) => format!("nobody writes, but {count} keys or writes were left out, as said above"),
     });

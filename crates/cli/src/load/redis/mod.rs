@@ -2,6 +2,7 @@
 //! a node's Redis port, and only into consistent buckets, since only those have all of Redis's types.
 
 mod aof;
+mod claims;
 mod connection;
 mod files;
 mod follow;
@@ -24,6 +25,7 @@ use super::{LoadArgs, before_anything};
 use crate::failure::Failure;
 use crate::session::Session;
 use crate::terminal::progress::ProgressMeter;
+use claims::Claims;
 pub(super) use files::{Saved, manifest_at};
 use follow::Shard;
 use replay::Replay;
@@ -41,6 +43,9 @@ pub struct RedisArgs {
     /// for TLS. REDISCLI_AUTH may hold the password
     #[arg(long, value_name = "URL")]
     pub from: Option<String>,
+    /// Copy only the server of --from, and not the other primaries of its cluster
+    #[arg(long, requires = "from")]
+    one_shard: bool,
     #[command(flatten)]
     tls: tls::TlsArgs,
     /// After the copy, apply the server's writes until Ctrl-C
@@ -105,11 +110,16 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     target
         .check(counts.keys().copied().collect())
         .map_err(before_anything)?;
+    let first_database = counts.keys().next().copied().or(args.redis.database).unwrap_or(0);
     let keys = counts.into_values().fold(0, u64::saturating_add);
     if args.check {
         return say_checked(keys, 0, session);
     }
     let replicas = servers.replicate().map_err(before_anything)?;
+    if args.redis.follow && servers.is_sharded() {
+        let claims = Claims::new(first_database, target.marker.clone(), servers.primaries());
+        target.claim(claims).map_err(before_anything)?;
+    }
     let (mut report, mut progress) = (Report::new(session), ProgressMeter::new("loaded", Some(keys)));
     let shards = load_snapshots(&mut servers, replicas, &mut target, &mut progress, &mut report);
     progress.finish(true);

@@ -13,6 +13,7 @@ use torc_host::escaping::one_line;
 use torc_redis::{Reply, wire};
 use torc_txn::slots::slot_of;
 
+use super::claims;
 use super::connection::{Command, Connection, command, error_in};
 use super::libraries;
 use super::report::Report;
@@ -112,7 +113,7 @@ impl<'a> Replay<'a> {
                 };
                 keys.retain(|key| {
                     let slot = slot_of(key);
-                    slots.iter().any(|range| range.contains(&slot))
+                    slots.iter().any(|range| range.contains(&slot)) && !key.starts_with(claims::PREFIX)
                 });
                 if !keys.is_empty() {
                     keys.insert(0, "UNLINK".into());

@@ -11,10 +11,15 @@ use super::source::{Replica, Source};
 use super::topology::Topology;
 use crate::failure::Failure;
 
+const UNREACHABLE_PRIMARY: &str = "all primaries of a cluster are copied, at the addresses that it announces; to reach \
+                                   them in another way, run one load with --one-shard for each";
+
 pub struct Servers {
     pub all: Vec<Source>,
-    /// Of a cluster. Its primaries are in the order of `all`.
+    /// Set for a cluster.
     topology: Option<Topology>,
+    /// The place of the first of `all` among the topology's primaries. The others follow it.
+    first: usize,
 }
 
 /// The failure for a cluster whose slots are changing their owner.
@@ -34,20 +39,23 @@ impl Servers {
         } else {
             None
         };
-        let all = match &topology {
-            None => vec![seed],
+        let (all, first) = match &topology {
+            None => (vec![seed], 0),
             Some(topology) if topology.primaries.is_empty() => {
                 let why = format!("{} belongs to a cluster in which no node has slots", seed.name);
                 return Err(Failure::local("source", why));
             }
+            Some(topology) if args.one_shard => {
+                let no_slots = || Failure::local("source", format!("{} has no slots of its cluster", seed.name));
+                let own = topology.own_shard().ok_or_else(no_slots)?;
+                (vec![seed], own)
+            }
             Some(topology) => {
-                let primaries = topology.primaries.iter();
-                primaries
-                    .map(|primary| seed.beside(primary))
-                    .collect::<Result<_, _>>()?
+                let all: Result<_, _> = topology.primaries.iter().map(|primary| seed.beside(primary)).collect();
+                (all.map_err(|failure| failure.with_advice(UNREACHABLE_PRIMARY))?, 0)
             }
         };
-        let mut servers = Self { all, topology };
+        let mut servers = Self { all, topology, first };
         servers.check_slots()?;
         Ok(servers)
     }
@@ -61,7 +69,24 @@ impl Servers {
 
     /// The slots of a primary; `None` for a server that is no cluster.
     pub fn slots(&self, index: usize) -> Option<&[RangeInclusive<u16>]> {
-        Some(&self.topology.as_ref()?.primaries[index].slots)
+        Some(&self.topology.as_ref()?.primaries[self.first + index].slots)
+    }
+
+    /// The id of each primary of a cluster, and whether it is copied.
+    pub fn primaries(&self) -> impl Iterator<Item = (&str, bool)> {
+        let copied = self.first..self.first + self.all.len();
+        let primaries = self.topology.iter().flat_map(|topology| &topology.primaries);
+        (primaries.enumerate()).map(move |(at, primary)| (primary.id.as_str(), copied.contains(&at)))
+    }
+
+    /// True for a cluster with several primaries, also if only one of them is copied.
+    pub fn is_sharded(&self) -> bool {
+        (self.topology.as_ref()).is_some_and(|topology| topology.primaries.len() > 1)
+    }
+
+    /// True if the cluster has primaries that are not copied.
+    pub fn is_partial(&self) -> bool {
+        self.is_sharded() && self.all.len() == 1
     }
 
     /// Fails unless every primary still gives each slot to its first owner. All are asked, because one that is cut off

@@ -13,6 +13,7 @@ use torc_host::http_client::{Credentials, Endpoint};
 use torc_redis::Reply;
 
 use super::RedisArgs;
+use super::claims::Claims;
 use super::connection::{Command, Connection, command, error_in};
 use super::libraries::Libraries;
 use crate::client::wrong_port;
@@ -53,6 +54,8 @@ pub struct Target {
     /// The name of the key in which `--follow` stores the number of the last batch that a bucket has applied, so that a
     /// resent batch runs once. Exports leave such keys out.
     pub marker: Bytes,
+    /// Set while the primaries of a cluster are followed.
+    claims: Option<Claims>,
 }
 
 /// True if the command may succeed in a moment, at this node or at another.
@@ -108,6 +111,7 @@ impl Target {
             shared: BTreeSet::new(),
             held_at: Instant::now(),
             marker: [&b"\xfftorc-import:follow-"[..], &run.expose()[..16]].concat().into(),
+            claims: None,
         })
     }
 
@@ -195,9 +199,9 @@ impl Target {
 
     fn has_keys(&mut self, database: u64) -> Result<bool, Failure> {
         let size = self.ask(database, &command([&"DBSIZE"]))?;
-        error_in(&size).map_or(Ok(size != Reply::Integer(0)), |error| {
-            Err(Failure::local("refused", error))
-        })
+        let claims = self.claims.as_ref().filter(|claims| claims.database == database);
+        let own = Reply::count(claims.map_or(0, Claims::count));
+        error_in(&size).map_or(Ok(size != own), |error| Err(Failure::local("refused", error)))
     }
 
     /// Runs a command that writes no key, and may be repeated.
@@ -236,7 +240,15 @@ impl Target {
         Ok(())
     }
 
-    /// Renews the hold on expiry, if that is due.
+    /// Fails, and leaves nothing behind, if another load holds one of the claims.
+    pub fn claim(&mut self, claims: Claims) -> Result<(), Failure> {
+        let taken = self.attempts(claims.database, |connection| claims.take(connection))?;
+        taken.map_err(|why| Failure::local("refused", why))?;
+        self.claims = Some(claims);
+        Ok(())
+    }
+
+    /// Renews the claims and the hold on expiry, if that is due.
     pub fn keep_holding(&mut self) -> Result<(), Failure> {
         let since = self.held_at.elapsed();
         if !self.follows || since < RENEW_AFTER {
@@ -250,15 +262,28 @@ impl Target {
             return Err(Failure::local("too_late", why));
         }
         self.held_at = Instant::now();
+        // After a failure the claims are not released: the other load has yet to see them.
+        if let Some(claims) = self.claims.take() {
+            let renewed = self.attempts(claims.database, |connection| claims.renew(connection))?;
+            renewed.map_err(|why| Failure::local("refused", why))?;
+            self.claims = Some(claims);
+        }
         self.used()
             .into_iter()
             .try_for_each(|database| self.hold(database, HOLD))
     }
 
-    /// Ends `--follow` in each bucket: lifts the hold on expiry, and deletes the key `marker`.
+    /// Ends `--follow` in each bucket: deletes the claims and the key `marker`, and lifts the hold on expiry unless the
+    /// load of another shard still needs it.
     pub fn release(&mut self) -> Result<(), Failure> {
+        let is_last = match self.claims.take() {
+            Some(claims) => self.attempts(claims.database, |connection| claims.release(connection))?,
+            None => true,
+        };
         for database in self.used().into_iter().filter(|_| self.follows).collect::<Vec<_>>() {
-            self.hold(database, Duration::ZERO)?;
+            if is_last {
+                self.hold(database, Duration::ZERO)?;
+            }
             let delete = command([&"DEL", &self.marker]);
             self.attempts(database, |connection| ask(connection, &delete))?;
         }

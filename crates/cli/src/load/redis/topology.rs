@@ -12,6 +12,8 @@ pub struct Topology {
     pub primaries: Vec<Primary>,
     /// The node that answered is sending or receiving a slot.
     pub is_migrating: bool,
+    /// The id of the node that answered, or of its primary if it is a replica.
+    own_shard: String,
 }
 
 #[derive(Debug, PartialEq)]
@@ -28,16 +30,19 @@ pub struct Primary {
 impl Topology {
     /// `None` if a line is malformed.
     pub fn parse(text: &str) -> Option<Self> {
-        let (mut primaries, mut is_migrating) = (Vec::new(), false);
+        let (mut primaries, mut is_migrating, mut own_shard) = (Vec::new(), false, "");
         for line in text.lines() {
             let words = Vec::from_iter(line.split_ascii_whitespace());
-            let [id, place, flags, _, _, _, _, _, slots @ ..] = &words[..] else {
+            let [id, place, flags, primary, _, _, _, _, slots @ ..] = &words[..] else {
                 return None;
             };
             is_migrating |= slots.iter().any(|word| word.starts_with('['));
             let owned = slots.iter().filter(|word| !word.starts_with('['));
             let slots = owned.map(|word| range(word)).collect::<Option<Vec<_>>>()?;
             let has_flag = |flag: &str| flags.split(',').any(|found| found == flag);
+            if has_flag("myself") {
+                own_shard = if has_flag("master") { id } else { primary };
+            }
             if slots.is_empty() || !has_flag("master") {
                 continue;
             }
@@ -56,7 +61,13 @@ impl Topology {
         Some(Self {
             primaries,
             is_migrating,
+            own_shard: own_shard.to_owned(),
         })
+    }
+
+    /// Which of the primaries the node that answered is, or is a replica of. `None` if its shard has no slots.
+    pub fn own_shard(&self) -> Option<usize> {
+        self.primaries.iter().position(|primary| primary.id == self.own_shard)
     }
 
     /// True if both give each slot to the same node.
@@ -102,6 +113,9 @@ mod tests {
         assert!(topology.agrees_with(&changed("myself,", "")) && !topology.is_migrating);
         assert!(!topology.agrees_with(&changed("0-8 10", "0-8")));
         assert!(changed("0-8 10", "0-8 10 [10->-b]").is_migrating);
+        let seen_by_replica = NODES.replace("myself,", "").replace("slave a", "myself,slave b");
+        assert_eq!(topology.own_shard(), Some(0));
+        assert_eq!(Topology::parse(&seen_by_replica).unwrap().own_shard(), Some(1));
         assert_eq!(Topology::parse("a b c"), None);
     }
 }
