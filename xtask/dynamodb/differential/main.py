@@ -162,10 +162,19 @@ class Trial:
                 self.show("all differ", step, name, shown)
         elif torc == dynalite:
             self.counts["facts on which all agree"] += 1
-        elif listed := next((entry for entry in EXCEPTIONS if applies(entry, step, name, shown)), None):
+        elif listed := self.exception_for(step, name, shown):
             self.counts[f"exceptions: {listed['name']}"] += 1
         else:
             self.fail(step, name, shown)
+
+    def exception_for(self, step: Step, name: str, shown: list[object]) -> Json | None:
+        items = [stored(self.dynalite, table.name, key) for table, key in step.written]
+        parts = {"request": step.request, "torc": shown[0], "peers": shown[1], "items": items}
+        texts = {"fact": f"{name} of {step.operation}"} | {part: json.dumps(value) for part, value in parts.items()}
+        for exception in EXCEPTIONS:
+            if all(re.search(exception.get(part, ""), text) for part, text in texts.items()):
+                return exception
+        return None
 
     def fail(self, step: Step, name: str, shown: list[object]) -> None:
         self.counts["failures"] += 1
@@ -176,12 +185,6 @@ class Trial:
         for label, content in zip(["request", *(server.name for server in self.servers)], [step.request, *shown]):
             text = re.sub(r"(.)\1{40,}", r"\1\1\1…", json.dumps(content, ensure_ascii=False))
             print(f"  {label:8} {text[:SHOWN_CHARACTERS]}")
-
-
-def applies(exception: Json, step: Step, name: str, shown: list[object]) -> bool:
-    parts = {"request": step.request, "torc": shown[0], "peers": shown[1]}
-    texts = {"fact": f"{name} of {step.operation}"} | {part: json.dumps(value) for part, value in parts.items()}
-    return all(re.search(exception.get(part, ""), text) for part, text in texts.items())
 
 
 def main() -> int:
