@@ -41,8 +41,9 @@ final class Clients {
     }
 
     private static BiConsumer<String, String> lettuceCluster() {
-        var client = io.lettuce.core.cluster.RedisClusterClient.create(
-                NODES.stream().map(node -> RedisURI.create(node.getHost(), node.getPort())).toList());
+        var uris = NODES.stream().map(node -> RedisURI.create(node.getHost(), node.getPort())).toList();
+        uris.forEach(uri -> uri.setTimeout(Duration.ofSeconds(5)));
+        var client = io.lettuce.core.cluster.RedisClusterClient.create(uris);
         var refresh = ClusterTopologyRefreshOptions.builder().enablePeriodicRefresh(Duration.ofSeconds(1));
         client.setOptions(ClusterClientOptions.builder().topologyRefreshOptions(refresh.build()).build());
         return client.connect().sync()::sadd;
