@@ -126,6 +126,17 @@ def keeps_its_claims(nodes):
     flush()
 
 
+def checks_its_claims_at_the_end(nodes):
+    """A load that is stopped before its next renewal fails too, and leaves the claim for the other load to find."""
+    with following(nodes[1].url) as loader:
+        taken = claims()[0]
+        Plain(URLS[1])("SET", taken, "another load")
+        loader.stop(1)
+        assert "another load follows" in loader.said(), loader.said()
+        assert Plain(URLS[1])("GET", taken).startswith(b"\xfftorc-import:follow-")
+    flush()
+
+
 def stops_at(nodes, change):
     with following(nodes[1].url) as loader:
         change(nodes)
@@ -157,6 +168,7 @@ for server_name in ("redis-8", "valkey"):
         copies_all(members, is_leader_killed=server_name == "valkey")
         copies_shard_by_shard(members)
         keeps_its_claims(members)
+        checks_its_claims_at_the_end(members)
         stops_at(members, begin_migration)
         refused = load("--from", members[2].url)
         assert "nothing was loaded" in refused.stderr and "migrate" in refused.stderr, refused

@@ -9,12 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use torc_redis::Reply;
 
-use super::connection::{Command, Connection, command, error_in};
-use super::target::ask;
+use super::connection::{Command, Connection, ask, command, error_in};
 
 pub const PREFIX: &[u8] = b"\xfftorc-import:primary-";
-/// The claims of a load that is killed end after this long.
-const LIFETIME: Duration = Duration::from_secs(120);
 
 pub struct Claims {
     /// The database whose bucket has the keys.
@@ -46,10 +43,11 @@ impl Claims {
         self.own.len()
     }
 
-    /// Takes all claims or none. The inner error says why not.
-    pub fn take(&self, connection: &mut Connection) -> io::Result<Result<(), String>> {
+    /// Takes all claims or none. The inner error says why not. The claims of a load that is killed expire after
+    /// `lifetime`, but not while another shard's load holds expiry in the bucket.
+    pub fn take(&self, lifetime: Duration, connection: &mut Connection) -> io::Result<Result<(), String>> {
         for (taken, key) in self.own.iter().enumerate() {
-            let mut set = self.set(key);
+            let mut set = self.set(key, lifetime);
             set.push("NX".into());
             if let Err(why) = self.check(&ask(connection, &set)?) {
                 ask_about("DEL", &self.own[..taken], connection)?;
@@ -61,9 +59,9 @@ impl Claims {
 
     /// Fails if another load has taken a claim, as it can after the bucket was emptied. The claim is overwritten, so
     /// that the other load fails too.
-    pub fn renew(&self, connection: &mut Connection) -> io::Result<Result<(), String>> {
+    pub fn renew(&self, lifetime: Duration, connection: &mut Connection) -> io::Result<Result<(), String>> {
         for key in &self.own {
-            if let Err(why) = self.check(&ask(connection, &self.set(key))?) {
+            if let Err(why) = self.check(&ask(connection, &self.set(key, lifetime))?) {
                 return Ok(Err(why));
             }
         }
@@ -76,8 +74,8 @@ impl Claims {
         Ok(ask_about("EXISTS", &self.others, connection)? == Reply::Integer(0))
     }
 
-    fn set(&self, key: &Bytes) -> Command {
-        let lifetime = LIFETIME.as_millis().to_string();
+    fn set(&self, key: &Bytes, lifetime: Duration) -> Command {
+        let lifetime = lifetime.as_millis().to_string();
         command([&"SET", key, &self.holder, &"GET", &"PX", &lifetime])
     }
 

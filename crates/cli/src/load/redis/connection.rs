@@ -37,6 +37,21 @@ pub fn error_in(reply: &Reply) -> Option<String> {
     Some(String::from_utf8_lossy(text).into_owned())
 }
 
+/// True if a command that Torc has refused with this error may succeed in a moment, at this node or at another.
+pub fn is_temporary(error: &str) -> bool {
+    ["UNKNOWN", "NOREPLICAS", "BUSY ", "TRYAGAIN", "LOADING"]
+        .iter()
+        .any(|code| error.starts_with(code))
+}
+
+/// Torc's reply to a command, unless it is a temporary error.
+pub fn ask(connection: &mut Connection, command: &Command) -> io::Result<Reply> {
+    let reply = connection.ask(command)?;
+    error_in(&reply)
+        .filter(|error| is_temporary(error))
+        .map_or(Ok(reply), |error| Err(io::Error::other(error)))
+}
+
 impl Connection {
     /// With `tls`, the server's certificate must name the host.
     pub fn open(address: &str, tls: Option<Arc<ClientConfig>>) -> io::Result<Self> {

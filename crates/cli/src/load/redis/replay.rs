@@ -14,10 +14,10 @@ use torc_redis::{Reply, wire};
 use torc_txn::slots::slot_of;
 
 use super::claims;
-use super::connection::{Command, Connection, command, error_in};
+use super::connection::{Command, Connection, ask, command, error_in, is_temporary};
 use super::libraries;
 use super::report::Report;
-use super::target::{Target, ask, is_temporary};
+use super::target::Target;
 use super::translation::{Effect, Transfer, is};
 use crate::failure::Failure;
 

@@ -9,10 +9,10 @@ use torc_redis::rdb::{self, Damage, Found};
 use torc_redis::{Piece, Reply};
 use torc_txn::slots::slot_of;
 
-use super::connection::{Command, error_in};
+use super::connection::{Command, error_in, is_temporary};
 use super::libraries;
 use super::report::Report;
-use super::target::{Target, is_temporary};
+use super::target::Target;
 use crate::failure::Failure;
 use crate::input::slot_order::SlotOrder;
 use crate::terminal::progress::ProgressMeter;

@@ -14,7 +14,7 @@ use torc_redis::Reply;
 
 use super::RedisArgs;
 use super::claims::Claims;
-use super::connection::{Command, Connection, command, error_in};
+use super::connection::{Command, Connection, ask, command, error_in};
 use super::libraries::Libraries;
 use crate::client::wrong_port;
 use crate::failure::Failure;
@@ -56,13 +56,6 @@ pub struct Target {
     pub marker: Bytes,
     /// Set while the primaries of a cluster are followed.
     claims: Option<Claims>,
-}
-
-/// True if the command may succeed in a moment, at this node or at another.
-pub fn is_temporary(error: &str) -> bool {
-    ["UNKNOWN", "NOREPLICAS", "BUSY ", "TRYAGAIN", "LOADING"]
-        .iter()
-        .any(|code| error.starts_with(code))
 }
 
 impl Target {
@@ -242,7 +235,7 @@ impl Target {
 
     /// Fails, and leaves nothing behind, if another load holds one of the claims.
     pub fn claim(&mut self, claims: Claims) -> Result<(), Failure> {
-        let taken = self.attempts(claims.database, |connection| claims.take(connection))?;
+        let taken = self.attempts(claims.database, |connection| claims.take(HOLD, connection))?;
         taken.map_err(|why| Failure::local("refused", why))?;
         self.claims = Some(claims);
         Ok(())
@@ -262,20 +255,26 @@ impl Target {
             return Err(Failure::local("too_late", why));
         }
         self.held_at = Instant::now();
-        // After a failure the claims are not released: the other load has yet to see them.
-        if let Some(claims) = self.claims.take() {
-            let renewed = self.attempts(claims.database, |connection| claims.renew(connection))?;
-            renewed.map_err(|why| Failure::local("refused", why))?;
-            self.claims = Some(claims);
-        }
+        self.renew_claims()?;
         self.used()
             .into_iter()
             .try_for_each(|database| self.hold(database, HOLD))
     }
 
+    /// After a failure the claims are forgotten and not released: the other load has yet to see them.
+    fn renew_claims(&mut self) -> Result<(), Failure> {
+        if let Some(claims) = self.claims.take() {
+            let renewed = self.attempts(claims.database, |connection| claims.renew(HOLD, connection))?;
+            renewed.map_err(|why| Failure::local("refused", why))?;
+            self.claims = Some(claims);
+        }
+        Ok(())
+    }
+
     /// Ends `--follow` in each bucket: deletes the claims and the key `marker`, and lifts the hold on expiry unless the
-    /// load of another shard still needs it.
+    /// load of another shard still needs it. Fails if another load has taken a claim since the last renewal.
     pub fn release(&mut self) -> Result<(), Failure> {
+        let renewed = self.renew_claims();
         let is_last = match self.claims.take() {
             Some(claims) => self.attempts(claims.database, |connection| claims.release(connection))?,
             None => true,
@@ -287,7 +286,7 @@ impl Target {
             let delete = command([&"DEL", &self.marker]);
             self.attempts(database, |connection| ask(connection, &delete))?;
         }
-        Ok(())
+        renewed
     }
 
     fn hold(&mut self, database: u64, time: Duration) -> Result<(), Failure> {
@@ -370,12 +369,4 @@ impl Target {
         }
         Ok(Ok(connection))
     }
-}
-
-/// A reply, unless it is a temporary error.
-pub fn ask(connection: &mut Connection, command: &Command) -> io::Result<Reply> {
-    let reply = connection.ask(command)?;
-    error_in(&reply)
-        .filter(|error| is_temporary(error))
-        .map_or(Ok(reply), |error| Err(io::Error::other(error)))
 }
