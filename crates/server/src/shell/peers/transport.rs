@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::Reply;
@@ -112,9 +112,7 @@ pub async fn accept(mut socket: TcpStream, policy: &TransportPolicy) -> anyhow::
     );
     encode_reply_frame(&Reply::Wait(words.into()), &mut frame)?;
     socket.write_all(&frame).await?;
-    socket.shutdown().await?;
-    // A connection that is closed over unread bytes is reset, and the reply may go with it.
-    drop(timeout(LINGER_TIME_MAX, tokio::io::copy(&mut socket, &mut tokio::io::sink())).await);
+    Stream::Tcp(socket).linger(LINGER_TIME_MAX).await;
     let why = "it speaks plain text, and this node takes only TLS; if it is a node, give it the cluster's `token_file`";
     bail!(Distrusted(why.into()))
 }
