@@ -243,7 +243,11 @@ function restoreForm() {
       `Its copies take ${size(json.bytes)} of the ${size(json.free_bytes)} that are free.`,
       ...json.notes.map(sentence),
     ];
-    const start = () => order("POST", "v1/restore", request).then(() => (state.restore = null));
+    const start = async () => {
+      await order("POST", "v1/restore", request);
+      // The user may have opened the form for another restore meanwhile.
+      if (state.restore === restore) state.restore = null;
+    };
     restoring.ask(question.join(" "), "Yes, restore", start, "");
   };
   /** @param {Partial<Restore>} change */

@@ -31,6 +31,20 @@ const FLAGS: [&str; 10] = [
     "--disable-sync",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ];
+/// Swallows the next click unless it reaches the element at an XPath, and notes that. After ChromeDriver has aimed, a
+/// redraw may move the element or disable it.
+const CLICK_GUARD: &str = "
+    const [path] = arguments;
+    window.isClickLost = true;
+    removeEventListener('click', window.clickGuard, true);
+    window.clickGuard = (event) => {
+        const found = document.evaluate(path, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue;
+        window.isClickLost = !found?.contains(event.target);
+        if (!window.isClickLost) return;
+        event.preventDefault();
+        event.stopPropagation();
+    };
+    addEventListener('click', window.clickGuard, { capture: true, once: true });";
 
 pub struct Browser {
     driver: Child,
@@ -144,7 +158,12 @@ impl Browser {
     pub fn click_within(&self, scope: &str, label: &str) {
         let labelled = format!("normalize-space()='{label}' or strong='{label}'");
         let path = format!("{scope}//*[self::button or self::a][not(@aria-disabled)][{labelled}]");
-        self.act_on(&path, "click", json!({}));
+        let guard = json!({ "script": CLICK_GUARD, "args": [path] });
+        self.until(&format!("a click reaches {path}"), || {
+            self.post("/execute/sync", guard.clone());
+            self.act_on(&path, "click", json!({}));
+            self.value("window.isClickLost") != true
+        });
     }
 
     /// Replaces what the field with this label holds.
