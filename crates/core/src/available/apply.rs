@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
+use crate::available::increments;
 use crate::base::limits::{CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, SIBLINGS_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
-use crate::model::bucket::StorageClass;
+use crate::model::bucket::{Bucket, Conflict, StorageClass};
 use crate::model::causality::codec::{self, record_hash};
 use crate::model::causality::{
     ActorEpochs, Context, Dot, Earlier, Expiry, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Timestamp,
@@ -20,10 +21,13 @@ use crate::model::outcome::{Cause, Failure};
 use crate::model::storage::Kept;
 use crate::site::Site;
 use crate::site::actor::Lineage;
-use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
+use crate::site::change::{Change, Changed, PutKind, PutToStamp, Registers, Stamped};
 
 /// Applies one change to the current record.
 pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+    if let Some(incoming) = change.incoming() {
+        increments::note_returned(key, incoming, current.map(AsRef::as_ref), site);
+    }
     match change {
         Change::Merge(incoming) => {
             let changed = merged(current, &incoming, None);
@@ -39,12 +43,18 @@ pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record
             }
             changed
         }
+        Change::Registers(registers) if !registers.registers.shares.is_empty() => {
+            incremented(key, registers, current, site)
+        }
         Change::Registers(registers) => {
             let incoming = Arc::new(Record::Lww(registers.registers));
             merged(current, &incoming, registers.base.as_ref())
         }
         Change::Put(put) => stamped(key, *put, current, Lineage::Record, site),
-        Change::Gc(hash) => match current {
+        Change::Collect(hash) if let Some(erasure) = erasure_of(key, hash, current, site) => {
+            merged(current, &erasure, None)
+        }
+        Change::Gc(hash) | Change::Collect(hash) => match current {
             Some(record) if record_hash(key, record) == hash => Changed::Removed,
             record => Changed::Unchanged {
                 record: record.cloned(),
@@ -53,6 +63,36 @@ pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record
         },
         Change::Fold(hash, actor_epochs) => folded(key, hash, &actor_epochs, current, site),
     }
+}
+
+/// Merges the registers of an update whose share has new increments.
+fn incremented(key: &RecordKey, update: Registers, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
+    let mut record = match on_base(current, update.base.as_ref()).map(Arc::unwrap_or_clone) {
+        Some(Record::Lww(record)) => record,
+        Some(Record::Siblings(_)) => return mismatch(),
+        None => LwwRecord::default(),
+    };
+    let mut registers = update.registers;
+    let steps = std::mem::take(&mut registers.shares);
+    record.merge(&registers);
+    for steps in steps.as_slice() {
+        increments::add(key, &mut record, *steps, site);
+    }
+    Changed::New {
+        record: Arc::new(Record::Lww(record)),
+        stamped: Stamped::Nothing,
+    }
+}
+
+/// The tombstone that an expired string or counter of a merging bucket becomes before it is collected. A replica that
+/// misses the order to collect keeps its copy. An increment replaces nothing, so after the next `EXPIRE` that copy would
+/// count towards the key's next life.
+fn erasure_of(key: &RecordKey, hash: u128, current: Option<&Arc<Record>>, site: &Site) -> Option<Arc<Record>> {
+    let is_merging = |bucket: &Arc<Bucket>| bucket.conflict == Conflict::Merge;
+    let record = current.filter(|_| site.catalog.bucket(key.bucket()).is_some_and(is_merging))?;
+    let head = record.as_lww().filter(|_| key.sort_key().is_empty())?;
+    let is_due = head.has_content() && head.expires_at().is_some() && !active(Mutant::CounterCollectedAtOnce);
+    (is_due && record_hash(key, record) == hash).then(|| Arc::new(Record::Lww(LwwRecord::erasure(head.highest()))))
 }
 
 /// Drops the context entries of ended actor epochs, if the record is still the one with this hash.

@@ -36,6 +36,25 @@ pub(crate) fn drawback_of(node: NodeId, site: &Site) -> Drawback {
     }
 }
 
+/// Orders the replicas that could run a write; the lowest is tried first, and of equals the first in the ring.
+///
+/// A put prefers this data centre. So does an update with a local w, which would otherwise cross to another one three
+/// times: to get there, to read and to write. Other updates of a key meet at one replica, whichever node received them.
+#[must_use]
+pub(crate) fn rank(command: &Command, replica: &Replica, site: &Site) -> impl Ord + use<> {
+    let (drawback, is_remote) = (drawback_of(replica.node, site), replica.dc != site.routing.own_dc());
+    let Command::Update(update) = command else {
+        return (false, drawback, is_remote);
+    };
+    let of_bucket = || Some(site.catalog.bucket(update.target.bucket)?.w);
+    let is_local = update.options.write.or_else(of_bucket).is_some_and(|w| w.is_local());
+    (
+        is_remote && is_local && !update.update.needs_one_replica(),
+        drawback,
+        false,
+    )
+}
+
 /// True if this node may stamp what the command writes: its store takes it and its clock is near its peers'. On a full
 /// disk deletes pass.
 #[must_use]

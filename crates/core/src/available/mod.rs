@@ -8,6 +8,7 @@ pub(crate) mod coordinator;
 pub(crate) mod eligibility;
 pub(crate) mod full_disk;
 pub mod hinted_handoff;
+mod increments;
 pub(crate) mod operations;
 pub(crate) mod replica;
 pub mod tombstone_gc;

@@ -53,6 +53,9 @@ pub const WRITE_BATCHES: u64 = 1 << 14;
 /// Replicas answer several point reads in one message (`Message::ReadBatch`).
 pub const READ_BATCHES: u64 = 1 << 15;
 
+/// Buckets may merge counters and sets (`Conflict::Merge`), whose records have version 4.
+pub const MERGING: u64 = 1 << 16;
+
 /// On once no member runs a release before 0.4.0. It guards additions to jobs that came without a bit of their own.
 pub const RELEASE_0_4: u64 = SPLIT_RECOVERY;
 
@@ -72,4 +75,5 @@ pub const ALL: u64 = DATABASES
     | ROW_NODES
     | APPLY_MARKERS
     | WRITE_BATCHES
-    | READ_BATCHES;
+    | READ_BATCHES
+    | MERGING;

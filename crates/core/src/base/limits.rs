@@ -174,6 +174,9 @@ pub const PARTITIONS_MAX: u32 = 16_384;
 pub const PARTITIONS_DEFAULT: u32 = 256;
 /// Highest replication factor.
 pub const REPLICAS_MAX: u8 = 9;
+/// A counter with so many shares takes no increment until they are folded. It gains one when its coordinator crashes,
+/// and can't be folded only while a node is away.
+pub const SHARES_MAX: usize = 1_000;
 /// Bytes of entries in one message of a Raft leader, unless a single entry has more: few enough that the next heartbeat
 /// is not late.
 pub const RAFT_APPEND_BYTES_MAX: u64 = 1 << 20;

@@ -38,6 +38,20 @@ pub enum Mutant {
     CoalescedAnsweredEarly,
     /// A coalesced update is applied to what was read, not to the result of the update that carries it.
     CoalescedSeesOld,
+    /// A node extends its share of a counter although it has lost the record since, and got it back from elsewhere.
+    ShareExtendedAfterMove,
+    /// Tombstone GC removes an expired counter without first making it a tombstone.
+    CounterCollectedAtOnce,
+    /// An increment of an expired counter erases all shares up to the present.
+    ClearedAtPresent,
+    /// An increment that was outbid is computed again.
+    IncrementRecomputed,
+    /// A share that began after a reset's timestamp does not outbid the reset.
+    ShareDefeatsReset,
+    /// A node extends a share that a fold may take for finished.
+    ClosedShareExtended,
+    /// A fold of shares does not read the hints.
+    FoldMissesHints,
     /// A read answers a state that is not durable.
     ReadUndurable,
     /// A put answers the record's context.
@@ -486,7 +500,7 @@ pub enum Mutant {
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 175] = [
+    pub const ALL: [Self; 182] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -502,6 +516,13 @@ impl Mutant {
         Self::AcknowledgeBeforeDurable,
         Self::CoalescedAnsweredEarly,
         Self::CoalescedSeesOld,
+        Self::ShareExtendedAfterMove,
+        Self::CounterCollectedAtOnce,
+        Self::ClearedAtPresent,
+        Self::IncrementRecomputed,
+        Self::ShareDefeatsReset,
+        Self::ClosedShareExtended,
+        Self::FoldMissesHints,
         Self::ReadUndurable,
         Self::PutAnswersRecordContext,
         Self::ContextRoundedUp,

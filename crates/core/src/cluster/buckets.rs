@@ -93,6 +93,9 @@ pub enum Flaw {
     /// A member of an older release could not read the setting.
     #[error("buckets can have the 'pipeline_order' key once all nodes are upgraded")]
     OrderNotUpgraded,
+    /// A member of an older release could not read the setting.
+    #[error("buckets can have the 'conflict' merge once all nodes are upgraded")]
+    MergeNotUpgraded,
     /// A bucket was to get or lose its `groups`.
     #[error("a whole bucket can't become split, nor a split one whole; create another bucket and copy the records")]
     WholeOrSplit,
@@ -292,6 +295,9 @@ impl Cluster {
         }
         if bucket.pipeline_order == PipelineOrder::Key && !self.has_feature(features::SPLIT_RECOVERY) {
             return Err(Flaw::OrderNotUpgraded);
+        }
+        if bucket.conflict == Conflict::Merge && !self.has_feature(features::MERGING) {
+            return Err(Flaw::MergeNotUpgraded);
         }
         Ok(())
     }

@@ -267,7 +267,7 @@ enums! {
     Stage { 1 Joining { } 2 Leaving { } }
     Wanted { 1 Copies { 0 copies } 2 ByDc { 0 by_dc } }
     Mode { 1 Available { } 2 Consistent { } }
-    Conflict { 1 Siblings { } 2 Lww { } }
+    Conflict { 1 Siblings { } 2 Lww { } 3 Merge { } }
     Durability { 1 Synced { } 2 Buffered { } }
     StorageClass { 1 Disk { } 2 Memory { } }
 }

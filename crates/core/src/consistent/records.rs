@@ -57,7 +57,7 @@ pub fn bounds(bucket: BucketId) -> (Bytes, Bytes) {
 pub fn value_of(record: &Record) -> Bytes {
     match record.as_lww().map(|record| &record.payload) {
         Some(Payload::Value(value)) => value.data.clone(),
-        Some(Payload::Tombstone | Payload::HashHead) | None => Bytes::new(),
+        Some(_) | None => Bytes::new(),
     }
 }
 

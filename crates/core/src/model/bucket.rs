@@ -52,6 +52,16 @@ pub enum Conflict {
     Siblings,
     /// The highest hybrid logical clock wins; the others are lost.
     Lww,
+    /// As `Lww`, but concurrent increments add up, and the members of a set merge one by one.
+    Merge,
+}
+
+impl Conflict {
+    /// True if the bucket's records are last-writer-wins registers.
+    #[must_use]
+    pub fn is_lww(self) -> bool {
+        self != Self::Siblings
+    }
 }
 
 /// When a write of a bucket counts as done on a node.

@@ -331,7 +331,7 @@ impl Update {
     /// True if it reduces the data stored.
     #[must_use]
     pub(crate) fn frees_space(&self) -> bool {
-        matches!(self, Self::Del | Self::GetDel | Self::HashDel(_))
+        matches!(self, Self::Del | Self::GetDel | Self::HashDel(_) | Self::SetRemove(_))
     }
 }
 

@@ -50,7 +50,7 @@ impl Outcome {
             Self::View(view, _) => match &**view {
                 KeyView::Absent => 0,
                 KeyView::String { value, .. } => value.len(),
-                KeyView::Hash { fields, .. } => {
+                KeyView::Hash { fields, .. } | KeyView::Set { fields, .. } => {
                     let length =
                         |(name, value): &(Bytes, Option<Bytes>)| name.len() + value.as_ref().map_or(0, Bytes::len);
                     fields.iter().map(length).sum()
@@ -101,7 +101,7 @@ pub struct Found {
     pub siblings: Vec<Sibling>,
     /// Hidden tombstones and expired versions.
     pub tombstones: u32,
-    /// In a last-writer-wins bucket: the key is a Redis hash, which this read does not show.
+    /// In a last-writer-wins bucket: the key is a Redis hash or set, which this read does not show.
     pub is_hash: bool,
     /// Who answered.
     pub answered: Answered,

@@ -11,6 +11,7 @@ use smallvec::SmallVec;
 use crate::available::apply;
 use crate::available::coordinator::Operation;
 use crate::available::coordinator::alone::{self, ALONE, WritesAlone};
+use crate::available::coordinator::fold;
 use crate::available::coordinator::get_batch::WaitingGet;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::put::{Putting, is_plain};
@@ -23,7 +24,7 @@ use crate::base::id::{BucketId, NodeId};
 use crate::base::limits::{GATHER_BYTES_MAX, OPERATIONS_MAX, STEP_RECORDS_MAX};
 use crate::base::time::Time;
 use crate::cluster::PartId;
-use crate::model::bucket::{Bucket, Conflict};
+use crate::model::bucket::Bucket;
 use crate::model::causality::ClientContext;
 use crate::model::command::{Command, Put, UpdateKey};
 use crate::model::key::RecordKey;
@@ -81,6 +82,10 @@ impl TurnWrite {
                 update: Update::HashSet(fields) | Update::HashSetEach(fields),
                 ..
             }) => fields.len(),
+            Command::Update(UpdateKey {
+                update: Update::SetAdd(members) | Update::SetAddEach(members),
+                ..
+            }) => members.len(),
             _ => 1,
         }
     }
@@ -156,20 +161,16 @@ impl Node {
         true
     }
 
-    /// The key of a write that can probably join a batch. With several replicas, an `HSET` needs its quorum read.
+    /// The key of a write that can probably join a batch. With several replicas, an update needs its quorum read.
     fn key_to_batch(&self, command: &Command) -> Option<RecordKey> {
         let (target, must_be_alone) = match command {
             Command::Put(put) if is_plain(put) => (&put.target, false),
-            Command::Update(UpdateKey {
-                target,
-                update: Update::HashSet(_) | Update::HashSetEach(_),
-                ..
-            }) => (target, true),
+            Command::Update(UpdateKey { target, update, .. }) if alone::takes(update) => (target, true),
             _ => return None,
         };
         let (bucket, key) = checked_key(target.bucket, &target.key, &target.sort, &self.site)?;
         let has_others = coordinated(&key, &self.site)?.len() > 1;
-        (bucket.conflict == Conflict::Lww && !(must_be_alone && has_others)).then_some(key)
+        (bucket.conflict.is_lww() && !(must_be_alone && has_others)).then_some(key)
     }
 
     /// Runs the writes of the turn. What is too much for one tick waits for the next, which is due at once.
@@ -323,7 +324,7 @@ impl Node {
         }
     }
 
-    /// Computes an `HSET` on the latest records, durable or not. Its commit follows theirs, so it is answered only when
+    /// Computes an update on the latest records, durable or not. Its commit follows theirs, so it is answered only when
     /// they are durable too.
     fn update_alone(
         &mut self,
@@ -349,6 +350,7 @@ impl Node {
                 .waits_until(part, site.routing.epoch_at(place).0, site.now.time)
                 .is_none()
             && site.locks.may_share(group)
+            && validate::update(&command.update, bucket).is_ok()
             && validate::one_step(&want).is_ok();
         let ReadWant::Records { keys, .. } = may_run.then(|| keyspace::records_wanted(head, &want))? else {
             return None;
@@ -363,6 +365,7 @@ impl Node {
             if let Some(record) = &record {
                 bytes += record.weight();
                 gathered.absorb(key, record);
+                fold::ask_if_long(key, record, site);
             }
             found.push(record);
         }

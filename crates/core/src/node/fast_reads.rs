@@ -12,7 +12,7 @@ use crate::available::replica::LocalReplica;
 use crate::base::id::BucketId;
 use crate::base::limits::{GATHER_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::base::time::{Hlc, Now, Wall};
-use crate::model::bucket::{Bucket, Conflict, Mode};
+use crate::model::bucket::{Bucket, Mode};
 use crate::model::causality::{LwwRecord, codec};
 use crate::model::command::{Command, Get, Options, Target, ViewKey};
 use crate::model::key::RecordKey;
@@ -106,12 +106,13 @@ fn string<'a>(
     }
 }
 
-/// The string that a record shows; `None` if it is a hash.
+/// The string that a record shows; `None` if it is a hash, a set or a counter.
 fn string_in(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Option<&[u8]>> {
     match shown(record, cleared_at, wall) {
+        _ if !record.shares.is_empty() => None,
         Shown::Nothing => Some(None),
         Shown::Value(value) => Some(Some(&value.data[..])),
-        Shown::HashHead => None,
+        Shown::Collection => None,
     }
 }
 
@@ -128,7 +129,7 @@ fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut i
 fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
     let Want::Fields(_) = &command.want else { return None };
     let (bucket, head) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
-    if bucket.conflict != Conflict::Lww {
+    if !bucket.conflict.is_lww() {
         return None;
     }
     let ReadWant::Records { keys, .. } = records_wanted(&head, &command.want) else {

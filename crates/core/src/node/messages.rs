@@ -185,8 +185,9 @@ impl Node {
         if !self.site.routing.is_question_in_time(asker.epoch, &want) {
             return asker.refuse(&mut self.site);
         }
+        let is_for_hints = asker.attempt == message::HINTS_ATTEMPT;
         match &want {
-            ReadWant::Records { keys, .. } if keys.iter().any(|key| !self.site.routing.is_own(key)) => {
+            ReadWant::Records { keys, .. } if is_for_hints || keys.iter().any(|key| !self.site.routing.is_own(key)) => {
                 let answer = ReadAnswer {
                     records: self.hints.read(keys),
                     ..ReadAnswer::default()

@@ -456,6 +456,7 @@ impl Node {
                 Local::HandOver(_, origin, command, deadline) => {
                     self.begin(origin, *command, deadline, RunsAt::Anywhere);
                 }
+                Local::Fold(key) => self.begin_fold(key),
                 Local::Event(op, event) => self.hand(op, event),
                 Local::Finished(origin, outcome) => self.answer(origin, outcome),
                 Local::FinishedAll(outcomes) => {

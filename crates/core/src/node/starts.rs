@@ -1,13 +1,16 @@
 //! Starts the operation for a command: here, or as a forward to the replica that should run it.
 
+use crate::available::coordinator::fold::Folding;
 use crate::available::coordinator::forward::Forwarding;
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::{Operation, put_checks, validate};
-use crate::available::eligibility::{can_stamp, drawback_of, is_able_to_stamp};
-use crate::base::id::{NodeId, OpId};
-use crate::base::limits::OPERATIONS_MAX;
+use crate::available::eligibility::{can_stamp, is_able_to_stamp, rank};
+use crate::base::id::OpId;
+use crate::base::limits::{OPERATIONS_MAX, TIMEOUT_MS_DEFAULT};
 use crate::base::time::Time;
+use crate::model::causality::ShareLimits;
 use crate::model::command::Command;
+use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::quorum::Replica;
 use crate::node::Node;
@@ -46,6 +49,21 @@ impl Node {
         self.keep_operation(id, operation, deadline);
     }
 
+    /// Changes when the shares of counters are closed and folded: a simulated counter gets only a few.
+    pub fn set_share_limits(&mut self, limits: ShareLimits) {
+        self.site.share_limits = limits;
+    }
+
+    pub(super) fn begin_fold(&mut self, key: RecordKey) {
+        let Some(id) = self.operations.reserve(usize::MAX) else {
+            self.site.folding.remove(&key);
+            return;
+        };
+        let (origin, deadline) = (Origin::Nobody, self.site.now.time.plus_ms(TIMEOUT_MS_DEFAULT.into()));
+        let folding = Folding::start(Meta { id, origin, deadline }, key, &mut self.site);
+        self.keep_operation(id, Some(Operation::Fold(Box::new(folding))), deadline);
+    }
+
     /// Keeps an operation that has begun under its reserved id, or frees the id if it was over at once.
     pub(super) fn keep_operation(&mut self, id: OpId, operation: Option<Operation>, deadline: Time) {
         match operation {
@@ -72,15 +90,14 @@ impl Node {
         let (target, _) = command.write()?;
         let plan = validate::plan(target, site).ok()?;
         let is_able = plan.replicas.iter().any(|replica| replica.node == site.id) && is_able_to_stamp(command, site);
-        let can_run = |node: &NodeId| {
-            if *node == site.id {
+        let can_run = |replica: &&Replica| {
+            if replica.node == site.id {
                 is_able
             } else {
-                site.peers.is_up(*node)
+                site.peers.is_up(replica.node)
             }
         };
-        let replicas = plan.replicas.iter().map(|replica| replica.node).filter(can_run);
-        let first = replicas.min_by_key(|&node| drawback_of(node, site));
-        (first != Some(site.id)).then(|| plan.replicas.to_vec())
+        let first = (plan.replicas.iter().filter(can_run)).min_by_key(|replica| rank(command, replica, site));
+        (first.map(|first| first.node) != Some(site.id)).then(|| plan.replicas.to_vec())
     }
 }

@@ -15,6 +15,7 @@ use crate::model::key::RecordKey;
 use crate::model::storage::StoreReply;
 use crate::protocol::tombstone_gc::GcMessage;
 use crate::site::Site;
+use crate::site::change::Change;
 
 /// The local replica and the hints.
 struct Held<'a> {
@@ -41,7 +42,12 @@ impl Copies for Held<'_> {
 
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
         site.note_collected(&records);
-        self.local_replica.gc(records, site);
+        self.local_replica.gc(records, Change::Gc, site);
+    }
+
+    fn collect(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
+        site.note_collected(&records);
+        self.local_replica.gc(records, Change::Collect, site);
     }
 
     fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {

@@ -334,6 +334,8 @@ pub struct WriteRecords {
 
 /// Only the first attempt of a put travels in a batch.
 pub const BATCHED_ATTEMPT: u16 = 1;
+/// A read with this attempt number is answered from hints, even by a replica. No other read has it.
+pub const HINTS_ATTEMPT: u16 = 2;
 /// The most writes in one batch.
 pub const BATCH_WRITES_MAX: usize = 256;
 

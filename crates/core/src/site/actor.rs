@@ -3,9 +3,13 @@
 //! writes a key whose record has no actor that it may continue). An actor epoch survives a restart only after a clean
 //! stop, and if a majority of the peers confirm that nothing happened since. A failed commit or disk corruption ends
 //! it. A context from a client never does.
+//!
+//! The owner of a counter's share is an actor too. Its key epoch counts how often this node has lost steps of its shares
+//! in the partition.
 
-use crate::base::id::{ActorEpoch, ActorId, NodeId};
+use crate::base::id::{ActorEpoch, ActorId, NodeId, Place};
 use crate::base::limits::CONTEXT_ENTRIES_MAX;
+use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::numbers::Numbers;
 use crate::base::time::{Hlc, HlcClock, Wall};
@@ -51,6 +55,8 @@ pub struct Stamper {
     as_fallback: Numbers,
     /// This actor epoch has stamped a record of a memory bucket, which no restart preserves.
     stamps_in_memory: bool,
+    /// The key epoch of this node's shares in each partition where it is not 0.
+    share_epochs: FastMap<Place, u64>,
     /// The actor epoch from before the clean stop may still resume in place of this one.
     may_resume: bool,
 }
@@ -68,6 +74,7 @@ impl Stamper {
             collected: Numbers::default(),
             as_fallback: Numbers::default(),
             stamps_in_memory: false,
+            share_epochs: FastMap::default(),
             may_resume: false,
         }
     }
@@ -116,7 +123,10 @@ impl Stamper {
     pub fn marker(&self, hlc: Hlc, incarnation: u64) -> CleanMarker {
         // Neither the collected key epochs nor records in memory survive a stop, and a client's context may bring back
         // part of what those actors stamped. So the next boot gets an actor epoch that has lost nothing.
-        let is_whole = self.collected.is_empty() && self.as_fallback.is_empty() && !self.stamps_in_memory;
+        let is_whole = self.collected.is_empty()
+            && self.as_fallback.is_empty()
+            && self.share_epochs.is_empty()
+            && !self.stamps_in_memory;
         let actor_epoch = if is_whole {
             self.actor_epoch
         } else {
@@ -204,6 +214,27 @@ impl Stamper {
                 actor,
                 counter: self.timestamps,
             },
+        }
+    }
+
+    /// The actor whose shares this node may extend in a partition.
+    #[must_use]
+    pub(crate) fn share_owner(&self, place: Place) -> ActorId {
+        ActorId {
+            node: self.node,
+            actor_epoch: self.actor_epoch,
+            key_epoch: self.share_epochs.get(&place).copied().unwrap_or(0),
+        }
+    }
+
+    /// A share of this node has come from elsewhere with steps that the local record lacked. Still later steps may
+    /// exist, so its owner extends no more shares.
+    pub(crate) fn note_share_returned(&mut self, owner: ActorId, place: Place) {
+        if owner == self.share_owner(place) {
+            self.share_epochs.insert(place, owner.key_epoch + 1);
+        } else if self.may_resume && owner.actor_epoch != self.actor_epoch {
+            // The actor epoch from before the stop would resume without knowing this, so it ends.
+            self.has_stamped = true;
         }
     }
 

@@ -22,8 +22,10 @@ pub enum Change {
     Put(Box<PutToStamp>),
     /// Merge last-writer-wins registers (value, expiry) that a Redis update has already given timestamps.
     Registers(Registers),
-    /// Remove the record if it still hashes to this: then all replicas hold the same.
+    /// Remove the record if it still hashes to this.
     Gc(u128),
+    /// As `Gc`, for a dead record that all replicas hold. An expired counter becomes a tombstone instead.
+    Collect(u128),
     /// Drop the context entries of actors that can stamp no more (their actor epoch has ended), if the record still
     /// hashes to this.
     Fold(u128, Arc<ActorEpochs>),
@@ -38,7 +40,18 @@ impl Change {
             Self::Merge(record) | Self::TakePut(record) => record.weight(),
             Self::Put(put) => put.payload.bytes() + of_base(&put.base),
             Self::Registers(update) => update.registers.payload.bytes() + of_base(&update.base),
-            Self::Gc(_) | Self::Fold(..) => 0,
+            Self::Gc(_) | Self::Collect(_) | Self::Fold(..) => 0,
+        }
+    }
+
+    /// The record from elsewhere that the change merges.
+    #[must_use]
+    pub(crate) fn incoming(&self) -> Option<&Record> {
+        match self {
+            Self::Merge(record) | Self::TakePut(record) => Some(record),
+            Self::Put(put) => put.base.as_deref(),
+            Self::Registers(update) => update.base.as_deref(),
+            Self::Gc(_) | Self::Collect(_) | Self::Fold(..) => None,
         }
     }
 
@@ -61,7 +74,7 @@ impl Change {
 pub struct Registers {
     /// What the quorum holds.
     pub base: Option<Arc<Record>>,
-    /// What the operation writes.
+    /// What the operation writes. A share in it has new increments, which the replica adds to its own share.
     pub registers: LwwRecord,
 }
 

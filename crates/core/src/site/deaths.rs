@@ -47,13 +47,13 @@ pub(crate) fn dies_at(record: &Record, head: Option<&LwwRecord>) -> Option<Wall>
             last
         }
         Record::Lww(record) => match record.payload {
-            Payload::Tombstone => Wall(0),
-            Payload::HashHead => with_fields(record)?,
-            Payload::Value(_) => record
+            _ if record.has_content() => record
                 .expires_at()
                 .into_iter()
                 .chain(head.and_then(with_fields))
                 .min()?,
+            Payload::Tombstone => Wall(0),
+            _ => with_fields(record)?,
         },
     };
     let requests = record.marks().as_slice().iter();
@@ -344,9 +344,7 @@ impl Site {
             };
             let (is_field, bytes) = (key.is_field(), bytes_in(key, record));
             slice.has_fields |= is_field;
-            let is_bare = record
-                .as_lww()
-                .is_some_and(|head| !matches!(head.payload, Payload::Value(_)));
+            let is_bare = record.as_lww().is_some_and(|head| !head.has_content());
             match garbage_at {
                 // A head does not know how large its hash is, so it counts as an average key.
                 Some(at) if slice.has_fields && is_bare && !is_field => {

@@ -62,6 +62,8 @@ pub enum Local {
     StampFor(NodeId, Attempt, RecordKey, Box<PutToStamp>),
     /// Begin a command, with this deadline. Its outcome goes to the `Origin`.
     Begin(Origin, Box<Command>, Time, RunsAt),
+    /// Fold the old shares of this counter.
+    Fold(RecordKey),
     /// Another replica is to run a command that had no effect here, for this reason.
     HandOver(Refusal, Origin, Box<Command>, Time),
     /// An operation is over: answer whoever asked for it.

@@ -45,7 +45,7 @@ use crate::base::time::{HlcClock, Now, Time};
 use crate::cluster::ring::{Ring, placement_hash};
 use crate::cluster::routing::Routing;
 use crate::model::bucket::{Bucket, Catalog, StorageClass};
-use crate::model::causality::ContextLimits;
+use crate::model::causality::{ContextLimits, ShareLimits};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
@@ -168,6 +168,10 @@ pub struct Site {
     pub deaths: Deaths,
     /// The limits on the size of causal contexts.
     pub context_limits: ContextLimits,
+    /// When the shares of counters are closed and folded.
+    pub share_limits: ShareLimits,
+    /// The counters whose shares this node is folding.
+    pub(crate) folding: BTreeSet<RecordKey>,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
     /// This node's disk was restored from an older copy, and the node does not know yet what tombstone GC has collected
@@ -242,6 +246,8 @@ impl Site {
             collected: Collected::default(),
             deaths,
             context_limits: ContextLimits::default(),
+            share_limits: ShareLimits::default(),
+            folding: BTreeSet::new(),
             long_context: None,
             is_unsettled: false,
             clock_healthy: true,

@@ -15,6 +15,7 @@ use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::cluster::ring::{Partitions, Ring};
+use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
 use crate::model::storage::Write;
 use crate::site::Site;
@@ -47,7 +48,7 @@ struct Written {
     lowest: Hlc,
     /// The partition's last *clear* (FLUSHDB), which hides all its records up to this clock.
     cleared: Hlc,
-    /// Where fields of hashes were removed.
+    /// Where fields of hashes were removed, or expired counters became tombstones.
     removed: Vec<Span>,
 }
 
@@ -124,13 +125,16 @@ impl RecentWrites {
         let mut spanned = None;
         for Write { key, record, .. } in writes {
             let place = partitions.place_of(key);
-            if let Some(record) = record {
+            // Tombstone GC writes such heads with old clocks all the time, so they would keep the bound down for good.
+            let is_erased = |record: &Record| record.as_lww().is_some_and(LwwRecord::is_erasure);
+            let is_erased = record.as_deref().is_some_and(is_erased) && key.sort_key().is_empty();
+            if let Some(record) = record.as_ref().filter(|_| !is_erased) {
                 let written = self.open.entry(place).or_default();
                 written.lowest = written.lowest.min(record.highest_hlc());
                 if let Some(head) = record.as_lww().filter(|_| key.is_partition_head()) {
                     written.cleared = head.cleared_at;
                 }
-            } else if key.is_field() {
+            } else if is_erased || key.is_field() {
                 let (spans, hash) = (&mut self.open.entry(place).or_default().removed, key.hash64());
                 let is_widened = spanned.replace(place) == Some(place) || spans.len() >= SPANS_MAX;
                 match spans.last_mut().filter(|_| is_widened) {

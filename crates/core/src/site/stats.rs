@@ -92,6 +92,8 @@ pub struct Stats {
     pub quarantined_records: u64,
     /// Records whose contexts (version vectors) dropped the entries of writer ids that no node uses any more.
     pub folded_contexts: u64,
+    /// How often the old shares of a counter were folded into one.
+    pub folded_counters: u64,
     /// Entries dropped from contexts that had grown too long.
     pub context_entries_pruned: u64,
     /// Client puts that left a context above its bound.

@@ -39,6 +39,7 @@ mod log_files;
 mod machines;
 mod memcached;
 mod memory;
+mod merging;
 mod monitoring;
 mod new_clusters;
 mod no_space;

@@ -1,5 +1,5 @@
-//! Writes whose only replica is this node: a plain put or an `HSET`, computed on records that the store has in memory.
-//! Such a write needs no read, quorum or message, and waits only for its commit. Its outcomes are the same as those of
+//! Writes whose only replica is this node: a plain put or a simple update, computed on records that the store has in
+//! memory. Such a write needs no read, quorum or message, and waits only for its commit. Its outcomes are the same as those of
 //! [`super::put`] and [`super::update`].
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use crate::base::time::Hlc;
 use crate::model::bucket::Bucket;
 use crate::model::causality::{ClientContext, Payload};
 use crate::model::command::{self, PutAction, PutContext};
+use crate::model::keyspace::Update;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome};
 use crate::protocol::message::WriteResult;
 use crate::site::Site;
@@ -73,6 +74,16 @@ impl WritesAlone {
         site.finish_all(std::mem::take(&mut self.outcomes));
         OperationProgress::Done
     }
+}
+
+/// True for the updates that can run this way: those that always write, and read only the records that they name.
+#[must_use]
+pub(crate) fn takes(update: &Update) -> bool {
+    let adds_fields = matches!(
+        update,
+        Update::HashSet(_) | Update::HashSetEach(_) | Update::SetAdd(_) | Update::SetAddEach(_)
+    );
+    adds_fields || update.is_increment()
 }
 
 /// Prepares a [plain](super::put::is_plain) put of a last-writer-wins bucket for its timestamp; `None` if it is

@@ -17,7 +17,7 @@ use crate::available::coordinator::put::may_be_stamped_by_fallback;
 use crate::available::coordinator::put_checks;
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::available::coordinator::validate::{self, CheckedTarget};
-use crate::available::eligibility::{can_be_fallback, can_stamp_promptly, drawback_of, is_merely_slow};
+use crate::available::eligibility::{can_be_fallback, can_stamp_promptly, is_merely_slow, rank};
 use crate::available::full_disk;
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -67,10 +67,7 @@ impl Forwarding {
         fix_quorums(&mut command, site);
         let others = replicas.iter().filter(|replica| replica.node != site.id);
         let mut candidates: Vec<&Replica> = others.filter(|replica| site.peers.is_up(replica.node)).collect();
-        // Slow and silent replicas come last, in their order. Updates of a key are serialized at its primary replica,
-        // whichever node received them, so only puts prefer near replicas.
-        let (own, is_put) = (site.routing.own_dc(), matches!(command, Command::Put(_)));
-        candidates.sort_by_key(|replica| (drawback_of(replica.node, site), is_put && replica.dc != own));
+        candidates.sort_by_key(|replica| rank(&command, replica, site));
         let candidates = candidates.into_iter().map(|replica| replica.node).collect();
         let plan = plan_of(&command, site).ok();
         let fallbacks = match &plan {

@@ -16,11 +16,11 @@ use crate::available::coordinator::replicate::{Replication, ReplicationState, St
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::base::limits::{
     CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, FIELDS_BYTES_MAX, IMPORT_BYTES_MAX,
-    REQUEST_MARKS_MAX, STEP_RECORDS_MAX,
+    REQUEST_MARKS_MAX, SHARES_MAX, STEP_RECORDS_MAX,
 };
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Bucket, Conflict};
-use crate::model::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, token};
+use crate::model::causality::{ClientContext, Expiry, LwwRecord, Payload, Record, SiblingsRecord, token};
 use crate::model::command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure, Outcome, Written};
@@ -267,16 +267,20 @@ fn reconcile_one(
     if let Record::Lww(brought) = &**record
         && let Some(floor) = deleted_at(brought, held.and_then(|held| held.as_lww()), cleared_at, wall)
     {
-        *record = Arc::new(Record::Lww(stamped_anew(brought, floor, site)));
+        *record = Arc::new(Record::Lww(stamped_anew(&brought.totalled(Hlc::ZERO), floor, site)));
     }
     Ok(())
 }
 
-/// The clock of the key's deletion, if that hides the imported record and nothing newer is there.
+/// The clock of the key's deletion, if that hides the imported record or a part of its count, and nothing newer is there.
 fn deleted_at(brought: &LwwRecord, held: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> Option<Hlc> {
     let mut merged = brought.clone();
     held.into_iter().for_each(|held| merged.merge(held));
-    let is_hidden = brought.is_visible(wall, Hlc::ZERO) && !merged.is_visible(wall, cleared_at);
+    let shown = |record: &LwwRecord, cleared_at| record.totalled(cleared_at).payload.clone();
+    let is_cut = !brought.shares.is_empty()
+        && !held.is_some_and(|held| held.is_visible(wall, cleared_at))
+        && shown(&merged, cleared_at) != shown(brought, Hlc::ZERO);
+    let is_hidden = brought.is_visible(wall, Hlc::ZERO) && (is_cut || !merged.is_visible(wall, cleared_at));
     is_hidden.then(|| merged.highest().max(cleared_at))
 }
 
@@ -289,7 +293,7 @@ fn stamped_anew(brought: &LwwRecord, floor: Hlc, site: &mut Site) -> LwwRecord {
         payload: brought.payload.clone(),
         cleared_at: brought.cleared_at,
         expiry: Expiry { timestamp, at },
-        marks: RequestMarks::new(),
+        ..LwwRecord::default()
     }
 }
 
@@ -309,11 +313,16 @@ fn replication(meta: Meta, plan: &CheckedTarget, size: QuorumSize, records: &Rec
 fn fits(bucket: &Bucket, record: &Record) -> Result<(), Failure> {
     let check = |payload: &Payload| match payload {
         Payload::Value(value) => validate::value(value, bucket),
-        Payload::Tombstone | Payload::HashHead => Ok(()),
+        _ => Ok(()),
     };
     match (bucket.conflict, record) {
         (Conflict::Siblings, Record::Lww(_)) => return Err(other_kind(bucket, "keeps siblings", "last-writer-wins")),
-        (Conflict::Lww, Record::Siblings(_)) => return Err(other_kind(bucket, "is last-writer-wins", "siblings")),
+        (Conflict::Lww | Conflict::Merge, Record::Siblings(_)) => {
+            return Err(other_kind(bucket, "is last-writer-wins", "siblings"));
+        }
+        (Conflict::Lww, Record::Lww(record)) if record.needs_merging() => {
+            return Err(other_kind(bucket, "has no counters or sets", "merging"));
+        }
         _ if bucket.is_hidden => return Ok(()),
         (Conflict::Siblings, Record::Siblings(record)) => {
             record
@@ -321,7 +330,7 @@ fn fits(bucket: &Bucket, record: &Record) -> Result<(), Failure> {
                 .iter()
                 .try_for_each(|(_, version)| check(&version.payload))?;
         }
-        (Conflict::Lww, Record::Lww(record)) => check(&record.payload)?,
+        (Conflict::Lww | Conflict::Merge, Record::Lww(record)) => check(&record.payload)?,
     }
     check_limits(bucket, record, None)
 }
@@ -340,6 +349,11 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
     );
     if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {
         return too_much(format!("remember {marks} requests, and can remember {most}"));
+    }
+    let shares_in = |record: &Record| record.as_lww().map_or(0, |record| record.shares.as_slice().len());
+    let (most, shares) = (2 * SHARES_MAX, shares_in(merged));
+    if shares > most.max(held.map_or(0, shares_in)) {
+        return too_much(format!("have {shares} shares, and can have {most}"));
     }
     let Some(merged) = merged.as_siblings() else {
         return Ok(());

@@ -18,7 +18,7 @@ use crate::model::causality::Record;
 use crate::model::command::{self, KeysStart, KeysWant};
 use crate::model::key::{RecordKey, after_prefix};
 use crate::model::keyspace::KeyKind;
-use crate::model::keyspace::listed::listed_as;
+use crate::model::keyspace::listed::{fields_cleared_at, listed_as};
 use crate::model::outcome::{Answered, Cause, Failure, KeyItem, KeysPage, Outcome};
 use crate::site::Site;
 use crate::site::event::Event;
@@ -209,13 +209,22 @@ impl Walking {
             KeysWant::Whole(_) => {
                 // Return the head before the first field: only the head says when the hash expires and what it
                 // replaced.
-                if kind == KeyKind::Hash
+                if kind != KeyKind::String
                     && is_first
                     && let Some(head) = self.head.clone()
                 {
                     self.give(name, Bytes::new(), kind, Some(head));
                 }
-                self.give(name, name.sort_key_bytes(), kind, Some(Arc::clone(record)));
+                let head = self
+                    .head
+                    .as_deref()
+                    .and_then(Record::as_lww)
+                    .filter(|_| name.is_field());
+                let record = match record.as_lww().filter(|counter| !counter.shares.is_empty()) {
+                    Some(counter) => Arc::new(Record::Lww(counter.without_hidden(fields_cleared_at(head, cleared_at)))),
+                    None => Arc::clone(record),
+                };
+                self.give(name, name.sort_key_bytes(), kind, Some(record));
             }
         }
     }

@@ -12,11 +12,10 @@ use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::visible_values::found;
 use crate::base::limits::{PAGE_BYTES_MAX, PAGE_ITEMS_MAX, RECORD_BYTES_EXPECTED, STEP_RECORDS_MAX};
 use crate::base::time::Hlc;
-use crate::model::bucket::Conflict;
 use crate::model::causality::Record;
 use crate::model::command;
 use crate::model::key::{RecordKey, after_prefix};
-use crate::model::keyspace::listed::field_is_visible;
+use crate::model::keyspace::listed::{field_is_visible, fields_cleared_at};
 use crate::model::outcome::{Answered, Cause, Failure, Item, Listed, Outcome};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
@@ -78,7 +77,7 @@ impl Listing {
         let from = command.start.clone().max(command.prefix.clone());
         let start = plan.key.with_sort_key(&from).to_bytes();
         let end = after_prefix(plan.key.with_sort_key(&command.prefix).as_bytes());
-        let stage = if plan.bucket.conflict == Conflict::Lww {
+        let stage = if plan.bucket.conflict.is_lww() {
             let want = ReadWant::records(vec![plan.key.clone()]);
             Stage::Head(ReadRound::start(meta, &plan.replicas, r, want, false, site))
         } else {
@@ -173,6 +172,7 @@ impl Listing {
             return;
         }
         let answered = self.answered.unwrap_or_default();
+        let cleared_at = fields_cleared_at(head.filter(|_| key.is_field()), cleared_at);
         let found = found(Some(record), cleared_at, wall, answered);
         if found.siblings.is_empty() {
             return;

@@ -151,7 +151,7 @@ impl ReadPlaces {
 pub(super) fn empty_record(key: &RecordKey, site: &Site) -> Option<Arc<Record>> {
     let record = match site.catalog.bucket(key.bucket())?.conflict {
         Conflict::Siblings => Record::Siblings(SiblingsRecord::default()),
-        Conflict::Lww => Record::Lww(LwwRecord::default()),
+        Conflict::Lww | Conflict::Merge => Record::Lww(LwwRecord::default()),
     };
     Some(Arc::new(record))
 }

@@ -12,6 +12,7 @@ pub(crate) mod batch;
 pub(crate) mod busy_replicas;
 pub(crate) mod coalesced;
 pub(crate) mod digest_round;
+pub(crate) mod fold;
 pub(crate) mod forward;
 pub(crate) mod get;
 pub(crate) mod get_batch;
@@ -67,6 +68,8 @@ pub(crate) enum Operation {
     Import(Box<import::Importing>),
     /// The repair of a damaged record of this node.
     Repair(Box<repair_damage::Repair>),
+    /// The fold of a counter's old shares.
+    Fold(Box<fold::Folding>),
 }
 
 impl Operation {
@@ -86,6 +89,7 @@ impl Operation {
             Self::Inspect(operation) => operation.on(event, site),
             Self::Import(operation) => operation.on(event, site),
             Self::Repair(operation) => operation.on(event, site),
+            Self::Fold(operation) => operation.on(event, site),
         }
     }
 

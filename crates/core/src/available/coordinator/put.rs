@@ -330,7 +330,7 @@ impl Putting {
         };
         let kind = match (&self.command.action, self.plan.bucket.conflict) {
             (PutAction::ClearPartition, _) => PutKind::ClearPartition { floor: self.floor },
-            (_, Conflict::Lww) => PutKind::Lww {
+            (_, Conflict::Lww | Conflict::Merge) => PutKind::Lww {
                 floor: self.floor,
                 is_head: self.command.target.sort.is_empty(),
                 looked_up: (self.command.request.is_some()).then(|| site.clock.stamp(site.now.wall, self.floor)),

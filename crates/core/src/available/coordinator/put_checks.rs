@@ -65,9 +65,9 @@ pub(crate) fn check(command: &command::Put, bucket: &Bucket) -> Result<(), Failu
         validate::value(value, bucket)?;
     }
     match (&command.context, bucket.conflict) {
-        (PutContext::Seen(ClientContext::Dots(_)), Conflict::Lww) => Err(Failure::refused(Cause::BadContext(
-            "the context is of a bucket that keeps siblings; this bucket is last-writer-wins".into(),
-        ))),
+        (PutContext::Seen(ClientContext::Dots(_)), Conflict::Lww | Conflict::Merge) => Err(Failure::refused(
+            Cause::BadContext("the context is of a bucket that keeps siblings; this bucket is last-writer-wins".into()),
+        )),
         (PutContext::Seen(ClientContext::Clock(_)), Conflict::Siblings) => Err(Failure::refused(Cause::BadContext(
             "the context is of a last-writer-wins bucket; this bucket keeps siblings".into(),
         ))),

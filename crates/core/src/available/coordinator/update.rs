@@ -1,8 +1,8 @@
-//! Read-modify-write of a Redis key, at its first healthy replica: take the key's lock, read at quorum, compute, commit
+//! Read-modify-write of a Redis key, at [one of its replicas](crate::available::eligibility::rank): take the key's lock, read at quorum, compute, commit
 //! head and fields in one batch while replicating them, and answer once w replicas hold them durably. Updates of the
 //! same kind that wait for the lock are coalesced with it (`coalesced.rs`). A Redis key's *head* is its record with the
 //! empty sort key; the fields of a hash are further records under it. An update is *outbid* if a replica holds a
-//! greater timestamp that its read missed; it is then computed again.
+//! greater timestamp that its read missed; it is then computed again, unless it is an increment, which would count twice.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,6 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::available::coordinator::coalesced::{CoalescedFate, CoalescedUpdates};
+use crate::available::coordinator::fold;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::put::{DISK_IS_BEHIND, cannot_stamp, ring_changed};
 use crate::available::coordinator::read_round::{RoundState, Sources};
@@ -147,7 +148,7 @@ impl Updating {
 
     fn prepare(meta: Meta, command: UpdateKey, site: &mut Site) -> Result<Self, Failure> {
         let plan = validate::plan(&command.target, site)?;
-        validate::lww_only(&plan.bucket, "this command")?;
+        validate::update(&command.update, &plan.bucket)?;
         let read_size = plan.read_size(&command.options, site)?;
         let write_need = plan.write_need(&command.options, site)?;
         validate::writable(&plan, plan.write_size(&command.options), command.options.strict, site)?;
@@ -289,6 +290,9 @@ impl Updating {
         let Some(mut gathering) = self.gathered.take() else {
             return OperationProgress::Continue;
         };
+        if self.command.update.is_increment() {
+            (gathering.records.iter()).for_each(|(key, record)| fold::ask_if_long(key, record, site));
+        }
         let string_bytes = gathering.gathered.string_bytes();
         let coalesced = self.coalesced.coalesce(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
@@ -405,11 +409,12 @@ impl Updating {
             return OperationProgress::Continue;
         };
         let answered = replication.answered();
+        let is_repeatable = !self.command.update.is_increment() || active(Mutant::IncrementRecomputed);
         match state {
             ReplicationState::Pending => OperationProgress::Continue,
             ReplicationState::Reached => self.answer(answered, site),
             // A write that the quorum read missed has a greater timestamp: recompute on top of it.
-            ReplicationState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX => {
+            ReplicationState::Outbid(timestamp) if is_repeatable && self.attempt <= RESTAMPS_MAX => {
                 self.floor = self.floor.max(timestamp.hlc);
                 site.stats.restamps += 1;
                 let read = self.gathered.as_ref().map_or(&[][..], |gathering| &gathering.records);
@@ -431,10 +436,11 @@ impl Updating {
     }
 
     /// True if the primary replica is the same since this was planned: then no other node has run an update of the key
-    /// because of the ring.
+    /// because of the ring. Increments add up whoever runs them.
     fn may_advance(&self, site: &Site) -> bool {
         let part = site.routing.part(site.routing.place_of(&self.plan.key));
-        self.attempt <= RESTAMPS_MAX && part.is_some_and(|part| part.first_since <= self.plan.replicas.epoch.0)
+        let is_same_primary = part.is_some_and(|part| part.first_since <= self.plan.replicas.epoch.0);
+        self.attempt <= RESTAMPS_MAX && (is_same_primary || self.command.update.is_increment())
     }
 
     fn spread_again(&mut self, site: &mut Site) -> OperationProgress {

@@ -53,7 +53,7 @@ impl Earlier {
     }
 
     /// Undoes this update's writes in one record. Value, expiry and `cleared_at` (the time of deletion) are each
-    /// restored from `found` if this update wrote them.
+    /// restored from `found` if this update wrote them, and with the value the shares that it erased.
     fn before(&self, shown: &Arc<LwwRecord>, found: Option<&LwwRecord>) -> Arc<LwwRecord> {
         let owns = (
             self.has_stamped(shown.timestamp),
@@ -68,6 +68,7 @@ impl Earlier {
         let mut before = LwwRecord::clone(shown);
         if owns.0 {
             (before.timestamp, before.payload) = (found.timestamp, found.payload.clone());
+            before.shares.merge(&found.shares);
         }
         if owns.1 {
             before.expiry = found.expiry;

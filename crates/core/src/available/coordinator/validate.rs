@@ -11,7 +11,7 @@ use crate::model::bucket::{Bucket, Conflict, Mode};
 use crate::model::causality::Value;
 use crate::model::command::{Options, Target};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::Want;
+use crate::model::keyspace::{Update, Want};
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::quorum::{Need, QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict, take_fallbacks};
 use crate::site::Site;
@@ -145,13 +145,27 @@ pub(crate) fn reachable(plan: &CheckedTarget, mut tally: Tally, strict: bool, si
 /// `WrongMode`.
 pub(crate) fn lww_only(bucket: &Bucket, what: &str) -> Result<(), Failure> {
     match bucket.conflict {
-        Conflict::Lww => Ok(()),
+        Conflict::Lww | Conflict::Merge => Ok(()),
         Conflict::Siblings => Err(Failure::refused(Cause::WrongMode(format!(
             "{what} needs a last-writer-wins bucket; bucket '{}' keeps siblings: use GET, SET, DEL, TORC.GET and \
              TORC.PUT",
             bucket.name
         )))),
     }
+}
+
+/// Refuses an update that the bucket does not have.
+///
+/// # Errors
+/// `WrongMode`.
+pub(crate) fn update(update: &Update, bucket: &Bucket) -> Result<(), Failure> {
+    if update.needs_merging() && bucket.conflict != Conflict::Merge {
+        return Err(Failure::refused(Cause::WrongMode(format!(
+            "bucket '{}' has no counters or sets; use a consistent bucket, or create one with `--conflict merge`",
+            bucket.name
+        ))));
+    }
+    lww_only(bucket, "this command")
 }
 
 /// Refuses a command that names more hash fields than the node may read or write at once.

@@ -1,6 +1,8 @@
 //! Read results: the visible versions of a record, its context, and the number of hidden tombstones. Expiry is applied
 //! here, after merging, and changes nothing that is stored.
 
+use bytes::Bytes;
+
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{ClientContext, LwwRecord, Payload, Record, Value};
 use crate::model::outcome::{Answered, Found, Sibling};
@@ -11,11 +13,17 @@ pub(crate) enum Shown<'a> {
     /// Nothing: no record, a tombstone, or one that has expired or was cleared.
     Nothing,
     Value(&'a Value),
-    /// The main record of a hash, whose fields are further records.
-    HashHead,
+    /// The main record of a hash or a set, whose fields are further records.
+    Collection,
 }
 
-/// What a reader sees of a last-writer-wins record. `cleared_at` as for [`found`].
+/// What the member of a set shows to a reader of its record.
+static NO_VALUE: Value = Value {
+    data: Bytes::new(),
+    content_type: Bytes::new(),
+};
+
+/// What a reader sees of a last-writer-wins record without shares. `cleared_at` as for [`found`].
 #[must_use]
 pub(crate) fn shown(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Shown<'_> {
     if !record.is_visible(wall, cleared_at) {
@@ -23,7 +31,8 @@ pub(crate) fn shown(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Shown<'_
     }
     match &record.payload {
         Payload::Value(value) => Shown::Value(value),
-        Payload::HashHead => Shown::HashHead,
+        Payload::Member => Shown::Value(&NO_VALUE),
+        Payload::HashHead | Payload::SetHead => Shown::Collection,
         Payload::Tombstone => Shown::Nothing,
     }
 }
@@ -55,20 +64,21 @@ pub(crate) fn found(record: Option<&Record>, cleared_at: Hlc, wall: Wall, answer
                         written_at: version.written_at,
                         expires_at: version.expires_at,
                     }),
-                    Payload::Value(_) | Payload::Tombstone | Payload::HashHead => found.tombstones += 1,
+                    _ => found.tombstones += 1,
                 }
             }
         }
         Some(Record::Lww(record)) => {
             found.context = Some(ClientContext::Clock(record.highest().max(cleared_at)));
-            match shown(record, cleared_at, wall) {
+            let record = record.totalled(cleared_at);
+            match shown(&record, cleared_at, wall) {
                 Shown::Value(value) => found.siblings.push(Sibling {
                     dot: record.timestamp.dot,
                     value: value.clone(),
                     written_at: record.timestamp.hlc,
                     expires_at: record.expires_at(),
                 }),
-                Shown::HashHead => found.is_hash = true,
+                Shown::Collection => found.is_hash = true,
                 Shown::Nothing => found.tombstones += 1,
             }
         }

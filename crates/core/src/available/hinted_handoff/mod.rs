@@ -322,11 +322,11 @@ impl Hints {
         let mut winner: Option<Timestamp> = None;
         let mut kept = Vec::with_capacity(records.len());
         for (key, record) in records {
-            let sent = record.as_lww().map(|lww| lww.timestamp);
+            let sent = record.as_lww().map(|lww| lww.last_write());
             let Some((record, since)) = self.merge(replica, &key, &record, site) else {
                 continue;
             };
-            if let (Some(sent), Some(stands)) = (sent, record.as_lww().map(|lww| lww.timestamp))
+            if let (Some(sent), Some(stands)) = (sent, record.as_lww().map(|lww| lww.last_write()))
                 && stands > sent
             {
                 winner = winner.max(Some(stands));

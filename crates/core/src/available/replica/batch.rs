@@ -158,7 +158,7 @@ impl LocalReplica {
         storage: &mut dyn AtHand,
     ) -> Option<()> {
         let BatchedWrite { key, record, .. } = write;
-        let sent = record.as_lww()?.timestamp;
+        let sent = record.as_lww()?.last_write();
         let place = site.routing.place_of(key);
         let is_taken = is_in_time_at(write.epoch, place, site) && self.takes_at_once(batch, place, write.space, site);
         let bucket = site

@@ -468,7 +468,12 @@ impl LocalReplica {
             hlc: cleared_at,
             dot: Timestamp::ZERO.dot,
         });
-        clear.max(Some(merged.timestamp).filter(|held| *held > sent))
+        let held = if active(Mutant::ShareDefeatsReset) {
+            merged.timestamp
+        } else {
+            merged.last_write()
+        };
+        clear.max(Some(held).filter(|held| *held > sent))
     }
 
     pub(super) fn complete(&mut self, job: WriteJob, refused: bool, site: &mut Site) {

@@ -15,7 +15,7 @@ use crate::available::replica::service::LocalReplica;
 use crate::base::id::{CommitId, Epoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Conflict, Durability};
-use crate::model::causality::{ActorEpochs, Record, Timestamp};
+use crate::model::causality::{ActorEpochs, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::storage::{Space, Write};
 use crate::protocol::message::{Message, WriteReply, WriteResult};
@@ -142,9 +142,9 @@ impl LocalReplica {
         }
     }
 
-    /// Removes each record if it still has the given hash, on which tombstone GC has agreed. No answer is sent.
-    pub(crate) fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
-        let changes = records.into_iter().map(|(key, hash)| (key, Change::Gc(hash))).collect();
+    /// Removes each record if it still has the given hash, by this change. No answer is sent.
+    pub(crate) fn gc(&mut self, records: Vec<(RecordKey, u128)>, change: fn(u128) -> Change, site: &mut Site) {
+        let changes = records.into_iter().map(|(key, hash)| (key, change(hash))).collect();
         self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
     }
 
@@ -158,7 +158,7 @@ impl LocalReplica {
         let is_still =
             site.replica_states.clearing().contains(&place) && !records.iter().any(|(key, _)| self.is_busy_with(key));
         if !is_writable || !is_still || (has_siblings(first, site) && !active(Mutant::ClearedDotsForgotten)) {
-            return self.gc(records, site);
+            return self.gc(records, Change::Gc, site);
         }
         let (id, commit) = (self.new_job_id(), self.last_commit + 1);
         site.stats.collected_records += records.len() as u64;
@@ -250,12 +250,12 @@ fn has_siblings(key: &RecordKey, site: &Site) -> bool {
 /// The timestamp of the value that a change brings.
 pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
     match change {
-        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(|lww| lww.timestamp),
+        Change::Merge(record) | Change::TakePut(record) => record.as_lww().map(LwwRecord::last_write),
         // An expiry alone has no value that could lose.
         Change::Registers(registers) => {
             Some(registers.registers.timestamp).filter(|timestamp| *timestamp != Timestamp::ZERO)
         }
-        Change::Put(_) | Change::Gc(_) | Change::Fold(..) => None,
+        Change::Put(_) | Change::Gc(_) | Change::Collect(_) | Change::Fold(..) => None,
     }
 }
 

@@ -3,7 +3,7 @@
 //! *clear* hides everything up to a clock reading: DEL leaves one in the head, and FLUSHDB one for the partition.
 
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{LwwRecord, Payload, Record};
+use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
 use crate::site::deaths::EXPIRED_HEAD_MS;
 
@@ -26,7 +26,7 @@ pub(crate) fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>
                 Some(at) => at.0.saturating_add(EXPIRED_HEAD_MS) <= wall.0,
                 None => false,
             };
-            let is_empty = matches!(record.payload, Payload::HashHead);
+            let is_empty = !record.has_content();
             (is_hidden || is_empty || !record.is_visible(wall, cleared)) && !record.marks.may_be_asked_for(wall)
         }
     }
@@ -36,7 +36,7 @@ pub(crate) fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>
 mod tests {
     use super::*;
     use crate::base::id::{ActorEpoch, ActorId, BucketId, NodeId};
-    use crate::model::causality::{Dot, Expiry, Timestamp, Value};
+    use crate::model::causality::{Dot, Expiry, Payload, Timestamp, Value};
     use crate::model::key::FIELD_PREFIX;
 
     fn timestamp(hlc: u64) -> Timestamp {

@@ -21,6 +21,8 @@ pub trait Copies {
     fn fold(&mut self, records: Vec<(RecordKey, u128)>, actor_epochs: &Arc<ActorEpochs>, site: &mut Site);
     /// Removes each record that still has the given hash.
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
+    /// Like `gc`, for dead records that all replicas have agreed on. An expired counter becomes a tombstone instead.
+    fn collect(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
     /// Like `gc`, for records that a scan has just shown, of a place that is to become empty.
     fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site);
 }

@@ -438,7 +438,7 @@ fn carry_out_alone(kind: Kind, found: Vec<Candidate>, copies: &mut impl Copies, 
     let actor_epochs: ActorEpochs = actors.map(|actor| (actor.node, nobody)).collect();
     let entries = found.into_iter().map(|found| (found.key, found.hash)).collect();
     match kind {
-        Kind::Aged | Kind::Listed => copies.gc(entries, site),
+        Kind::Aged | Kind::Listed => copies.collect(entries, site),
         Kind::Long => copies.fold(entries, &Arc::new(actor_epochs), site),
     }
 }
@@ -467,6 +467,8 @@ pub(crate) mod tests {
         fn fold(&mut self, _: Vec<(RecordKey, u128)>, _: &Arc<ActorEpochs>, _: &mut Site) {}
 
         fn gc(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
+
+        fn collect(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
 
         fn clear_out(&mut self, _: Vec<(RecordKey, u128)>, _: &mut Site) {}
     }

@@ -76,7 +76,7 @@ impl Removals {
             && site.routing.is_in_time(chunk.epoch, chunk.place)
         {
             self.begun.push((chunk.entries[0].0.clone(), now.plus_ms(BEGUN_MS_MAX)));
-            copies.gc(chunk.entries, site);
+            copies.collect(chunk.entries, site);
         }
     }
 }

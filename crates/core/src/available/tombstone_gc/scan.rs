@@ -14,7 +14,7 @@ use crate::base::id::{ActorId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Time, Wall};
 use crate::model::causality::codec::record_hash;
-use crate::model::causality::{LwwRecord, Payload, Record};
+use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::RecordKey;
 use crate::model::storage::{Range, ScanPage};
 use crate::site::Site;
@@ -255,16 +255,13 @@ impl Judge {
     fn is_beyond_proof(&self, clock: Hlc, head: Option<&LwwRecord>) -> bool {
         let Some(age) = &self.age else { return false };
         let is_replaced =
-            |head: &LwwRecord| head.cleared_at >= age.below && !matches!(head.payload, Payload::Tombstone);
+            |head: &LwwRecord| head.cleared_at >= age.below && (head.has_content() || head.payload.is_collection());
         clock >= age.below || head.is_some_and(is_replaced)
     }
 }
 
 fn is_bare_head(key: &RecordKey, record: &Record) -> bool {
-    key.sort_key().is_empty()
-        && record
-            .as_lww()
-            .is_some_and(|head| !matches!(head.payload, Payload::Value(_)))
+    key.sort_key().is_empty() && record.as_lww().is_some_and(|head| !head.has_content())
 }
 
 fn is_field_of(field: &RecordKey, head: &RecordKey) -> bool {

@@ -10,8 +10,8 @@ use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::request_marks::ReplacedRequest;
 use crate::model::causality::{
-    ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMark, RequestMarks, SiblingsRecord,
-    Timestamp, Value, Version,
+    ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMark, RequestMarks, Share, Shares,
+    SiblingsRecord, Timestamp, Value, Version,
 };
 use crate::model::key::RecordKey;
 
@@ -123,8 +123,35 @@ pub(crate) fn timestamp() -> impl Strategy<Value = Timestamp> {
     ]
 }
 
+/// A share or a fold, often one that another call gives too.
+fn share() -> impl Strategy<Value = Share> {
+    let of_few = (0_u64..6).prop_map(|hlc| Timestamp {
+        hlc: Hlc(hlc),
+        ..Timestamp::ZERO
+    });
+    let began = prop_oneof![3 => of_few, 3 => timestamp(), 1 => hlc().prop_map(Timestamp::end_of)];
+    let steps = prop_oneof![1_u64..4, any::<u64>()];
+    let sum = prop_oneof![-3_i128..4, any::<i128>()];
+    (began, steps, sum).prop_map(|(began, steps, sum)| Share { began, steps, sum })
+}
+
 /// Any last-writer-wins record.
 pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
+    let payload = prop::option::weighted(0.2, prop_oneof![Just(Payload::SetHead), Just(Payload::Member)]);
+    let merging = (registers(), payload, prop::collection::vec(share(), 0..5));
+    let merging = merging.prop_map(|(mut record, payload, shares)| {
+        record.payload = payload.unwrap_or(record.payload);
+        for share in shares {
+            record.shares.merge(&Shares::of(share));
+        }
+        record.shares.drop_up_to(record.timestamp);
+        record
+    });
+    prop_oneof![registers(), merging]
+}
+
+/// A last-writer-wins record of a bucket that does not merge.
+fn registers() -> impl Strategy<Value = LwwRecord> {
     let expiry = (self::timestamp(), expiry_moment(), any::<bool>());
     (timestamp(), payload(), hlc(), expiry, marks(3)).prop_map(|(timestamp, payload, cleared_at, expiry, marks)| {
         let (own, at, is_same) = expiry;
@@ -138,6 +165,7 @@ pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
             cleared_at,
             expiry,
             marks,
+            shares: Shares::default(),
         }
     })
 }

@@ -1,6 +1,6 @@
 //! Last-writer-wins records (`conflict = "lww"`): three registers (value, `cleared_at` and expiry), each merged by its
 //! own clock, and no version vector. A value is never merged in parts; of concurrent writes, the one with the greatest
-//! timestamp wins.
+//! timestamp wins. In a merging bucket a record may also have the shares of a [counter](super::counter).
 //!
 //! A *head* is the record under a key's empty sort key; the fields of a Redis hash are records of their own. A
 //! partition has a head too, for FLUSHDB. A *mark* remembers a client's request id, so that a retry is not applied
@@ -9,7 +9,7 @@
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks};
+use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks, Shares};
 
 /// What orders writes: (hybrid logical clock, actor, counter).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -33,6 +33,14 @@ impl Timestamp {
             counter: 0,
         },
     };
+
+    /// Above every write with this clock, and below all later ones. No node has its id.
+    #[must_use]
+    pub fn end_of(hlc: Hlc) -> Self {
+        let mut dot = Self::ZERO.dot;
+        dot.actor.node = NodeId(u32::MAX);
+        Self { hlc, dot }
+    }
 }
 
 /// The expiry register: counts only if its timestamp is at or above the value's. A clock alone would not do: of two
@@ -59,7 +67,7 @@ impl Default for Expiry {
 pub struct LwwRecord {
     /// Orders `payload`.
     pub timestamp: Timestamp,
-    /// Value, tombstone or hash head.
+    /// The value, or what stands in its place.
     pub payload: Payload,
     /// Fields of the key with a clock at or below this are gone. On a partition head: all records of the partition.
     pub cleared_at: Hlc,
@@ -67,6 +75,8 @@ pub struct LwwRecord {
     pub expiry: Expiry,
     /// Answered client request ids.
     pub marks: RequestMarks,
+    /// The increments since `timestamp`.
+    pub shares: Shares,
 }
 
 impl Default for LwwRecord {
@@ -77,6 +87,7 @@ impl Default for LwwRecord {
             cleared_at: Hlc::ZERO,
             expiry: Expiry::default(),
             marks: RequestMarks::new(),
+            shares: Shares::default(),
         }
     }
 }
@@ -94,28 +105,58 @@ impl LwwRecord {
         self.expiry = self.expiry.max(other.expiry);
         self.marks.merge(&other.marks);
         self.trim_marks();
+        if !self.shares.is_empty() || !other.shares.is_empty() {
+            self.shares.merge(&other.shares);
+            self.shares.drop_up_to(self.timestamp);
+        }
     }
 
-    /// All that a new value keeps of the record. The old value is left out.
+    /// All that a new value keeps of the record, or must be stamped above. The old value and the shares are left out.
     #[must_use]
     pub(crate) fn without_payload(&self) -> Self {
         Self {
+            timestamp: self.last_write(),
             payload: Payload::Tombstone,
             marks: self.marks.clone(),
+            shares: Shares::default(),
             ..*self
         }
+    }
+
+    /// The timestamp that a write must exceed to replace the record: that of its value, or of its newest share.
+    #[must_use]
+    #[inline]
+    pub fn last_write(&self) -> Timestamp {
+        self.shares.newest().unwrap_or(self.timestamp)
+    }
+
+    /// True if the record is a string, a counter, a field or a member, and not just a tombstone or a head.
+    #[must_use]
+    pub fn has_content(&self) -> bool {
+        matches!(self.payload, Payload::Value(_) | Payload::Member) || !self.shares.is_empty()
+    }
+
+    /// True if only a merging bucket can hold the record.
+    #[must_use]
+    #[inline]
+    pub fn needs_merging(&self) -> bool {
+        matches!(self.payload, Payload::SetHead | Payload::Member) || !self.shares.is_empty()
     }
 
     /// The highest clock in the record: what a token carries and the next write must exceed.
     #[must_use]
     pub fn highest(&self) -> Hlc {
-        self.timestamp.hlc.max(self.cleared_at).max(self.expiry.timestamp.hlc)
+        self.last_write()
+            .hlc
+            .max(self.cleared_at)
+            .max(self.expiry.timestamp.hlc)
     }
 
     /// When the record expires, if its expiry register counts.
     #[must_use]
     pub fn expires_at(&self) -> Option<Wall> {
-        if self.expiry.timestamp >= self.timestamp {
+        let is_outlived = !self.shares.is_empty() && self.outlived_up_to() > Hlc::ZERO;
+        if self.expiry.timestamp >= self.timestamp && !is_outlived {
             self.expiry.at
         } else {
             None
@@ -131,6 +172,9 @@ impl LwwRecord {
     /// True if there is something to show, given that everything up to `cleared_at` of the whole partition is gone.
     #[must_use]
     pub(crate) fn is_visible(&self, wall: Wall, partition_cleared_at: Hlc) -> bool {
+        if !self.shares.is_empty() {
+            return (self.totalled(partition_cleared_at)).is_visible(wall, partition_cleared_at);
+        }
         !matches!(self.payload, Payload::Tombstone)
             && self.timestamp.hlc > partition_cleared_at
             && !self.is_expired(wall)
@@ -140,6 +184,9 @@ impl LwwRecord {
     /// written above such a record, or be visible after such a clear. Request ids stamped at such clocks are forgotten.
     #[must_use]
     pub fn healed(mut self) -> Self {
+        if self.shares.newest().is_some_and(|began| began.hlc >= Hlc::IMPOSSIBLE) {
+            return self.totalled(Hlc::ZERO).into_owned().healed();
+        }
         self.timestamp.hlc = self.timestamp.hlc.possible();
         self.cleared_at = self.cleared_at.possible();
         self.expiry.timestamp.hlc = self.expiry.timestamp.hlc.possible();

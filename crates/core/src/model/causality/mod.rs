@@ -8,12 +8,14 @@
 pub(crate) mod arbitrary;
 pub mod codec;
 pub(crate) mod context;
+mod counter;
 pub(crate) mod dot;
 pub(crate) mod growth;
 pub(crate) mod lww;
 pub(crate) mod pruning;
 pub(crate) mod record;
 pub(crate) mod request_marks;
+mod shares;
 pub(crate) mod siblings;
 #[cfg(test)]
 mod tests;
@@ -21,6 +23,7 @@ pub mod token;
 pub(crate) mod value;
 
 pub use context::Context;
+pub use counter::parse_integer;
 pub use dot::Dot;
 pub(crate) use growth::Growth;
 pub(crate) use lww::Expiry;
@@ -29,6 +32,7 @@ pub(crate) use pruning::ActorEpochs;
 pub use pruning::ContextLimits;
 pub use record::Record;
 pub use request_marks::{Earlier, RequestMark, RequestMarks};
+pub use shares::{Share, ShareLimits, Shares};
 pub use siblings::SiblingsRecord;
 pub use siblings::Version;
 pub use token::ClientContext;

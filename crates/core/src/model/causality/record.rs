@@ -93,6 +93,9 @@ impl Record {
             Self::Siblings(record) if is_later => record.marks = RequestMarks::new(),
             Self::Siblings(_) => {}
             Self::Lww(record) => {
+                if is_later {
+                    *record = record.totalled(Hlc::ZERO).into_owned();
+                }
                 // The clocks of a hash's fields are lowered to the ceiling, and the head's `cleared_at` must not hide
                 // them there.
                 if record.cleared_at >= ceiling {
@@ -122,7 +125,9 @@ impl Record {
                 let moments = 24 * record.growth.as_slice().len();
                 versions + 32 * record.seen.entries() + record.marks.weight() + moments + 96
             }
-            Self::Lww(record) => record.payload.bytes() + record.marks.weight() + 128,
+            Self::Lww(record) => {
+                record.payload.bytes() + record.marks.weight() + size_of_val(record.shares.as_slice()) + 128
+            }
         }
     }
 
@@ -170,7 +175,7 @@ impl Record {
         }
     }
 
-    /// True if no version holds a value or hash head (expiry aside).
+    /// True if no version holds a value, a count or a head (expiry aside).
     #[must_use]
     pub fn is_tombstone(&self) -> bool {
         match self {
@@ -178,7 +183,7 @@ impl Record {
                 .siblings
                 .iter()
                 .all(|sibling| matches!(sibling.1.payload, Payload::Tombstone)),
-            Self::Lww(record) => matches!(record.payload, Payload::Tombstone),
+            Self::Lww(record) => matches!(record.payload, Payload::Tombstone) && record.shares.is_empty(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Payloads of versions: a value, a tombstone, or the head of a Redis hash.
+//! Payloads of versions: a value, a tombstone, the head of a Redis hash or set, or a member of a set.
 
 use bytes::Bytes;
 
@@ -29,15 +29,25 @@ pub enum Payload {
     /// The key is a Redis hash; its fields are records of their own. Last-writer-wins buckets only.
     HashHead,
     Value(Value),
+    /// The key is a Redis set; its members are records of their own. Merging buckets only.
+    SetHead,
+    /// A member of a set, which is named by the record's sort key.
+    Member,
 }
 
 impl Payload {
+    /// True for the head of a hash or a set.
+    #[must_use]
+    pub fn is_collection(&self) -> bool {
+        matches!(self, Self::HashHead | Self::SetHead)
+    }
+
     /// The length of its value.
     #[must_use]
     pub(crate) fn value_bytes(&self) -> u64 {
         match self {
             Self::Value(value) => value.data.len() as u64,
-            Self::Tombstone | Self::HashHead => 0,
+            Self::Tombstone | Self::HashHead | Self::SetHead | Self::Member => 0,
         }
     }
 
@@ -46,7 +56,7 @@ impl Payload {
     pub fn bytes(&self) -> usize {
         match self {
             Self::Value(value) => value.data.len() + value.content_type.len(),
-            Self::Tombstone | Self::HashHead => 0,
+            Self::Tombstone | Self::HashHead | Self::SetHead | Self::Member => 0,
         }
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Wall;
-use crate::model::causality::{LwwRecord, Record};
+use crate::model::causality::{LwwRecord, Record, Shares};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::{Applied, Gathered, NextTimestamp, Update, UpdateReply, Want, apply, want_of};
 use crate::model::outcome::Cause;
@@ -18,7 +18,8 @@ use crate::model::outcome::Cause;
 #[must_use]
 pub(crate) fn may_share(one: &Update, other: &Update) -> bool {
     let sets_fields = |update| matches!(update, &Update::HashSet(_) | &Update::HashSetEach(_));
-    if sets_fields(one) && sets_fields(other) {
+    let adds_members = |update| matches!(update, &Update::SetAdd(_) | &Update::SetAddEach(_));
+    if (sets_fields(one) && sets_fields(other)) || (adds_members(one) && adds_members(other)) {
         return true;
     }
     let wants = (want_of(one), want_of(other));
@@ -60,7 +61,14 @@ impl Chain<'_> {
     ) -> Result<UpdateReply, Cause> {
         let applied = apply(update, self.gathered, self.wall, self.value_bytes_max, timestamps)?;
         let Applied { writes, reply } = applied;
-        for (sort, registers) in writes {
+        for (sort, mut registers) in writes {
+            // The increments of one record make one share.
+            if let [step] = registers.shares.as_slice()
+                && let Some(&[mut earlier]) = self.writes.get(&sort).map(|known| known.shares.as_slice())
+            {
+                earlier.add(step);
+                registers.shares = Shares::of(earlier);
+            }
             if !is_last && !active(Mutant::CoalescedSeesOld) {
                 let key = self.head.with_sort_key(&sort);
                 self.gathered.absorb(&key, &Record::Lww(registers.clone()));

@@ -17,7 +17,7 @@ use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::{FIELD_PREFIX, RecordKey, after_prefix};
 use crate::model::keyspace::head::{Head, Kind};
-use crate::model::keyspace::{ExpiryChange, Position, Update, Want};
+use crate::model::keyspace::{ExpiryChange, KeyKind, Position, Update, Want};
 use crate::model::read::ReadWant;
 use crate::model::storage::Range;
 
@@ -185,8 +185,7 @@ pub(crate) fn decides(gathered: &Gathered, want: &Want, wall: Wall) -> bool {
         Want::Fields(_) | Want::AllFields(_) => true,
         Want::Head => {
             let head = Head::of(gathered, wall);
-            let fields_are_hidden = matches!(head.kind, Kind::Expired | Kind::String(_));
-            gathered.whole || fields_are_hidden || head.any_field(gathered)
+            gathered.whole || head.kind == Kind::Expired || head.key_kind(gathered).is_some()
         }
     }
 }
@@ -212,21 +211,26 @@ pub(crate) fn want_of(update: &Update) -> Want {
         Update::HashSet(pairs) | Update::HashSetEach(pairs) => {
             Want::Fields(pairs.iter().map(|(field, _)| field.clone()).collect())
         }
-        Update::HashDel(fields) => Want::Fields(fields.clone()),
+        Update::HashDel(fields) | Update::SetAdd(fields) | Update::SetAddEach(fields) | Update::SetRemove(fields) => {
+            Want::Fields(fields.clone())
+        }
+        Update::Incr { .. } => Want::Fields(Vec::new()),
+        Update::HashIncr { field, .. } => Want::Fields(vec![field.clone()]),
     }
 }
 
-/// What else to read before [`crate::model::keyspace::apply`]: HSET on a hash with an expiry must know whether the hash
-/// still exists. If its last field is gone the key is gone, and its expiry must not come back with the new field. Rare:
-/// nothing to read if there is no expiry or one of the named fields shows.
+/// What else to read before [`crate::model::keyspace::apply`]: an update that has read only the fields that it names may
+/// have to know whether any other is left. If none is, the key is gone: it may get another type, and its expiry must not
+/// come back with a new field. Rare: nothing to read if the head suits the update and has no expiry, or if one of the
+/// named fields shows.
 #[must_use]
 pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
-    match update {
-        Update::HashSet(_) | Update::HashSetEach(_) => {
-            let head = Head::of(gathered, wall);
-            let keeps_expiry = head.kind == Kind::HashHead && head.expires_at.is_some();
-            (keeps_expiry && !decides(gathered, &Want::Head, wall)).then_some(Want::Head)
-        }
+    let (kind, adds) = match update {
+        Update::HashSet(_) | Update::HashSetEach(_) | Update::HashIncr { .. } => (KeyKind::Hash, true),
+        Update::HashDel(_) => (KeyKind::Hash, false),
+        Update::SetAdd(_) | Update::SetAddEach(_) => (KeyKind::Set, true),
+        Update::SetRemove(_) => (KeyKind::Set, false),
+        Update::Incr { .. } => (KeyKind::String, true),
         Update::Set { .. }
         | Update::Append(_)
         | Update::SetRange { .. }
@@ -234,7 +238,16 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall) -> O
         | Update::GetEx(_)
         | Update::Del
         | Update::Expire { .. }
-        | Update::Persist
-        | Update::HashDel(_) => None,
-    }
+        | Update::Persist => return None,
+    };
+    // A counter needs no total for this.
+    let record = gathered.head.as_ref().filter(|head| head.shares.is_empty())?;
+    let head = Head::of(gathered, wall);
+    let must_know = match head.kind {
+        Kind::Collection(own) => own != kind || (adds && head.expires_at.is_some()),
+        // Fields may have outlived a DEL, and a counter would hide them.
+        Kind::NoHead => kind == KeyKind::String && !record.has_content(),
+        Kind::Expired | Kind::String(_) => false,
+    };
+    (must_know && !decides(gathered, &Want::Head, wall)).then_some(Want::Head)
 }

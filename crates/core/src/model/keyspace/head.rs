@@ -2,16 +2,17 @@
 //!
 //! ```text
 //! expired    the expiry register counts and its time has come: the key is absent, whatever else there is
-//! string     the head holds a value above the partition's clear: fields don't show
-//! otherwise  a hash, if a field's clock is above `cleared_at` and the partition's clear. The head may be a hash head,
-//!            a tombstone (a concurrent HSET outlived the DEL) or missing.
+//! string     the head holds a value or a count above the partition's clear: fields don't show
+//! otherwise  a hash or a set, if a field's clock is above `cleared_at` and the partition's clear. The head says which.
+//!            If it is a tombstone (a concurrent HSET outlived the DEL) or missing, the first field does.
 //! ```
 
 use bytes::Bytes;
 
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::{LwwRecord, Payload};
-use crate::model::keyspace::Gathered;
+use crate::model::keyspace::listed::kind_of_field;
+use crate::model::keyspace::{Gathered, KeyKind};
 
 /// The type that the head gives its key.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,9 +21,9 @@ pub(super) enum Kind {
     Expired,
     /// A string.
     String(Bytes),
-    /// A hash if it has fields; the head was written for one and says so.
-    HashHead,
-    /// A hash if it has fields; the head is missing, deleted or flushed.
+    /// A hash or a set if it has fields; the head was written for one and says so.
+    Collection(KeyKind),
+    /// A hash or a set if it has fields; the head is missing, deleted or flushed.
     NoHead,
 }
 
@@ -33,7 +34,7 @@ pub(super) struct Head {
     /// The time of the expiry register, if it counts. It may have passed.
     pub(super) expires_at: Option<Wall>,
     /// Fields at or below this clock are gone.
-    fields_cleared_at: Hlc,
+    pub(super) fields_cleared_at: Hlc,
     wall: Wall,
 }
 
@@ -48,13 +49,15 @@ impl Head {
                 wall,
             };
         };
+        let record = record.totalled(cleared);
         // An expiry that was set before the partition was cleared went with the key.
         let expires_at = record.expires_at().filter(|_| record.expiry.timestamp.hlc > cleared);
         let kind = match &record.payload {
             _ if expires_at.is_some_and(|at| at <= wall) => Kind::Expired,
             Payload::Value(value) if record.timestamp.hlc > cleared => Kind::String(value.data.clone()),
-            Payload::HashHead if record.timestamp.hlc > cleared => Kind::HashHead,
-            Payload::Value(_) | Payload::HashHead | Payload::Tombstone => Kind::NoHead,
+            Payload::HashHead if record.timestamp.hlc > cleared => Kind::Collection(KeyKind::Hash),
+            Payload::SetHead if record.timestamp.hlc > cleared => Kind::Collection(KeyKind::Set),
+            _ => Kind::NoHead,
         };
         Self {
             kind,
@@ -64,24 +67,29 @@ impl Head {
         }
     }
 
-    /// The bytes of a field, if it shows.
+    /// The bytes of a field, if it shows. A member has none.
     pub(super) fn field(&self, record: Option<&LwwRecord>) -> Option<Bytes> {
         match self.kind {
             Kind::Expired | Kind::String(_) => return None,
-            Kind::HashHead | Kind::NoHead => {}
+            Kind::Collection(_) | Kind::NoHead => {}
         }
-        let record = record?;
+        let record = record?.totalled(self.fields_cleared_at);
         match &record.payload {
-            Payload::Value(value) if record.is_visible(self.wall, self.fields_cleared_at) => Some(value.data.clone()),
-            Payload::Value(_) | Payload::HashHead | Payload::Tombstone => None,
+            _ if !record.is_visible(self.wall, self.fields_cleared_at) => None,
+            Payload::Value(value) => Some(value.data.clone()),
+            Payload::Member => Some(Bytes::new()),
+            Payload::HashHead | Payload::SetHead | Payload::Tombstone => None,
         }
     }
 
-    /// True if one of the gathered fields shows.
-    pub(super) fn any_field(&self, gathered: &Gathered) -> bool {
-        gathered
-            .fields
-            .values()
-            .any(|record| self.field(Some(record)).is_some())
+    /// The key's type; `None` if it is no string and none of the gathered fields shows.
+    pub(super) fn key_kind(&self, gathered: &Gathered) -> Option<KeyKind> {
+        let first_shown = || (gathered.fields.values()).find(|record| self.field(Some(record)).is_some());
+        match self.kind {
+            Kind::Expired => None,
+            Kind::String(_) => Some(KeyKind::String),
+            Kind::Collection(kind) => first_shown().map(|_| kind),
+            Kind::NoHead => first_shown().map(|field| kind_of_field(field)),
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The Redis keyspace over last-writer-wins records: a key's *head*, the record with its string or type and its expiry,
-//! lives under the empty sort key, and field `f` of a hash under `01 ‖ f`. Pure functions decide what a key looks like,
-//! and what an update writes.
+//! lives under the empty sort key, and field `f` of a hash or member `f` of a set under `01 ‖ f`. Pure functions decide
+//! what a key looks like, and what an update writes.
 
 use std::sync::Arc;
 
@@ -11,6 +11,8 @@ use crate::base::time::Wall;
 use crate::model::causality::LwwRecord;
 
 pub(crate) mod chain;
+mod collections;
+mod counters;
 pub(crate) mod gathered;
 mod head;
 pub(crate) mod listed;
@@ -25,6 +27,7 @@ pub use chain::Chain;
 pub(crate) use chain::{add_want, may_share};
 pub use gathered::Gathered;
 pub(crate) use gathered::{decides, records_wanted, second_read, want_of};
+pub use listed::fields_cleared_at;
 pub(crate) use update::NextTimestamp;
 pub use update::{Applied, apply};
 pub use view::view;
@@ -34,6 +37,7 @@ pub use view::view;
 pub enum KeyKind {
     String,
     Hash,
+    Set,
 }
 
 /// Which part of a key a view needs.
@@ -119,6 +123,12 @@ pub enum KeyView {
         /// When the key expires.
         expires_at: Option<Wall>,
     },
+    /// A set, in the form of a hash: a member that is there has an empty value.
+    Set {
+        fields: Vec<(Bytes, Option<Bytes>)>,
+        next: Option<Position>,
+        expires_at: Option<Wall>,
+    },
 }
 
 /// What to do with a key's expiry.
@@ -190,9 +200,43 @@ pub enum Update {
     HashSetEach(Vec<(Bytes, Bytes)>),
     /// HDEL; answers how many fields were there.
     HashDel(Vec<Bytes>),
+    /// INCR and its kin; answers the total.
+    Incr {
+        by: i64,
+        /// When the key expires, if this creates it.
+        expires_at: Option<Wall>,
+    },
+    /// HINCRBY; answers the field's total.
+    HashIncr { field: Bytes, by: i64 },
+    /// SADD; answers how many members are new.
+    SetAdd(Vec<Bytes>),
+    /// Several SADDs of one member, in order. Answers as `HashSetEach` does.
+    SetAddEach(Vec<Bytes>),
+    /// SREM; answers how many members were there.
+    SetRemove(Vec<Bytes>),
 }
 
 impl Update {
+    #[must_use]
+    pub fn is_increment(&self) -> bool {
+        matches!(self, Self::Incr { .. } | Self::HashIncr { .. })
+    }
+
+    /// True if only a merging bucket has this command.
+    #[must_use]
+    pub fn needs_merging(&self) -> bool {
+        self.is_increment() || matches!(self, Self::SetAdd(_) | Self::SetAddEach(_) | Self::SetRemove(_))
+    }
+
+    /// True if it rewrites or hands out the old value. Two of these lose one another unless one replica runs both.
+    #[must_use]
+    pub(crate) fn needs_one_replica(&self) -> bool {
+        matches!(
+            self,
+            Self::Append(_) | Self::SetRange { .. } | Self::GetDel | Self::Set { return_old: true, .. }
+        )
+    }
+
     /// The bytes of values and fields that the update carries.
     #[must_use]
     pub(crate) fn payload_bytes(&self) -> usize {
@@ -202,8 +246,11 @@ impl Update {
             Self::HashSet(fields) | Self::HashSetEach(fields) => {
                 fields.iter().map(|(field, value)| field.len() + value.len()).sum()
             }
-            Self::HashDel(fields) => fields.iter().map(Bytes::len).sum(),
-            Self::GetDel | Self::GetEx(_) | Self::Del | Self::Expire { .. } | Self::Persist => 0,
+            Self::HashDel(fields) | Self::SetAdd(fields) | Self::SetAddEach(fields) | Self::SetRemove(fields) => {
+                fields.iter().map(Bytes::len).sum()
+            }
+            Self::HashIncr { field, .. } => field.len(),
+            Self::Incr { .. } | Self::GetDel | Self::GetEx(_) | Self::Del | Self::Expire { .. } | Self::Persist => 0,
         }
     }
 }

@@ -13,6 +13,8 @@ use crate::model::outcome::Cause;
 enum Content {
     String(Bytes),
     Hash(BTreeMap<Bytes, Bytes>),
+    /// The values are empty.
+    Set(BTreeMap<Bytes, Bytes>),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -33,16 +35,49 @@ impl RedisKey {
         match &self.content {
             None => Ok(None),
             Some(Content::String(bytes)) => Ok(Some(bytes.clone())),
-            Some(Content::Hash(_)) => Err(Cause::WrongType),
+            Some(_) => Err(Cause::WrongType),
         }
     }
 
     fn hash(&self) -> Result<BTreeMap<Bytes, Bytes>, Cause> {
         match &self.content {
             None => Ok(BTreeMap::new()),
-            Some(Content::String(_)) => Err(Cause::WrongType),
             Some(Content::Hash(hash)) => Ok(hash.clone()),
+            Some(_) => Err(Cause::WrongType),
         }
+    }
+
+    fn set(&self) -> Result<BTreeMap<Bytes, Bytes>, Cause> {
+        match &self.content {
+            None => Ok(BTreeMap::new()),
+            Some(Content::Set(set)) => Ok(set.clone()),
+            Some(_) => Err(Cause::WrongType),
+        }
+    }
+
+    /// For each member 1 if it is new, else 0.
+    fn add_members(&mut self, members: &[Bytes]) -> Result<Vec<u8>, Cause> {
+        let mut set = self.set()?;
+        let add = |member: &Bytes| u8::from(set.insert(member.clone(), Bytes::new()).is_none());
+        let added = members.iter().map(add).collect();
+        self.content = Some(Content::Set(set));
+        Ok(added)
+    }
+
+    /// Keeps what is left of a hash or a set without these names, and returns how many it had.
+    fn remove(
+        &mut self,
+        mut all: BTreeMap<Bytes, Bytes>,
+        names: &[Bytes],
+        content: fn(BTreeMap<Bytes, Bytes>) -> Content,
+    ) -> usize {
+        let removed = names.iter().filter(|name| all.remove(*name).is_some()).count();
+        if all.is_empty() {
+            *self = Self::default();
+        } else {
+            self.content = Some(content(all));
+        }
+        removed
     }
 
     fn expire(&mut self, change: ExpiryChange, wall: Wall) {
@@ -57,7 +92,7 @@ impl RedisKey {
     /// Applies an update and returns its reply.
     ///
     /// # Errors
-    /// `WrongType` and `ValueTooLarge`. Then nothing has changed.
+    /// `WrongType`, `ValueTooLarge`, and `BadRequest` for an increment. Then nothing has changed.
     pub fn update(&mut self, update: &Update, wall: Wall, value_bytes_max: u32) -> Result<UpdateReply, Cause> {
         let limit = u64::from(value_bytes_max);
         let check_size = |bytes: usize| match bytes as u64 {
@@ -149,18 +184,26 @@ impl RedisKey {
                 self.content = Some(Content::Hash(hash));
                 return Ok(UpdateReply::Value(Some(added)));
             }
-            Update::HashDel(fields) => {
-                let mut hash = self.hash()?;
-                let before = hash.len();
-                hash.retain(|name, _| !fields.contains(name));
-                let removed = before - hash.len();
-                if hash.is_empty() {
-                    *self = Self::default();
-                } else {
-                    self.content = Some(Content::Hash(hash));
+            Update::HashDel(fields) => self.remove(self.hash()?, fields, Content::Hash),
+            Update::Incr { by, expires_at } => {
+                let old = self.string()?;
+                let total = add(old.as_ref(), *by, "value is not an integer or out of range")?;
+                self.content = Some(Content::String(total.to_string().into()));
+                if let (None, Some(at)) = (old, expires_at) {
+                    self.expire(ExpiryChange::At(*at), wall);
                 }
-                removed
+                return Ok(UpdateReply::Integer(total));
             }
+            Update::HashIncr { field, by } => {
+                let mut hash = self.hash()?;
+                let total = add(hash.get(field), *by, "hash value is not an integer")?;
+                hash.insert(field.clone(), total.to_string().into());
+                self.content = Some(Content::Hash(hash));
+                return Ok(UpdateReply::Integer(total));
+            }
+            Update::SetAdd(members) => self.add_members(members)?.into_iter().map(usize::from).sum(),
+            Update::SetAddEach(members) => return Ok(UpdateReply::Value(Some(self.add_members(members)?.into()))),
+            Update::SetRemove(members) => self.remove(self.set()?, members, Content::Set),
         };
         Ok(UpdateReply::Integer(number as i64))
     }
@@ -175,7 +218,7 @@ impl RedisKey {
                 value: value.clone(),
                 expires_at,
             },
-            Some(Content::Hash(hash)) => {
+            Some(content @ (Content::Hash(hash) | Content::Set(hash))) => {
                 let fields = match want {
                     Want::Head => Vec::new(),
                     Want::Fields(wanted) => wanted
@@ -187,12 +230,31 @@ impl RedisKey {
                         .map(|(field, value)| (field.clone(), Some(value.clone())))
                         .collect(),
                 };
-                KeyView::Hash {
-                    fields,
-                    next: None,
-                    expires_at,
+                let next = None;
+                match content {
+                    Content::Set(_) => KeyView::Set {
+                        fields,
+                        next,
+                        expires_at,
+                    },
+                    _ => KeyView::Hash {
+                        fields,
+                        next,
+                        expires_at,
+                    },
                 }
             }
         }
     }
+}
+
+fn add(old: Option<&Bytes>, by: i64, not_an_integer: &str) -> Result<i64, Cause> {
+    let number = |text: &Bytes| {
+        let number: i64 = str::from_utf8(text).ok()?.parse().ok()?;
+        (number.to_string() == *text).then_some(number)
+    };
+    let old = old.map_or(Some(0), number);
+    let total = old.ok_or(not_an_integer).map(|old| old.checked_add(by));
+    let total = total.and_then(|total| total.ok_or("increment or decrement would overflow"));
+    total.map_err(|text| Cause::BadRequest(text.into()))
 }

@@ -5,16 +5,13 @@
 //! `cleared_at`, which hides older fields. The *head* is the record under the key's empty sort key; each field of a
 //! hash is a record of its own, and *shows* if a client can see it.
 
-use std::collections::BTreeMap;
-
 use bytes::{Bytes, BytesMut};
 
-use crate::base::limits::SORT_KEY_BYTES_MAX;
 use crate::base::time::Wall;
 use crate::model::causality::{Expiry, LwwRecord, Payload, Timestamp, Value};
-use crate::model::keyspace::gathered::field_sort_key;
+use crate::model::keyspace::collections::head_of;
 use crate::model::keyspace::head::{Head, Kind};
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Gathered, Update, UpdateReply};
+use crate::model::keyspace::{ExpireIf, ExpiryChange, Gathered, KeyKind, Update, UpdateReply};
 use crate::model::outcome::Cause;
 
 /// What to write and what to answer. Nothing to write: the answer alone.
@@ -35,14 +32,13 @@ pub trait NextTimestamp {
 #[must_use]
 pub(crate) fn head_write(timestamp: Timestamp, payload: Payload, expires_at: Option<Wall>) -> LwwRecord {
     LwwRecord {
-        payload,
         cleared_at: timestamp.hlc,
-        ..hash_head(timestamp, expires_at)
+        ..registers_of(timestamp, payload, expires_at)
     }
 }
 
-/// The registers of a hash's head. An older expiry ends with the new timestamp.
-fn hash_head(timestamp: Timestamp, expires_at: Option<Wall>) -> LwwRecord {
+/// The registers of a write that hides no fields. An older expiry ends with the new timestamp.
+pub(super) fn registers_of(timestamp: Timestamp, payload: Payload, expires_at: Option<Wall>) -> LwwRecord {
     let expiry = match expires_at {
         Some(at) => Expiry {
             timestamp,
@@ -52,7 +48,7 @@ fn hash_head(timestamp: Timestamp, expires_at: Option<Wall>) -> LwwRecord {
     };
     LwwRecord {
         timestamp,
-        payload: Payload::HashHead,
+        payload,
         expiry,
         ..LwwRecord::default()
     }
@@ -70,11 +66,11 @@ pub fn apply(
     timestamps: &mut dyn NextTimestamp,
 ) -> Result<Applied, Cause> {
     let head = Head::of(gathered, wall);
-    let exists = matches!(head.kind, Kind::String(_)) || head.any_field(gathered);
+    let kind = head.key_kind(gathered);
     let mut key = Key {
         gathered,
         head,
-        exists,
+        kind,
         wall,
         value_bytes_max,
         timestamps,
@@ -97,16 +93,21 @@ pub fn apply(
         }
         Update::GetEx(change) => key.get_and_expire(*change)?,
         Update::Del => {
-            if key.exists {
+            if kind.is_some() {
                 key.delete();
             }
-            UpdateReply::Integer(i64::from(key.exists))
+            UpdateReply::Integer(i64::from(kind.is_some()))
         }
         Update::Expire { at, condition } => key.expire(*at, *condition),
         Update::Persist => key.persist(),
         Update::HashSet(pairs) => UpdateReply::Integer(key.hash_set(pairs)?.into_iter().map(i64::from).sum()),
         Update::HashSetEach(pairs) => UpdateReply::Value(Some(key.hash_set(pairs)?.into())),
-        Update::HashDel(fields) => key.hash_delete(fields)?,
+        Update::HashDel(fields) => key.remove_fields(KeyKind::Hash, fields)?,
+        Update::Incr { by, expires_at } => key.increment(*by, *expires_at)?,
+        Update::HashIncr { field, by } => key.increment_field(field, *by)?,
+        Update::SetAdd(members) => UpdateReply::Integer(key.set_add(members)?.into_iter().map(i64::from).sum()),
+        Update::SetAddEach(members) => UpdateReply::Value(Some(key.set_add(members)?.into())),
+        Update::SetRemove(members) => key.remove_fields(KeyKind::Set, members)?,
     };
     Ok(Applied {
         writes: key.writes,
@@ -115,33 +116,33 @@ pub fn apply(
 }
 
 /// A key while an update is applied to it.
-struct Key<'a> {
-    gathered: &'a Gathered,
-    head: Head,
-    /// As far as was gathered: whether there is a string or a field that shows.
-    exists: bool,
-    wall: Wall,
+pub(super) struct Key<'a> {
+    pub gathered: &'a Gathered,
+    pub head: Head,
+    /// The key's type as far as was gathered; `None` if there is no string and no field that shows.
+    pub kind: Option<KeyKind>,
+    pub wall: Wall,
     value_bytes_max: u32,
-    timestamps: &'a mut dyn NextTimestamp,
-    writes: Vec<(Bytes, LwwRecord)>,
+    pub timestamps: &'a mut dyn NextTimestamp,
+    pub writes: Vec<(Bytes, LwwRecord)>,
 }
 
 impl Key<'_> {
     /// The string; `None` if there is no key.
-    fn string(&self) -> Result<Option<Bytes>, Cause> {
+    pub(super) fn string(&self) -> Result<Option<Bytes>, Cause> {
         match &self.head.kind {
             Kind::String(value) => Ok(Some(value.clone())),
-            Kind::Expired | Kind::HashHead | Kind::NoHead if self.exists => Err(Cause::WrongType),
-            Kind::Expired | Kind::HashHead | Kind::NoHead => Ok(None),
+            _ if self.kind.is_some() => Err(Cause::WrongType),
+            _ => Ok(None),
         }
     }
 
     /// When the key expires, if it exists.
     fn expires_at(&self) -> Option<Wall> {
-        self.head.expires_at.filter(|_| self.exists)
+        self.head.expires_at.filter(|_| self.kind.is_some())
     }
 
-    fn check_size(&self, bytes: usize) -> Result<(), Cause> {
+    pub(super) fn check_size(&self, bytes: usize) -> Result<(), Cause> {
         let (limit, actual) = (u64::from(self.value_bytes_max), bytes as u64);
         if actual > limit {
             Err(Cause::ValueTooLarge { limit, actual })
@@ -150,7 +151,7 @@ impl Key<'_> {
         }
     }
 
-    fn write_head(&mut self, record: LwwRecord) {
+    pub(super) fn write_head(&mut self, record: LwwRecord) {
         self.writes.push((Bytes::new(), record));
     }
 
@@ -164,25 +165,27 @@ impl Key<'_> {
         self.write_head(head_write(timestamp, Payload::Tombstone, None));
     }
 
-    /// Sets the expiry register alone, so that a concurrent write of the value keeps its own.
+    /// Sets the expiry register alone, so that a concurrent write of the value keeps its own. Shares that the old expiry
+    /// has taken are erased, or they would come back.
     fn write_expiry(&mut self, at: Option<Wall>) {
         let expiry = Expiry {
             timestamp: self.timestamps.stamp(),
             at,
         };
+        let outlived_up_to = self.gathered.head.as_ref().map(|head| head.outlived_up_to());
         self.write_head(LwwRecord {
             expiry,
-            ..LwwRecord::default()
+            ..LwwRecord::erasure(outlived_up_to.unwrap_or_default())
         });
     }
 
     fn expire_at(&mut self, at: Wall) {
         if at <= self.wall {
             self.delete();
-        } else if self.head.kind == Kind::NoHead {
+        } else if let (Kind::NoHead, Some(kind)) = (&self.head.kind, self.kind) {
             // Fields that outlived their head: the expiry needs a head that it belongs to.
             let timestamp = self.timestamps.stamp();
-            self.write_head(hash_head(timestamp, Some(at)));
+            self.write_head(registers_of(timestamp, head_of(kind), Some(at)));
         } else {
             self.write_expiry(Some(at));
         }
@@ -257,7 +260,7 @@ impl Key<'_> {
             ExpireIf::Earlier => current.is_none_or(|current| at < current),
             ExpireIf::SomeEarlier => current.is_some_and(|current| at < current),
         };
-        let done = self.exists && holds;
+        let done = self.kind.is_some() && holds;
         if done {
             self.expire_at(at);
         }
@@ -270,78 +273,5 @@ impl Key<'_> {
             self.write_expiry(None);
         }
         UpdateReply::Integer(i64::from(done))
-    }
-
-    fn shows(&self, field: &Bytes) -> bool {
-        self.head
-            .field(self.gathered.fields.get(field).map(AsRef::as_ref))
-            .is_some()
-    }
-
-    fn write_field(&mut self, field: &Bytes, payload: Payload) {
-        let sort_key = field_sort_key(field).expect("field names were checked");
-        let timestamp = self.timestamps.stamp();
-        self.writes.push((
-            sort_key,
-            LwwRecord {
-                timestamp,
-                payload,
-                ..LwwRecord::default()
-            },
-        ));
-    }
-
-    /// For each pair 1 if it adds its field, else 0.
-    fn hash_set(&mut self, pairs: &[(Bytes, Bytes)]) -> Result<Vec<u8>, Cause> {
-        let (mut fields, mut added) = (BTreeMap::new(), Vec::with_capacity(pairs.len()));
-        for (field, value) in pairs {
-            if field.len() > SORT_KEY_BYTES_MAX {
-                let (limit, actual) = (SORT_KEY_BYTES_MAX as u64, field.len() as u64);
-                return Err(Cause::KeyTooLarge { limit, actual });
-            }
-            self.check_size(value.len())?;
-            let is_first = fields.insert(field, value).is_none();
-            added.push(u8::from(is_first && !self.shows(field)));
-        }
-        match self.head.kind {
-            Kind::String(_) => return Err(Cause::WrongType),
-            Kind::HashHead if !self.is_surely_gone() => {}
-            Kind::HashHead | Kind::NoHead => {
-                let timestamp = self.timestamps.stamp();
-                self.write_head(hash_head(timestamp, None));
-            }
-            Kind::Expired => {
-                // The new head cancels the expiry that hides the old fields, so `cleared_at` must hide them instead.
-                // The fields' own timestamps are stamped after this one.
-                let timestamp = self.timestamps.stamp();
-                self.write_head(LwwRecord {
-                    cleared_at: timestamp.hlc,
-                    ..hash_head(timestamp, None)
-                });
-            }
-        }
-        for (field, value) in fields {
-            self.write_field(field, Payload::Value(Value::plain(value.clone())));
-        }
-        Ok(added)
-    }
-
-    /// True if the head's expiry is that of a hash whose last field is gone (see
-    /// [`crate::model::keyspace::second_read`]).
-    fn is_surely_gone(&self) -> bool {
-        self.head.expires_at.is_some() && self.gathered.whole && !self.exists
-    }
-
-    fn hash_delete(&mut self, fields: &[Bytes]) -> Result<UpdateReply, Cause> {
-        if let Kind::String(_) = self.head.kind {
-            return Err(Cause::WrongType);
-        }
-        let mut shown: Vec<&Bytes> = fields.iter().filter(|field| self.shows(field)).collect();
-        shown.sort_unstable();
-        shown.dedup();
-        for field in &shown {
-            self.write_field(field, Payload::Tombstone);
-        }
-        Ok(UpdateReply::Integer(shown.len() as i64))
     }
 }

@@ -5,15 +5,15 @@ use bytes::Bytes;
 
 use crate::base::time::Wall;
 use crate::model::keyspace::head::{Head, Kind};
-use crate::model::keyspace::{Gathered, KeyView, Position, Want};
+use crate::model::keyspace::{Gathered, KeyKind, KeyView, Position, Want};
 
 /// The key as a client sees it. For `Want::Fields` only the head and the named fields were read, so the result is
-/// `Absent` if none of these says that there is a hash.
+/// `Absent` if none of these says that there is a hash or a set.
 #[must_use]
 pub fn view(gathered: &Gathered, want: &Want, wall: Wall) -> KeyView {
     let head = Head::of(gathered, wall);
     let expires_at = head.expires_at;
-    let is_hash_head = match &head.kind {
+    let of_head = match &head.kind {
         Kind::Expired => return KeyView::Absent,
         Kind::String(value) => {
             return KeyView::String {
@@ -21,26 +21,30 @@ pub fn view(gathered: &Gathered, want: &Want, wall: Wall) -> KeyView {
                 expires_at,
             };
         }
-        Kind::HashHead => true,
-        Kind::NoHead => false,
+        Kind::Collection(kind) => Some(*kind),
+        Kind::NoHead => None,
+    };
+    let kind = of_head.or_else(|| head.key_kind(gathered));
+    let collection = |fields, next| match kind {
+        Some(KeyKind::Set) => KeyView::Set {
+            fields,
+            next,
+            expires_at,
+        },
+        _ => KeyView::Hash {
+            fields,
+            next,
+            expires_at,
+        },
     };
     let shown = |field: &Bytes| head.field(gathered.fields.get(field).map(AsRef::as_ref));
     match want {
-        Want::Head if head.any_field(gathered) => KeyView::Hash {
-            fields: Vec::new(),
-            next: None,
-            expires_at,
-        },
+        Want::Head if head.key_kind(gathered).is_some() => collection(Vec::new(), None),
         Want::Head => KeyView::Absent,
         Want::Fields(wanted) => {
             let fields: Vec<_> = wanted.iter().map(|field| (field.clone(), shown(field))).collect();
-            if is_hash_head || fields.iter().any(|(_, value)| value.is_some()) {
-                let next = None;
-                KeyView::Hash {
-                    fields,
-                    next,
-                    expires_at,
-                }
+            if of_head.is_some() || fields.iter().any(|(_, value)| value.is_some()) {
+                collection(fields, None)
             } else {
                 KeyView::Absent
             }
@@ -57,11 +61,7 @@ pub fn view(gathered: &Gathered, want: &Want, wall: Wall) -> KeyView {
             if fields.is_empty() && next.is_none() && position.from.is_none() {
                 KeyView::Absent
             } else {
-                KeyView::Hash {
-                    fields,
-                    next,
-                    expires_at,
-                }
+                collection(fields, next)
             }
         }
     }

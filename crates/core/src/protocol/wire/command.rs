@@ -43,6 +43,11 @@ const UPDATE_PERSIST: u32 = 8;
 const UPDATE_HASH_SET: u32 = 9;
 const UPDATE_HASH_DEL: u32 = 10;
 const UPDATE_HASH_SET_EACH: u32 = 11;
+const UPDATE_INCR: u32 = 12;
+const UPDATE_HASH_INCR: u32 = 13;
+const UPDATE_SET_ADD: u32 = 14;
+const UPDATE_SET_ADD_EACH: u32 = 15;
+const UPDATE_SET_REMOVE: u32 = 16;
 
 /// The prost form of a forwarded command.
 pub(super) fn pack(forward: &Forward) -> Result<v1::Forward, EncodeError> {
@@ -233,8 +238,30 @@ fn pack_update(update: &Update) -> v1::Update {
             UPDATE_HASH_SET_EACH
         }
         Update::HashDel(fields) => {
-            packed.field_list = lists::push_items(fields.iter().map(|field| &field[..]));
+            packed.field_list = pack_names(fields);
             UPDATE_HASH_DEL
+        }
+        Update::Incr { by, expires_at } => {
+            packed.increment = *by;
+            let expiry = expires_at.map_or(ExpiryChange::Keep, ExpiryChange::At);
+            (packed.expiry_code, packed.expires_at_ms) = pack_expiry(expiry);
+            UPDATE_INCR
+        }
+        Update::HashIncr { field, by } => {
+            (packed.data, packed.increment) = (field.clone(), *by);
+            UPDATE_HASH_INCR
+        }
+        Update::SetAdd(members) => {
+            packed.field_list = pack_names(members);
+            UPDATE_SET_ADD
+        }
+        Update::SetAddEach(members) => {
+            packed.field_list = pack_names(members);
+            UPDATE_SET_ADD_EACH
+        }
+        Update::SetRemove(members) => {
+            packed.field_list = pack_names(members);
+            UPDATE_SET_REMOVE
         }
     };
     packed
@@ -266,8 +293,26 @@ fn unpack_update(update: v1::Update) -> Result<Update, WireError> {
         UPDATE_HASH_SET => Update::HashSet(unpack_pairs(&update.field_list)?),
         UPDATE_HASH_SET_EACH => Update::HashSetEach(unpack_pairs(&update.field_list)?),
         UPDATE_HASH_DEL => Update::HashDel(lists::items(&update.field_list)?),
+        UPDATE_INCR => Update::Incr {
+            by: update.increment,
+            expires_at: match unpack_expiry(&update)? {
+                ExpiryChange::At(at) => Some(at),
+                ExpiryChange::Keep | ExpiryChange::Clear => None,
+            },
+        },
+        UPDATE_HASH_INCR => Update::HashIncr {
+            field: update.data,
+            by: update.increment,
+        },
+        UPDATE_SET_ADD => Update::SetAdd(lists::items(&update.field_list)?),
+        UPDATE_SET_ADD_EACH => Update::SetAddEach(lists::items(&update.field_list)?),
+        UPDATE_SET_REMOVE => Update::SetRemove(lists::items(&update.field_list)?),
         _ => return Err(WireError::Malformed),
     })
+}
+
+fn pack_names(names: &[Bytes]) -> Bytes {
+    lists::push_items(names.iter().map(|name| &name[..]))
 }
 
 fn pack_pairs(pairs: &[(Bytes, Bytes)]) -> Bytes {

@@ -6,6 +6,7 @@
 //! ```
 //!
 //! Version 2 adds when each entry of the version vector last grew; version 3 has more room for clients' request ids.
+//! Version 4 has counters and sets.
 
 use bytes::Bytes;
 use twox_hash::XxHash3_128;
@@ -21,6 +22,7 @@ mod marks;
 pub(crate) mod v1;
 mod v2;
 mod v3;
+mod v4;
 
 /// The version of a record without growth times.
 pub const VERSION: u8 = 1;
@@ -28,6 +30,8 @@ pub const VERSION: u8 = 1;
 pub(crate) const VERSION_TIMED: u8 = 2;
 /// The version of a record that remembers many requests, or has a request mark with a nonzero `ahead_ms`.
 pub(crate) const VERSION_MARKED: u8 = 3;
+/// The version of a record that only a merging bucket can hold.
+pub(crate) const VERSION_MERGING: u8 = 4;
 const CHECKSUM_BYTES: usize = 4;
 
 /// Why bytes are no record.
@@ -94,7 +98,7 @@ fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Recor
 #[inline]
 fn verified(bytes: &[u8]) -> Result<&[u8], CodecError> {
     let version = *bytes.first().ok_or(CodecError::Malformed)?;
-    if !(VERSION..=VERSION_MARKED).contains(&version) {
+    if !(VERSION..=VERSION_MERGING).contains(&version) {
         return Err(CodecError::BadVersion(version));
     }
     let end = bytes
@@ -118,7 +122,7 @@ pub fn decode_kept(bytes: &[u8]) -> Option<Record> {
     {
         match &mut record.payload {
             Payload::Value(value) => value.data = Bytes::copy_from_slice(data),
-            Payload::Tombstone | Payload::HashHead => data.is_empty().then_some(())?,
+            _ => data.is_empty().then_some(())?,
         }
         return Some(Record::Lww(record));
     }
@@ -143,6 +147,7 @@ pub(crate) fn lend_kept(bytes: &[u8]) -> Option<(LwwRecord, &[u8])> {
 #[inline]
 fn read_body(version: u8, values: &Bytes, cursor: Cursor<'_>) -> Result<Record, Malformed> {
     Ok(match version {
+        VERSION_MERGING => Record::Lww(v4::read(values, cursor)?),
         VERSION_MARKED => v3::read(values, cursor)?,
         VERSION_TIMED => Record::Siblings(v2::read(values, cursor)?),
         _ => v1::read(values, cursor)?,
@@ -229,6 +234,10 @@ fn append_hashed_name(key: &RecordKey, out: &mut Vec<u8>) {
 fn append(record: &Record, out: &mut Vec<u8>) {
     let start = out.len();
     match record {
+        Record::Lww(record) if record.needs_merging() => {
+            out.push(VERSION_MERGING);
+            v4::push(record, out);
+        }
         _ if marks::form_of(record.marks()) == Form::Whole => {
             out.push(VERSION_MARKED);
             v3::push(record, out);
@@ -512,7 +521,7 @@ mod tests {
                     let payload = Payload::Value(Value::plain(Bytes::new()));
                     (LwwRecord { payload, ..record.clone() }, &value.data[..])
                 }
-                Payload::Tombstone | Payload::HashHead => (record.clone(), &[][..]),
+                _ => (record.clone(), &[][..]),
             });
             prop_assert_eq!(lend_kept(&stored), expected);
         }
@@ -563,7 +572,7 @@ mod tests {
 
         #[test]
         fn no_sealed_bytes_panic(
-            version in VERSION..=VERSION_MARKED,
+            version in VERSION..=VERSION_MERGING,
             form in prop_oneof![Just(0_u8), any::<u8>()],
             rest in prop::collection::vec(prop_oneof![0_u8..4, any::<u8>()], 0..200),
         ) {

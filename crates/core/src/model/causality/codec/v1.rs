@@ -13,7 +13,8 @@ use crate::base::limits::REQUEST_MARKS_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::codec::marks::{self, Form};
 use crate::model::causality::{
-    Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, Timestamp, Value, Version,
+    Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMarks, Shares, SiblingsRecord, Timestamp, Value,
+    Version,
 };
 
 // form:   bit 0: 0 siblings, 1 last-writer-wins. The other bits of a siblings record are 0; of an lww record:
@@ -62,7 +63,7 @@ pub(super) type Actors = SmallVec<[ActorId; 4]>;
 pub(super) fn bytes_expected(record: &Record) -> usize {
     let marks = |marks: &RequestMarks| marks.as_slice().len() * 128 + marks.replaced().len() * 16;
     match record {
-        Record::Lww(record) => 72 + record.payload.bytes() + marks(&record.marks),
+        Record::Lww(record) => 72 + record.payload.bytes() + marks(&record.marks) + 40 * record.shares.as_slice().len(),
         Record::Siblings(record) => {
             let versions: usize = record
                 .siblings
@@ -137,14 +138,14 @@ pub(super) fn push_lww(record: &LwwRecord, marks_form: Form, out: &mut Vec<u8>) 
     }
 }
 
-fn push_timestamp(timestamp: Timestamp, out: &mut Vec<u8>) {
+pub(super) fn push_timestamp(timestamp: Timestamp, out: &mut Vec<u8>) {
     out.extend_from_slice(&timestamp.hlc.0.to_le_bytes());
     push_actor(timestamp.dot.actor, out);
     push_varint(out, timestamp.dot.counter);
 }
 
 #[inline]
-fn read_timestamp(cursor: &mut Cursor<'_>) -> Result<Timestamp, Malformed> {
+pub(super) fn read_timestamp(cursor: &mut Cursor<'_>) -> Result<Timestamp, Malformed> {
     let hlc = Hlc(cursor.u64()?);
     let actor = read_actor(cursor)?;
     let counter = cursor.varint()?;
@@ -163,8 +164,8 @@ pub(super) fn read_lww(
     let mut record = read_lww_up_to_value(bytes, &mut cursor, form, marks_form)?;
     match &mut record.payload {
         Payload::Value(value) => value.data = slice(bytes, cursor.at()..cursor.at() + cursor.left()),
-        Payload::Tombstone | Payload::HashHead if cursor.left() != 0 => return Err(Malformed),
-        Payload::Tombstone | Payload::HashHead => {}
+        _ if cursor.left() != 0 => return Err(Malformed),
+        _ => {}
     }
     Ok(record)
 }
@@ -228,6 +229,7 @@ pub(super) fn read_lww_up_to_value(
         cleared_at,
         expiry,
         marks,
+        shares: Shares::default(),
     })
 }
 
@@ -334,7 +336,8 @@ fn read_version(bytes: &Bytes, cursor: &mut Cursor<'_>) -> Result<Version, Malfo
 fn payload_tag(payload: &Payload) -> u8 {
     match payload {
         Payload::Tombstone => TOMBSTONE,
-        Payload::HashHead => HASH_HEAD,
+        // Version 4 tells these apart.
+        Payload::HashHead | Payload::SetHead | Payload::Member => HASH_HEAD,
         Payload::Value(_) => VALUE,
     }
 }

@@ -263,10 +263,12 @@ fn wants() -> Vec<Want> {
 /// `Want::Fields` can't tell a hash without the named fields from no key: both answer nil for each.
 fn as_answered(view: KeyView) -> KeyView {
     match view {
-        KeyView::Hash { fields, .. } if !fields.is_empty() && fields.iter().all(|(_, value)| value.is_none()) => {
+        KeyView::Hash { fields, .. } | KeyView::Set { fields, .. }
+            if !fields.is_empty() && fields.iter().all(|(_, value)| value.is_none()) =>
+        {
             KeyView::Absent
         }
-        KeyView::Absent | KeyView::String { .. } | KeyView::Hash { .. } => view,
+        KeyView::Absent | KeyView::String { .. } | KeyView::Hash { .. } | KeyView::Set { .. } => view,
     }
 }
 

@@ -152,6 +152,14 @@ fn update() -> impl Strategy<Value = Update> {
         prop::collection::vec((bytes(), bytes()), 0..4).prop_map(Update::HashSet),
         prop::collection::vec((bytes(), bytes()), 0..4).prop_map(Update::HashSetEach),
         prop::collection::vec(bytes(), 0..4).prop_map(Update::HashDel),
+        any::<(i64, Option<u64>)>().prop_map(|(by, at)| Update::Incr {
+            by,
+            expires_at: at.map(Wall)
+        }),
+        (bytes(), any::<i64>()).prop_map(|(field, by)| Update::HashIncr { field, by }),
+        prop::collection::vec(bytes(), 0..4).prop_map(Update::SetAdd),
+        prop::collection::vec(bytes(), 0..4).prop_map(Update::SetAddEach),
+        prop::collection::vec(bytes(), 0..4).prop_map(Update::SetRemove),
     ]
 }
 

@@ -308,6 +308,8 @@ pub(super) struct Update {
     pub(super) is_old_returned: bool,
     #[prost(bytes = "bytes", tag = "8")]
     pub(super) field_list: Bytes,
+    #[prost(sint64, tag = "9")]
+    pub(super) increment: i64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -1,0 +1,195 @@
+//! Folds the old [shares](crate::model::causality::Share) of a counter into one. A fold hides whatever it has missed, so
+//! it must know the last acknowledged step of each. It reads in three rounds, and gives up unless all nodes answer:
+//!
+//! ```text
+//! replicas: which shares are closed at all? ─▶ hints, wherever they may be ─▶ replicas again ─▶ the fold is sent
+//! ```
+//!
+//! After the first round no closed share gains a step. An acknowledged step is then at a replica or in a hint, and a
+//! hint is deleted only after a replica has it. A fold merges like any write, so it needs no acknowledgement.
+
+use std::sync::Arc;
+
+use smallvec::SmallVec;
+
+use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::base::id::{Epoch, NodeId, Place};
+use crate::base::limits::{CLOCK_SKEW_MS_MAX, PAGE_BYTES_MAX};
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::{LwwRecord, Record, Shares};
+use crate::model::key::RecordKey;
+use crate::model::read::ReadWant;
+use crate::model::storage::Space;
+use crate::protocol::message::{Attempt, HINTS_ATTEMPT, ReadAnswer};
+use crate::site::Site;
+use crate::site::event::Event;
+use crate::site::local::Local;
+
+/// Most folds that a node runs at a time. A counter that is left out asks again at its next increment.
+const FOLDS_MAX: usize = 32;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Round {
+    Closing,
+    Hints,
+    Confirming,
+    /// The fold has failed. It keeps its place until its deadline, so that a busy counter does not try without a pause.
+    Resting,
+}
+
+#[derive(Debug)]
+pub(crate) struct Folding {
+    meta: Meta,
+    key: RecordKey,
+    place: Place,
+    epoch: Epoch,
+    round: Round,
+    /// The number of the round's request, and who has yet to answer it.
+    attempt: u16,
+    waiting: SmallVec<[NodeId; 6]>,
+    /// The merge of all answers.
+    record: LwwRecord,
+    /// The clear of the partition, or of the field's hash.
+    cleared_at: Hlc,
+    /// The shares that began below this clock are folded.
+    below: Hlc,
+}
+
+/// Has a record folded if it has many shares, and all nodes that may hold a step of them can be asked.
+#[inline]
+pub(crate) fn ask_if_long(key: &RecordKey, record: &Record, site: &mut Site) {
+    let Record::Lww(record) = record else { return };
+    if record.shares.as_slice().len() <= site.share_limits.folded_from || site.folding.len() >= FOLDS_MAX {
+        return;
+    }
+    let below = record.shares.closed_below(site.share_limits).min(old_below(site));
+    let place = site.routing.place_of(key);
+    let is_possible = record.shares.fold_below(below).is_some()
+        && site.routing.is_at_rest(place)
+        && hint_keepers(place, site).iter().all(|&node| site.is_reachable(node));
+    if is_possible && site.folding.insert(key.clone()) {
+        site.local.push_back(Local::Fold(key.clone()));
+    }
+}
+
+/// No healthy clock is below this reading, so a replica that has lost its disk begins no share within a fold.
+fn old_below(site: &Site) -> Hlc {
+    let now = site.now.wall.max(site.clock.last().wall());
+    Hlc::at(Wall(now.0.saturating_sub(CLOCK_SKEW_MS_MAX)))
+}
+
+fn replicas(place: Place, site: &Site) -> SmallVec<[NodeId; 6]> {
+    site.routing
+        .replicas(place)
+        .iter()
+        .map(|replica| replica.node)
+        .collect()
+}
+
+/// The nodes that may keep hints of a partition. A replica may have been a fallback.
+fn hint_keepers(place: Place, site: &Site) -> SmallVec<[NodeId; 6]> {
+    let mut keepers = replicas(place, site);
+    keepers.extend(site.routing.fallbacks(place).iter().copied());
+    keepers
+}
+
+impl Folding {
+    pub(crate) fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Self {
+        let place = site.routing.place_of(&key);
+        let mut folding = Self {
+            meta,
+            key,
+            place,
+            epoch: site.routing.epoch_at(place),
+            round: Round::Closing,
+            attempt: 0,
+            waiting: SmallVec::new(),
+            record: LwwRecord::default(),
+            cleared_at: Hlc::ZERO,
+            below: old_below(site),
+        };
+        folding.ask(Round::Closing, site);
+        folding
+    }
+
+    pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
+        let progress = match event {
+            Event::Read(from, attempt, answer) if attempt == self.attempt && self.waiting.contains(&from) => {
+                self.waiting.retain(|node| *node != from);
+                self.on_answer(&answer, site)
+            }
+            Event::Deadline => OperationProgress::Done,
+            _ => OperationProgress::Continue,
+        };
+        if progress == OperationProgress::Done {
+            site.folding.remove(&self.key);
+        }
+        progress
+    }
+
+    fn ask(&mut self, round: Round, site: &mut Site) {
+        self.round = round;
+        (self.attempt, self.waiting) = match round {
+            Round::Hints => (HINTS_ATTEMPT, hint_keepers(self.place, site)),
+            _ => (site.next_attempt(), replicas(self.place, site)),
+        };
+        let mut keys = vec![self.key.with_sort_key(&[]), self.key.clone()];
+        keys.dedup();
+        let mut want = ReadWant::records(keys);
+        want.set_bytes_max(PAGE_BYTES_MAX);
+        let attempt = Attempt {
+            op: self.meta.id,
+            number: self.attempt,
+            epoch: self.epoch,
+        };
+        site.ask_reads(&self.waiting, attempt, &want);
+    }
+
+    fn on_answer(&mut self, answer: &ReadAnswer, site: &mut Site) -> OperationProgress {
+        let is_whole = !answer.rebuilding && answer.damaged.is_empty() && answer.withheld_bytes == 0;
+        if !is_whole || site.routing.epoch_at(self.place) != self.epoch || !site.routing.is_at_rest(self.place) {
+            self.round = Round::Resting;
+        }
+        self.absorb(answer, site);
+        match self.round {
+            _ if !self.waiting.is_empty() => {}
+            Round::Closing if active(Mutant::FoldMissesHints) => self.ask(Round::Confirming, site),
+            Round::Closing => self.ask(Round::Hints, site),
+            Round::Hints => self.ask(Round::Confirming, site),
+            Round::Confirming => return self.send_fold(site),
+            Round::Resting => {}
+        }
+        OperationProgress::Continue
+    }
+
+    fn absorb(&mut self, answer: &ReadAnswer, site: &Site) {
+        let mut closed_below = Hlc::ZERO;
+        for (key, record) in &answer.records {
+            let Record::Lww(record) = &**record else { continue };
+            if *key == self.key {
+                closed_below = record.shares.closed_below(site.share_limits);
+                self.record.merge(record);
+            } else {
+                self.cleared_at = self.cleared_at.max(record.cleared_at);
+            }
+        }
+        let clears = answer.cleared.iter().map(|clear| clear.2);
+        self.cleared_at = clears.fold(self.cleared_at, Hlc::max);
+        if self.round == Round::Closing {
+            self.below = self.below.min(closed_below);
+        }
+    }
+
+    fn send_fold(&mut self, site: &mut Site) -> OperationProgress {
+        let mut record = self.record.without_hidden(self.cleared_at);
+        let Some(fold) = record.shares.fold_below(self.below) else {
+            return OperationProgress::Continue;
+        };
+        record.shares.merge(&Shares::of(fold));
+        let records = vec![(self.key.clone(), Arc::new(Record::Lww(record)))];
+        site.ask_merge(&replicas(self.place, site), None, records, Space::NotNeeded);
+        site.stats.folded_counters += 1;
+        OperationProgress::Done
+    }
+}

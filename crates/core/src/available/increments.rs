@@ -1,0 +1,44 @@
+//! Adds increments to this node's own share of a counter. That is done on the local record, durable or not, because a
+//! quorum read can miss the node's last step.
+//!
+//! Two different steps of a share must never get the same number, or a merge would drop one. So a node extends a share
+//! only while its own record has never lost a step of it. A crash ends the node's actor epoch, and with it all its
+//! shares. Any other loss shows when the share comes back from elsewhere: after a move, a repair or an import.
+
+use crate::base::mutants::{Mutant, active};
+use crate::model::causality::{LwwRecord, Record, Share, Shares};
+use crate::model::key::RecordKey;
+use crate::site::Site;
+
+/// Ends this node's shares in the record's partition if `incoming` has a step of them that the local record lacks.
+#[inline]
+pub(crate) fn note_returned(key: &RecordKey, incoming: &Record, current: Option<&Record>, site: &mut Site) {
+    let Record::Lww(incoming) = incoming else { return };
+    let current = current.and_then(Record::as_lww);
+    for share in incoming.shares.as_slice() {
+        let owner = share.began.dot.actor;
+        let is_held = |current: &LwwRecord| share.began <= current.timestamp || current.shares.covers(share);
+        if owner.node == site.id && !current.is_some_and(is_held) && !active(Mutant::ShareExtendedAfterMove) {
+            site.stamper.note_share_returned(owner, site.routing.place_of(key));
+        }
+    }
+}
+
+/// Adds `steps` to this node's share, or begins one with them.
+pub(crate) fn add(key: &RecordKey, record: &mut LwwRecord, mut steps: Share, site: &mut Site) {
+    // A reset that came after the increments were computed has taken them.
+    if steps.began <= record.timestamp {
+        return;
+    }
+    let (owner, floor) = (
+        site.stamper.share_owner(site.routing.place_of(key)),
+        record.outlived_up_to(),
+    );
+    if let Some(own) = record.shares.open_to(owner, floor, site.share_limits) {
+        return own.add(&steps);
+    }
+    let clock = steps.began.hlc.max(record.shares.folded_up_to().next());
+    steps.began = site.stamper.timestamp_at(clock);
+    steps.began.dot.actor = owner;
+    record.shares.merge(&Shares::of(steps));
+}

@@ -1,0 +1,98 @@
+//! Increments of a string or of a hash's field. Each writes a new [share](crate::model::causality::Share) of one step,
+//! which the coordinator's replica then adds to its own share, if the record has one.
+
+use bytes::Bytes;
+
+use crate::base::limits::SHARES_MAX;
+use crate::base::mutants::{Mutant, active};
+use crate::base::time::{Hlc, Wall};
+use crate::model::causality::{Expiry, LwwRecord, Share, Shares, parse_integer};
+use crate::model::keyspace::collections::check_name;
+use crate::model::keyspace::gathered::field_sort_key;
+use crate::model::keyspace::update::Key;
+use crate::model::keyspace::{KeyKind, UpdateReply};
+use crate::model::outcome::Cause;
+
+impl Key<'_> {
+    pub(super) fn increment(&mut self, by: i64, expires_at: Option<Wall>) -> Result<UpdateReply, Cause> {
+        let (old, record) = (self.string()?, self.gathered.head.as_deref());
+        let total = add(old.as_ref(), by, record, "value is not an integer or out of range")?;
+        let hidden_up_to = self.hidden_up_to(record, old.is_some(), self.gathered.partition_cleared_at);
+        let expires_at = match old {
+            Some(_) => self.expiry_to_renew(),
+            None => expires_at.map(|at| (at, Hlc::ZERO)),
+        };
+        let registers = self.step(by, hidden_up_to, expires_at);
+        self.write_head(registers);
+        Ok(UpdateReply::Integer(total))
+    }
+
+    pub(super) fn increment_field(&mut self, field: &Bytes, by: i64) -> Result<UpdateReply, Cause> {
+        check_name(field)?;
+        self.check_kind(KeyKind::Hash)?;
+        let record = self.gathered.fields.get(field).map(AsRef::as_ref);
+        let old = self.head.field(record);
+        let total = add(old.as_ref(), by, record, "hash value is not an integer")?;
+        let cleared_at = self.open_collection(KeyKind::Hash);
+        let hidden_up_to = self.hidden_up_to(record, old.is_some(), cleared_at);
+        let registers = self.step(by, hidden_up_to, None);
+        let sort_key = field_sort_key(field).expect("the name was checked");
+        self.writes.push((sort_key, registers));
+        Ok(UpdateReply::Integer(total))
+    }
+
+    /// The clock up to which a record holds only what readers don't see. An expired record is hidden up to its expiry,
+    /// and not up to the present: otherwise two data centres that start its next life would erase each other's counts.
+    fn hidden_up_to(&mut self, record: Option<&LwwRecord>, is_shown: bool, cleared_at: Hlc) -> Hlc {
+        let Some(record) = record else { return cleared_at };
+        if is_shown {
+            return cleared_at.max(record.without_hidden(cleared_at).cleared_at);
+        }
+        let expired_at = record.expiry_clock().filter(|_| record.is_expired(self.wall));
+        if expired_at.is_some() && active(Mutant::ClearedAtPresent) {
+            return self.timestamps.stamp().hlc;
+        }
+        cleared_at.max(record.highest()).max(expired_at.unwrap_or_default())
+    }
+
+    /// The key's expiry, and the clock after which a new share would outlive it. A hybrid clock that is ahead gets there
+    /// before the key expires.
+    fn expiry_to_renew(&self) -> Option<(Wall, Hlc)> {
+        Some((self.head.expires_at?, self.gathered.head.as_ref()?.expiry_clock()?))
+    }
+
+    /// The registers of one increment. They set the expiry too if the step comes after the clock beside it.
+    fn step(&mut self, by: i64, hidden_up_to: Hlc, expires_at: Option<(Wall, Hlc)>) -> LwwRecord {
+        let mut began = self.timestamps.stamp();
+        // The cluster's clock, by which the key has expired, may be ahead of this node's.
+        began.hlc = began.hlc.max(hidden_up_to.next());
+        let expiry = match expires_at {
+            Some((at, from)) if began.hlc > from => Expiry {
+                timestamp: began,
+                at: Some(at),
+            },
+            Some(_) | None => Expiry::default(),
+        };
+        let (steps, sum) = (1, by.into());
+        LwwRecord {
+            expiry,
+            shares: Shares::of(Share { began, steps, sum }),
+            ..LwwRecord::erasure(hidden_up_to)
+        }
+    }
+}
+
+/// The total after an increment of what `record` shows.
+fn add(shown: Option<&Bytes>, by: i64, record: Option<&LwwRecord>, not_an_integer: &str) -> Result<i64, Cause> {
+    let refusal = |text: &str| Cause::BadRequest(text.into());
+    let Some(shown) = shown else { return Ok(by) };
+    let old = parse_integer(shown).ok_or_else(|| refusal(not_an_integer))?;
+    if record.is_some_and(|record| record.shares.as_slice().len() >= SHARES_MAX) {
+        return Err(Cause::BadRequest(format!(
+            "the counter has {SHARES_MAX} shares, which can't be folded while a replica is away; bring all nodes back, \
+             or set the counter to its total"
+        )));
+    }
+    let total = old.checked_add(by);
+    total.ok_or_else(|| refusal("increment or decrement would overflow"))
+}

@@ -1,0 +1,1 @@
+//! The Redis commands of a merging bucket.

@@ -1,0 +1,1 @@
+//! Counters and sets over HTTP, and in exports and backups.

@@ -1,0 +1,5 @@
+//! Buckets whose counters and sets merge.
+
+mod commands;
+mod data;
+mod data_centres;
