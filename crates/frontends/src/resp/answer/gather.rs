@@ -287,7 +287,7 @@ impl Gather {
 
     fn on_fields(&mut self, view: KeyView, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         let fields = match view {
-            KeyView::String { .. } => return Err(Refused::WRONG_TYPE.0),
+            KeyView::String { .. } | KeyView::Set { .. } => return Err(Refused::WRONG_TYPE.0),
             KeyView::Absent => Vec::new(),
             KeyView::Hash { fields, .. } => fields,
         };

@@ -119,7 +119,7 @@ impl AllFields {
                 }
                 (Vec::new(), None)
             }
-            KeyView::Hash { fields, next, .. } => (fields, next),
+            KeyView::Hash { fields, next, .. } | KeyView::Set { fields, next, .. } => (fields, next),
         };
         self.take(part, turn)?;
         let next = match &mut self.fields {

@@ -303,6 +303,7 @@ impl Answer {
                 None => "none",
                 Some(KeyKind::String) => "string",
                 Some(KeyKind::Hash) => "hash",
+                Some(KeyKind::Set) => "set",
             }),
             Self::IfThere(_) if kind.is_none() => reply.nil(),
             Self::IfThere(number) => reply.integer(number),
@@ -317,11 +318,11 @@ impl Answer {
             Self::ViewedString(part) => match view {
                 KeyView::Absent => part.write(None, reply),
                 KeyView::String { value, .. } => part.write(Some(&value[..]), reply),
-                KeyView::Hash { .. } => return Err(Refused::WRONG_TYPE.0),
+                KeyView::Hash { .. } | KeyView::Set { .. } => return Err(Refused::WRONG_TYPE.0),
             },
             hash => {
                 let fields = match view {
-                    KeyView::String { .. } => return Err(Refused::WRONG_TYPE.0),
+                    KeyView::String { .. } | KeyView::Set { .. } => return Err(Refused::WRONG_TYPE.0),
                     KeyView::Absent => Vec::new(),
                     KeyView::Hash { fields, .. } => fields,
                 };
@@ -352,6 +353,7 @@ fn kind_of(view: &KeyView) -> Option<KeyKind> {
         KeyView::Absent => None,
         KeyView::String { .. } => Some(KeyKind::String),
         KeyView::Hash { .. } => Some(KeyKind::Hash),
+        KeyView::Set { .. } => Some(KeyKind::Set),
     }
 }
 

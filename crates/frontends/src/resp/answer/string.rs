@@ -59,7 +59,7 @@ pub(crate) fn encoding(view: &KeyView) -> Option<&'static str> {
         KeyView::String { value, .. } if number::integer(value).is_some() => Some("int"),
         KeyView::String { value, .. } if value.len() <= EMBSTR_BYTES_MAX => Some("embstr"),
         KeyView::String { .. } => Some("raw"),
-        KeyView::Hash { fields, next, .. } => {
+        KeyView::Hash { fields, next, .. } | KeyView::Set { fields, next, .. } => {
             let is_listpack = next.is_none() && fields.len() <= LISTPACK_FIELDS_MAX && fields.iter().all(is_short);
             Some(if is_listpack { "listpack" } else { "hashtable" })
         }

@@ -184,7 +184,9 @@ impl Walk {
 pub(crate) fn ttl(view: &KeyView, form: TtlForm, now: Wall) -> i64 {
     let at = match view {
         KeyView::Absent => return -2,
-        KeyView::String { expires_at, .. } | KeyView::Hash { expires_at, .. } => *expires_at,
+        KeyView::String { expires_at, .. } | KeyView::Hash { expires_at, .. } | KeyView::Set { expires_at, .. } => {
+            *expires_at
+        }
     };
     let Some(at) = at else {
         return -1;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use torc_core::access::{Need, Permit};
 use torc_core::base::limits::VALUE_BYTES_MAX;
-use torc_core::model::bucket::{Conflict, Mode};
+use torc_core::model::bucket::Mode;
 
 use super::Connection;
 use super::backlog::Step;
@@ -49,7 +49,7 @@ impl Connection {
             && bucket.mode == Mode::Available
             && access::has(host, Need::Read(&bucket.name))
         {
-            let batches_sets = bucket.conflict == Conflict::Lww;
+            let batches_sets = bucket.conflict.is_lww();
             let mut keys = commands
                 .filter(|args| args.len() > 1 && !(batches_sets && matches!(args.at(0), b"SET" | b"set")))
                 .map(|args| args.at(1));

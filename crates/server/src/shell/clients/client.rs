@@ -334,7 +334,7 @@ pub fn read_bytes(outcome: &Outcome) -> usize {
     let found = outcome.found_bytes();
     if found > OWN_BYTES
         && let Outcome::View(view, _) = outcome
-        && let KeyView::Hash { fields, .. } = &**view
+        && let KeyView::Hash { fields, .. } | KeyView::Set { fields, .. } = &**view
     {
         let distinct: BTreeMap<_, _> = fields
             .iter()
