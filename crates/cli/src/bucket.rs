@@ -90,8 +90,9 @@ pub struct Settings {
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
-    /// Concurrent writes are all kept, or the last one wins [new buckets: siblings]
-    #[arg(long, value_parser = ["siblings", "lww"])]
+    /// Concurrent writes are all kept, or the last one wins; merge is lww with Redis counters and sets that merge [new
+    /// buckets: siblings]
+    #[arg(long, value_parser = ["siblings", "lww", "merge"])]
     conflict: Option<String>,
     /// A write counts once it is synced to disk, or once it is applied [new buckets on disk: synced]
     #[arg(long, value_parser = ["synced", "buffered"])]

@@ -9,7 +9,7 @@ use torc_core::model::command::Target;
 use torc_core::model::key::RecordKey;
 
 /// Decodes a saved name and record into a key of `bucket` and its record. `None` if either is malformed, the key's
-/// length is out of bounds, or the record is of the wrong kind (last-writer-wins or siblings) for the bucket.
+/// length is out of bounds, or the record is of the wrong kind (siblings, last-writer-wins or merging) for the bucket.
 pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Target, Record)> {
     let name = RecordKey::from_bytes(&[&bucket.id.0.to_be_bytes(), name].concat())?;
     let target = Target {
@@ -19,5 +19,9 @@ pub(crate) fn decode(bucket: &Bucket, name: &[u8], record: &Bytes) -> Option<(Ta
     };
     let record = codec::read(record).ok()?;
     let is_key = (1..=PARTITION_KEY_BYTES_MAX).contains(&target.key.len()) && target.sort.len() <= SORT_KEY_BYTES_MAX;
-    (is_key && record.as_lww().is_some() == (bucket.conflict == Conflict::Lww)).then_some((target, record))
+    let fits = match record.as_lww() {
+        Some(record) if record.needs_merging() => bucket.conflict == Conflict::Merge,
+        other => other.is_some() == bucket.conflict.is_lww(),
+    };
+    (is_key && fits).then_some((target, record))
 }

@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_core::base::limits::IMPORT_BYTES_MAX;
+use torc_core::base::time::Hlc;
 use torc_core::model::causality::{Payload, Record, codec};
 use torc_frontends::http::percent_decode;
 use torc_redis::Piece;
@@ -77,14 +78,14 @@ impl<'a> Line<'a> {
     pub fn new(key: &'a str, sort: &'a str, record: &'a str, content: &Content) -> Self {
         let value = |payload: &Payload| match payload {
             Payload::Value(value) => Some(STANDARD.encode(&value.data)),
-            Payload::Tombstone | Payload::HashHead => None,
+            Payload::Tombstone | Payload::HashHead | Payload::SetHead | Payload::Member => None,
         };
         let mut line = Self::default();
         line.values = Some(match content {
             Content::Record(Record::Siblings(record)) => {
                 Vec::from_iter(record.siblings.iter().filter_map(|sibling| value(&sibling.1.payload)))
             }
-            Content::Record(Record::Lww(record)) => Vec::from_iter(value(&record.payload)),
+            Content::Record(Record::Lww(record)) => Vec::from_iter(value(&record.totalled(Hlc::ZERO).payload)),
             Content::Piece(piece) => {
                 line.kind = Some(piece.type_name().into());
                 line.piece = (piece.number > 0 || !piece.is_last).then_some(piece.number);

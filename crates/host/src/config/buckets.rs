@@ -47,6 +47,7 @@ impl BucketConfig {
         }
         match self.conflict.as_deref() {
             Some("lww") => bucket.conflict = Conflict::Lww,
+            Some("merge") => bucket.conflict = Conflict::Merge,
             Some(_) => bucket.conflict = Conflict::Siblings,
             None => {}
         }

@@ -52,9 +52,9 @@ pub const LISTED_FIELDS: &[Field] = &[
     ),
     field(
         "buckets.conflict",
-        Kind::Choice(&["siblings", "lww"]),
+        Kind::Choice(&["siblings", "lww", "merge"]),
         "siblings",
-        "Keep all concurrent writes, or with `lww` let the last one win",
+        "Keep all concurrent writes, or with `lww` let the last one win; `merge` adds counters and sets that merge",
     ),
     field(
         "buckets.durability",

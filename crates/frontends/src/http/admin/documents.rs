@@ -47,6 +47,7 @@ impl BucketView {
             conflict: match bucket.conflict {
                 Conflict::Siblings => ConflictRule::Siblings,
                 Conflict::Lww => ConflictRule::Lww,
+                Conflict::Merge => ConflictRule::Merge,
             },
             durability: match bucket.durability {
                 Durability::Synced => DurabilityLevel::Synced,

@@ -83,10 +83,12 @@ words! {
 }
 
 words! {
-    /// Whether concurrent writes are all kept, or the last one wins.
+    /// Whether concurrent writes are all kept, or the last one wins; with `merge` it does too, but Redis's counters and
+    /// sets merge.
     ConflictRule {
         Siblings = "siblings",
         Lww = "lww",
+        Merge = "merge",
     }
 }
 

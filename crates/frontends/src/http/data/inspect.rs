@@ -133,6 +133,12 @@ fn payload(payload: &Payload) -> Map<String, Value> {
         Payload::HashHead => {
             parts.insert("holds".into(), "hash".into());
         }
+        Payload::SetHead => {
+            parts.insert("holds".into(), "set".into());
+        }
+        Payload::Member => {
+            parts.insert("holds".into(), "member".into());
+        }
         Payload::Value(value) => {
             let content_type = if value.content_type.is_empty() {
                 OCTET_STREAM.into()

@@ -94,6 +94,9 @@ impl BucketChange {
         if settings.pipeline_order == Some(OrderScope::Key) && !cluster.has_feature(features::SPLIT_RECOVERY) {
             return Err(Problem::bad_request(Flaw::OrderNotUpgraded.to_string()));
         }
+        if settings.conflict == Some(ConflictRule::Merge) && !cluster.has_feature(features::MERGING) {
+            return Err(Problem::bad_request(Flaw::MergeNotUpgraded.to_string()));
+        }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,
@@ -133,6 +136,7 @@ impl BucketSettings {
         let conflicts = [
             (ConflictRule::Siblings, Conflict::Siblings),
             (ConflictRule::Lww, Conflict::Lww),
+            (ConflictRule::Merge, Conflict::Merge),
         ];
         let durabilities = [
             (DurabilityLevel::Synced, Durability::Synced),
@@ -221,15 +225,19 @@ pub(crate) fn parse_databases(request: &Request<'_>) -> Result<Databases, Proble
     names.into_iter().map(database).collect()
 }
 
-fn choice<W: PartialEq + Display, T: Copy>(
+fn choice<W: PartialEq + Display, T: Copy, const N: usize>(
     field: &str,
     given: &Option<W>,
-    choices: [(W, T); 2],
+    choices: [(W, T); N],
     old: T,
 ) -> Result<T, Problem> {
     let Some(given) = given else { return Ok(old) };
     let found = choices.iter().find(|(name, _)| name == given).map(|(_, value)| *value);
-    found.ok_or_else(|| Problem::bad_request(format!("'{field}' can be {} or {}", choices[0].0, choices[1].0)))
+    found.ok_or_else(|| {
+        let names = choices.map(|(name, _)| name.to_string());
+        let (others, last) = (names[..N - 1].join(", "), &names[N - 1]);
+        Problem::bad_request(format!("'{field}' can be {others} or {last}"))
+    })
 }
 
 fn quorum(field: &str, given: &Option<Value>, old: QuorumSize) -> Result<QuorumSize, Problem> {
