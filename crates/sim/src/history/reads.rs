@@ -51,6 +51,6 @@ pub(crate) fn put_of(value: &[u8]) -> Option<PutId> {
 pub(crate) fn payload_of(payload: &Payload) -> Option<PutId> {
     match payload {
         Payload::Value(value) => put_of(&value.data),
-        Payload::Tombstone | Payload::HashHead => None,
+        Payload::Tombstone | Payload::HashHead | Payload::SetHead | Payload::Member => None,
     }
 }

@@ -373,6 +373,7 @@ impl HotKeyWorkload {
             KeyView::String { value, .. } => String::from_utf8_lossy(value).into_owned(),
             KeyView::Absent => String::new(),
             KeyView::Hash { .. } => return Err("it is a hash".into()),
+            KeyView::Set { .. } => return Err("it is a set".into()),
         };
         if !text.starts_with(&self.text) {
             return Err(format!("it began with {:?}", self.text));
@@ -466,5 +467,6 @@ fn fields_of(view: &KeyView) -> Result<BTreeMap<String, String>, String> {
             .collect()),
         KeyView::Absent => Ok(BTreeMap::new()),
         KeyView::String { .. } => Err("it is a string".into()),
+        KeyView::Set { .. } => Err("it is a set".into()),
     }
 }
