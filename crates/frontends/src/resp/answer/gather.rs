@@ -7,10 +7,11 @@ use std::ops::Range;
 
 use torc_core::base::limits::{BATCH_ITEMS_MAX, PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use torc_core::model::command::{Batch, Command, Ttl};
-use torc_core::model::keyspace::{KeyView, Update, UpdateReply, Want};
+use torc_core::model::keyspace::{KeyKind, KeyView, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
 use crate::resp::answer::items::Items;
+use crate::resp::answer::named_fields::{FieldPart, Named};
 use crate::resp::answer::turn::Turn;
 use crate::resp::answer::{Answer, Next, delete_found, note_written};
 use crate::resp::host::scope::Scope;
@@ -36,6 +37,12 @@ pub(crate) enum Gathering {
     SetFieldsOk,
     /// HDEL: the number of fields that existed.
     DeleteFields,
+    /// SMISMEMBER: an array of 0 and 1.
+    FindMembers,
+    /// SADD: the number of new members.
+    AddMembers,
+    /// SREM: the number of members that existed.
+    RemoveMembers,
 }
 
 impl Gathering {
@@ -49,14 +56,21 @@ impl Gathering {
         match self {
             Self::Set | Self::SetFields | Self::SetFieldsOk => 2,
             Self::Get | Self::Delete | Self::Exists | Self::GetFields | Self::DeleteFields => 1,
+            Self::FindMembers | Self::AddMembers | Self::RemoveMembers => 1,
+        }
+    }
+
+    /// The type of the key whose fields the command names; `None` if it names keys. A set's fields are its members.
+    fn collection(self) -> Option<KeyKind> {
+        match self {
+            Self::GetFields | Self::SetFields | Self::SetFieldsOk | Self::DeleteFields => Some(KeyKind::Hash),
+            Self::FindMembers | Self::AddMembers | Self::RemoveMembers => Some(KeyKind::Set),
+            Self::Get | Self::Set | Self::Delete | Self::Exists => None,
         }
     }
 
     fn is_of_fields(self) -> bool {
-        match self {
-            Self::GetFields | Self::SetFields | Self::SetFieldsOk | Self::DeleteFields => true,
-            Self::Get | Self::Set | Self::Delete | Self::Exists => false,
-        }
+        self.collection().is_some()
     }
 
     /// Most keys or fields of a part.
@@ -95,9 +109,9 @@ pub(crate) struct Gather {
     long_until: usize,
     /// The most fields in a part before `long_until`.
     long_items_max: usize,
-    /// DEL in a bucket with siblings reads first. These are the deletes of what the last part has found; they run
-    /// before the next part.
-    found: Vec<Command>,
+    /// Commands that complete the last part, and run before the next: the deletes of what DEL has found in a bucket with
+    /// siblings, or the view that settles [`Named::Unsure`].
+    follow_ups: Vec<Command>,
     reply: Items,
     /// The integer reply so far.
     sum: i64,
@@ -116,7 +130,7 @@ impl Gather {
             part: what.first()..what.first(),
             long_until: 0,
             long_items_max: 0,
-            found: Vec::new(),
+            follow_ups: Vec::new(),
             reply: Items::default(),
             sum: 0,
             written: 0,
@@ -151,9 +165,13 @@ impl Gather {
             }
             Gathering::Delete => batch(words().map(|index| scope.update(word(index), Update::Del)).collect()),
             Gathering::Exists => batch(words().map(|index| scope.view(word(index), Want::Head)).collect()),
-            Gathering::GetFields => scope.view(word(1), Want::Fields(words().map(word).collect())),
+            Gathering::GetFields | Gathering::FindMembers => {
+                scope.view(word(1), Want::Fields(words().map(word).collect()))
+            }
             Gathering::SetFields | Gathering::SetFieldsOk => scope.update(word(1), Update::HashSet(pairs().collect())),
             Gathering::DeleteFields => scope.update(word(1), Update::HashDel(words().map(word).collect())),
+            Gathering::AddMembers => scope.update(word(1), Update::SetAdd(words().map(word).collect())),
+            Gathering::RemoveMembers => scope.update(word(1), Update::SetRemove(words().map(word).collect())),
         }
     }
 
@@ -194,8 +212,8 @@ impl Gather {
         if let Some(failure) = &self.failure {
             return Err(self.line_of(failure));
         }
-        let next = if !self.found.is_empty() {
-            let commands = std::mem::take(&mut self.found);
+        let next = if !self.follow_ups.is_empty() {
+            let commands = std::mem::take(&mut self.follow_ups);
             Command::Batch(Batch { commands })
         } else if self.part.end < self.words.args().len() {
             self.ask_next()
@@ -208,9 +226,14 @@ impl Gather {
 
     fn finish(self: Box<Self>, turn: &mut Turn<'_>) {
         match self.what {
-            Gathering::Get | Gathering::GetFields => self.reply.write(false, &mut turn.reply),
+            Gathering::Get | Gathering::GetFields | Gathering::FindMembers => self.reply.write(false, &mut turn.reply),
             Gathering::Set | Gathering::SetFieldsOk => turn.reply.ok(),
-            Gathering::Delete | Gathering::Exists | Gathering::SetFields | Gathering::DeleteFields => {
+            Gathering::Delete
+            | Gathering::Exists
+            | Gathering::SetFields
+            | Gathering::DeleteFields
+            | Gathering::AddMembers
+            | Gathering::RemoveMembers => {
                 turn.reply.integer(self.sum);
             }
         }
@@ -227,7 +250,11 @@ impl Gather {
         };
         let (written, what) = (self.written, self.what);
         let items = (self.words.args().len() - what.first()) / what.words();
-        let named = if what.is_of_fields() { "fields" } else { "keys" };
+        let named = match what.collection() {
+            None => "keys",
+            Some(KeyKind::Set) => "members",
+            Some(_) => "fields",
+        };
         format!("{}; {written} of {items} {named} were written", of_failure(&unknown)).into()
     }
 
@@ -250,7 +277,7 @@ impl Gather {
                     self.sum += number;
                 }
             }
-            Outcome::View(view, _) if self.what == Gathering::GetFields => self.on_fields(*view, turn)?,
+            Outcome::View(view, _) if let Some(kind) = self.what.collection() => self.on_fields(*view, kind, turn)?,
             Outcome::View(view, _) => self.sum += i64::from(*view != KeyView::Absent),
             Outcome::Failed(failure) => self.fail(failure),
             other @ (Outcome::Listed(_)
@@ -277,7 +304,7 @@ impl Gather {
             Gathering::Delete if !found.siblings.is_empty() => {
                 let key = self.words.args().bytes(self.part.start + index);
                 let delete = delete_found(self.scope.target(key), found.context, self.scope.options);
-                self.found.push(delete);
+                self.follow_ups.push(delete);
             }
             Gathering::Delete => {}
             _ => self.sum += i64::from(!found.siblings.is_empty()),
@@ -285,18 +312,23 @@ impl Gather {
         Ok(())
     }
 
-    fn on_fields(&mut self, view: KeyView, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
-        let fields = match view {
-            KeyView::String { .. } | KeyView::Set { .. } => return Err(Refused::WRONG_TYPE.0),
-            KeyView::Absent => Vec::new(),
-            KeyView::Hash { fields, .. } => fields,
+    fn on_fields(&mut self, view: KeyView, kind: KeyKind, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+        let Named::Fields(fields) = Named::of(view, kind)? else {
+            let key = self.words.args().bytes(1);
+            self.follow_ups.push(self.scope.view(key, Want::Head));
+            return Ok(());
+        };
+        let part = if kind == KeyKind::Set {
+            FieldPart::Exists
+        } else {
+            FieldPart::Value
         };
         let values = fields.iter().filter_map(|field| field.1.as_deref());
         turn.check_length(self.held_bytes() + values.map(<[u8]>::len).sum::<usize>())?;
         for index in 0..self.part.len() {
             let value = fields.get(index).and_then(|field| field.1.as_deref());
             self.reply
-                .add(turn.reply.protocol, |writer| writer.bulk_or_nil(value))?;
+                .add(turn.reply.protocol, |writer| part.write(value, writer))?;
         }
         Ok(())
     }

@@ -1,40 +1,27 @@
-//! Replies about a hash in an available bucket: about the fields that a command names, or about all of them, which are
-//! read in parts of a bounded size.
+//! Replies about all fields of a hash, or all members of a set, in an available bucket. They are read in parts of a
+//! bounded size.
 
 use std::borrow::Cow;
 
 use bytes::Bytes;
 use torc_core::model::command::Command;
-use torc_core::model::keyspace::{KeyView, Position, Want};
+use torc_core::model::keyspace::{KeyKind, KeyView, Position, Want};
 
 use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::hash_scan::HashScan;
 use crate::resp::answer::items::Items;
 use crate::resp::answer::random::RandomFields;
 use crate::resp::answer::turn::Turn;
-use crate::resp::answer::{Answer, Next};
+use crate::resp::answer::{Answer, Next, kind_of};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::Refused;
-
-/// Writes the reply of HGET, HEXISTS or HSTRLEN. `fields` is empty if the key does not exist.
-pub(crate) fn reply(answer: &Answer, fields: &[Field], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
-    let reply = &mut turn.reply;
-    let value = || fields.first().and_then(|field| field.1.as_deref());
-    match answer {
-        Answer::Field => reply.bulk_or_nil(value()),
-        Answer::FieldExists => reply.integer(i64::from(value().is_some())),
-        Answer::FieldLength => reply.integer(value().map_or(0, |value| value.len() as i64)),
-        other => return Err(super::misfit(other)),
-    }
-    Ok(Next::Done)
-}
 
 /// Which parts of each field go into the reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum HashPart {
     /// HGETALL.
     Both,
-    /// HKEYS.
+    /// HKEYS, SMEMBERS.
     Names,
     /// HVALS.
     Values,
@@ -43,15 +30,15 @@ pub(crate) enum HashPart {
 /// What a command does with all fields of a hash.
 #[derive(Debug)]
 pub(crate) enum Fields {
-    /// HGETALL, HKEYS, HVALS: the reply so far.
+    /// HGETALL, HKEYS, HVALS, SMEMBERS: the reply so far.
     Shown(HashPart, Items),
-    /// HLEN.
+    /// HLEN, SCARD.
     Counted(i64),
     /// MEMORY USAGE, whose key may also be a string: the bytes so far.
     Measured(usize),
-    /// HRANDFIELD.
+    /// HRANDFIELD, SRANDMEMBER.
     AtRandom(RandomFields),
-    /// HSCAN.
+    /// HSCAN, SSCAN.
     Scanned(HashScan),
 }
 
@@ -63,6 +50,8 @@ const PARTS_AHEAD: usize = 4;
 pub(crate) struct AllFields {
     scope: Scope,
     key: Bytes,
+    /// The type that the key must have; `None`: any.
+    kind: Option<KeyKind>,
     fields: Fields,
     /// A reservation of several times what the current part may add to the reply. So if many clients want more than the
     /// budget, most are refused early and some get everything.
@@ -71,7 +60,7 @@ pub(crate) struct AllFields {
 
 impl AllFields {
     /// Returns the core's command for the first part, and the `Answer` (a state machine) that submits the others.
-    pub(crate) fn start(scope: Scope, key: Bytes, fields: Fields) -> (Command, Answer) {
+    pub(crate) fn start(scope: Scope, key: Bytes, kind: Option<KeyKind>, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),
             Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::AtRandom(_) => Position::default(),
@@ -81,6 +70,7 @@ impl AllFields {
         let all = Self {
             scope,
             key,
+            kind,
             fields,
             part_bytes,
         };
@@ -103,10 +93,9 @@ impl AllFields {
 
     /// Handles one part of the hash.
     pub(crate) fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        let fits = self.kind.is_none() || self.kind == kind_of(&view);
         let (part, next) = match view {
-            KeyView::String { value, .. } if matches!(self.fields, Fields::Measured(_)) => {
-                (vec![(Bytes::new(), Some(value))], None)
-            }
+            KeyView::String { value, .. } if fits => (vec![(Bytes::new(), Some(value))], None),
             KeyView::String { .. } => return Err(Refused::WRONG_TYPE.0),
             // After the first part, this means that the hash has expired meanwhile, so the fields read so far are
             // dropped.
@@ -121,6 +110,10 @@ impl AllFields {
             }
             KeyView::Hash { fields, next, .. } | KeyView::Set { fields, next, .. } => (fields, next),
         };
+        // A head outlives its last field, so only a field proves that the key exists with the other type.
+        if !fits && !part.is_empty() {
+            return Err(Refused::WRONG_TYPE.0);
+        }
         self.take(part, turn)?;
         let next = match &mut self.fields {
             Fields::Scanned(scan) => scan.next_part(next),
@@ -132,11 +125,12 @@ impl AllFields {
             return Ok(Next::Ask(command, Answer::AllFields(self)));
         }
         match self.fields {
+            Fields::Shown(_, items) if self.kind == Some(KeyKind::Set) => items.write_set(&mut turn.reply),
             Fields::Shown(part, items) => items.write(part == HashPart::Both, &mut turn.reply),
             Fields::Counted(count) => turn.reply.integer(count),
             Fields::Measured(0) => turn.reply.nil(),
             Fields::Measured(bytes) => turn.reply.integer(bytes as i64),
-            Fields::AtRandom(random) => random.write(turn)?,
+            Fields::AtRandom(random) => random.write(self.kind, turn)?,
             Fields::Scanned(scan) => scan.write(turn)?,
         }
         Ok(Next::Done)

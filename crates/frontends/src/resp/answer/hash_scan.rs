@@ -1,5 +1,5 @@
-//! HSCAN in an available bucket. Fields are walked in the order of their names, and a page reads little more than it
-//! shows.
+//! HSCAN and SSCAN in an available bucket. Fields are walked in the order of their names, and a page reads little more
+//! than it shows.
 //!
 //! A cursor is a number and can't hold a name, so it is a digest of the next field's name. The node that gave it
 //! remembers the name (`host/hash_cursors.rs`). Any other node searches the hash for that field. If it has been deleted
@@ -35,7 +35,7 @@ pub(crate) struct HashScan {
     pattern: Option<Bytes>,
     /// COUNT.
     count: usize,
-    /// NOVALUES.
+    /// NOVALUES, or the key is a set.
     omits_values: bool,
     start: Start,
     /// The fields of the page, and what they hold in memory.

@@ -47,16 +47,25 @@ impl Items {
         self.bytes.len()
     }
 
-    /// Writes the array, or the map if each item was a pair. The buffer is moved into an empty output, not copied.
-    pub(crate) fn write(mut self, are_pairs: bool, reply: &mut Writer<'_>) {
+    /// Writes the array, or the map if each item was a pair.
+    pub(crate) fn write(self, are_pairs: bool, reply: &mut Writer<'_>) {
+        if are_pairs {
+            self.write_behind(|writer, count| writer.map(count), reply);
+        } else {
+            self.write_behind(|writer, count| writer.array(count), reply);
+        }
+    }
+
+    /// Writes the items as a set, which in RESP2 is an array.
+    pub(crate) fn write_set(self, reply: &mut Writer<'_>) {
+        self.write_behind(|writer, count| writer.set(count), reply);
+    }
+
+    /// The buffer is moved into an empty output, not copied.
+    fn write_behind(mut self, write_head: fn(&mut Writer<'_>, usize), reply: &mut Writer<'_>) {
         let mut head = BytesMut::with_capacity(HEAD_BYTES);
         let (out, protocol) = (&mut head, reply.protocol);
-        let mut writer = Writer { out, protocol };
-        if are_pairs {
-            writer.map(self.count);
-        } else {
-            writer.array(self.count);
-        }
+        write_head(&mut Writer { out, protocol }, self.count);
         let start = HEAD_BYTES - head.len();
         self.bytes[start..HEAD_BYTES].copy_from_slice(&head);
         self.bytes.advance(start);

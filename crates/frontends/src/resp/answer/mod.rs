@@ -14,6 +14,7 @@ mod hash_scan;
 mod items;
 mod joined;
 mod keyspace;
+mod named_fields;
 mod random;
 mod string;
 mod transfer;
@@ -46,6 +47,7 @@ pub(crate) use hash_scan::HashScan;
 pub(crate) use items::Items;
 pub(crate) use joined::Joined;
 pub(crate) use keyspace::Keyspace;
+pub(crate) use named_fields::{FieldPart, OneField};
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub(crate) use string::StringPart;
 pub(crate) use transfer::{Destination, Transfer};
@@ -102,11 +104,12 @@ pub(crate) enum Answer {
     Value,
     /// GET, STRLEN, GETRANGE: a part of a string, from a plain read of the key's head.
     String(StringPart, Box<Target>),
-    /// As `String`, but from a view. The head was that of a hash, and only a view tells whether any field is left.
+    /// As `String`, but from a view. The head was that of a hash or a set, and only a view tells whether any field
+    /// is left.
     ViewedString(StringPart),
     /// Whether the key is there: 0 or 1.
     Exists,
-    /// string, hash or none.
+    /// string, hash, set or none.
     Kind,
     /// OBJECT ENCODING.
     Encoding,
@@ -116,13 +119,9 @@ pub(crate) enum Answer {
     Ttl(TtlForm),
     /// DEL in a bucket with siblings: deletes what was found.
     DeleteFound(Box<Target>),
-    /// HGET.
-    Field,
-    /// HEXISTS.
-    FieldExists,
-    /// HSTRLEN.
-    FieldLength,
-    /// HGETALL, HKEYS, HVALS, HLEN, HRANDFIELD, HSCAN.
+    /// HGET, HEXISTS, HSTRLEN, SISMEMBER.
+    OneField(Box<OneField>),
+    /// HGETALL, HKEYS, HVALS, HLEN, HRANDFIELD, HSCAN, and the same for sets.
     AllFields(Box<AllFields>),
     /// SCAN, KEYS, RANDOMKEY.
     Walk(Box<Walk>),
@@ -130,9 +129,9 @@ pub(crate) enum Answer {
     Count(Box<Count>),
     /// INFO.
     Keyspace(Box<Keyspace>),
-    /// MGET, MSET, DEL, EXISTS; HMGET; HSET and HDEL of several fields.
+    /// MGET, MSET, DEL, EXISTS; HMGET, SMISMEMBER; HSET, HDEL, SADD and SREM of several fields or members.
     Gather(Box<Gather>),
-    /// Several HSETs, each with a reply of its own.
+    /// Several HSETs, SADDs or increments, each with a reply of its own.
     Joined(Box<Joined>),
     /// TORC.GET. The seal signs the causal context in the reply, so that it fits only this key.
     Siblings(Box<Seal>),
@@ -295,6 +294,9 @@ impl Answer {
         if let Self::AllFields(all) = self {
             return all.on(view, turn);
         }
+        if let Self::OneField(one) = self {
+            return one.on(view, turn);
+        }
         let kind = kind_of(&view);
         let reply = &mut turn.reply;
         match self {
@@ -320,14 +322,7 @@ impl Answer {
                 KeyView::String { value, .. } => part.write(Some(&value[..]), reply),
                 KeyView::Hash { .. } | KeyView::Set { .. } => return Err(Refused::WRONG_TYPE.0),
             },
-            hash => {
-                let fields = match view {
-                    KeyView::String { .. } | KeyView::Set { .. } => return Err(Refused::WRONG_TYPE.0),
-                    KeyView::Absent => Vec::new(),
-                    KeyView::Hash { fields, .. } => fields,
-                };
-                return hash::reply(&hash, &fields, turn);
-            }
+            other => return Err(misfit(&other)),
         }
         Ok(Next::Done)
     }

@@ -1,6 +1,8 @@
-//! HRANDFIELD: chooses random fields of a hash.
+//! HRANDFIELD and SRANDMEMBER: chooses random fields of a hash, or members of a set.
 
 use std::borrow::Cow;
+
+use torc_core::model::keyspace::KeyKind;
 
 use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::items::fits;
@@ -49,7 +51,7 @@ impl RandomFields {
     ///
     /// # Errors
     /// TOOLARGE, BUSY.
-    pub(crate) fn write(self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    pub(crate) fn write(self, kind: Option<KeyKind>, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
         let Self { fields, count, .. } = &self;
         let Some(count) = *count else {
             let index = below(turn, fields.len());
@@ -62,7 +64,11 @@ impl RandomFields {
             return Ok(());
         }
         if count.min(fields.len() as i64) > RANDOM_FIELDS_MAX as i64 {
-            let text = format!("TOOLARGE HRANDFIELD gives {RANDOM_FIELDS_MAX} fields at most; use HSCAN or HGETALL");
+            let text = if kind == Some(KeyKind::Set) {
+                format!("TOOLARGE SRANDMEMBER gives {RANDOM_FIELDS_MAX} members at most; use SSCAN or SMEMBERS")
+            } else {
+                format!("TOOLARGE HRANDFIELD gives {RANDOM_FIELDS_MAX} fields at most; use HSCAN or HGETALL")
+            };
             return Err(text.into());
         }
         let chosen: Vec<usize> = if count < 0 {

@@ -11,6 +11,8 @@ const EMBSTR_BYTES_MAX: usize = 44;
 /// Most fields, and longest field or value, of a hash that Redis keeps as a *listpack*, its compact encoding.
 pub(crate) const LISTPACK_FIELDS_MAX: usize = 512;
 const LISTPACK_BYTES_MAX: usize = 64;
+/// Most members of a set of integers that Redis keeps as an *intset*.
+const INTSET_MEMBERS_MAX: usize = 512;
 
 /// Which part of a string is answered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -59,7 +61,12 @@ pub(crate) fn encoding(view: &KeyView) -> Option<&'static str> {
         KeyView::String { value, .. } if number::integer(value).is_some() => Some("int"),
         KeyView::String { value, .. } if value.len() <= EMBSTR_BYTES_MAX => Some("embstr"),
         KeyView::String { .. } => Some("raw"),
-        KeyView::Hash { fields, next, .. } | KeyView::Set { fields, next, .. } => {
+        KeyView::Set { fields, next, .. } => {
+            let is_integer = |(member, _): &Field| number::integer(member).is_some();
+            let is_intset = next.is_none() && fields.len() <= INTSET_MEMBERS_MAX && fields.iter().all(is_integer);
+            Some(if is_intset { "intset" } else { "hashtable" })
+        }
+        KeyView::Hash { fields, next, .. } => {
             let is_listpack = next.is_none() && fields.len() <= LISTPACK_FIELDS_MAX && fields.iter().all(is_short);
             Some(if is_listpack { "listpack" } else { "hashtable" })
         }

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::{
-    acl, auth, client, cluster, config, databases, hashes, info, introspection, keys, monitor, pubsub, scans, sentinel,
-    server, statistics, strings, torc, transactions,
+    acl, auth, client, cluster, config, counters, databases, hashes, info, introspection, keys, monitor, pubsub, scans,
+    sentinel, server, sets, statistics, strings, torc, transactions,
 };
 use crate::resp::table::{COMMANDS, CommandSpec};
 use crate::resp::wire::refused::Refused;
@@ -35,6 +35,16 @@ static AVAILABLE: &[(&str, Handler)] = &[
     ("dbsize", scans::dbsize), ("flushall", databases::flushall), ("flushdb", scans::flush),
     ("function", server::function),
     ("copy", databases::copy), ("memory", keys::memory),
+];
+
+/// The further data commands of merging buckets.
+#[rustfmt::skip]
+static MERGING: &[(&str, Handler)] = &[
+    ("decr", counters::decr), ("decrby", counters::decr), ("hincrby", counters::hincrby),
+    ("incr", counters::incr), ("incrby", counters::incr),
+    ("sadd", sets::sadd), ("scard", sets::scard), ("sismember", sets::sismember),
+    ("smembers", sets::smembers), ("smismember", sets::smismember), ("srandmember", sets::srandmember),
+    ("srem", sets::srem), ("sscan", sets::sscan),
 ];
 
 /// The commands that a connection runs itself, in any bucket.
@@ -89,17 +99,25 @@ static OWN: &[(&str, Handler)] = &[
     ("sunsubscribe", pubsub::unsubscribe),
 ];
 
-/// The handler of a command; `None` if only consistent buckets support it.
+/// The handler of a command; `None` if not every available bucket supports it.
 #[inline]
 pub(crate) fn handler_of(spec: &CommandSpec) -> Option<Handler> {
-    static BY_NUMBER: LazyLock<Vec<Option<Handler>>> = LazyLock::new(|| {
-        let find = |spec: &CommandSpec| {
-            let (_, handler) = OWN.iter().chain(AVAILABLE).find(|(name, _)| *name == spec.name)?;
-            Some(*handler)
-        };
-        COMMANDS.iter().map(find).collect()
-    });
+    static BY_NUMBER: LazyLock<Vec<Option<Handler>>> = LazyLock::new(|| by_number(&[OWN, AVAILABLE].concat()));
     BY_NUMBER[usize::from(spec.number)]
+}
+
+/// The handler of a command that, of the available buckets, only merging ones support.
+pub(crate) fn merging_handler_of(spec: &CommandSpec) -> Option<Handler> {
+    static BY_NUMBER: LazyLock<Vec<Option<Handler>>> = LazyLock::new(|| by_number(MERGING));
+    BY_NUMBER[usize::from(spec.number)]
+}
+
+fn by_number(handlers: &[(&str, Handler)]) -> Vec<Option<Handler>> {
+    let find = |spec: &CommandSpec| {
+        let (_, handler) = handlers.iter().find(|(name, _)| *name == spec.name)?;
+        Some(*handler)
+    };
+    COMMANDS.iter().map(find).collect()
 }
 
 #[cfg(test)]
@@ -109,7 +127,7 @@ mod tests {
 
     #[test]
     fn every_handler_of_available_buckets_has_its_command() {
-        for (name, _) in AVAILABLE {
+        for (name, _) in AVAILABLE.iter().chain(MERGING) {
             assert!(find(name.as_bytes()).is_some_and(|spec| spec.has(DATA)), "{name}");
         }
     }

@@ -49,7 +49,7 @@ pub(crate) fn memory(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if let MemoryCommand::Help = MemoryCommand::parse(&call.args)? {
         return Ok(help(call, MemoryCommand::HELP));
     }
-    let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(2), Fields::Measured(0));
+    let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(2), None, Fields::Measured(0));
     Ok(CommandPlan::Key(command, answer))
 }
 

@@ -33,6 +33,7 @@ pub(crate) fn scan(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let kind = options.type_at.map(|at| match at {
         _ if call.args.is(at, "string") => Some(KeyKind::String),
         _ if call.args.is(at, "hash") => Some(KeyKind::Hash),
+        _ if call.args.is(at, "set") => Some(KeyKind::Set),
         _ => None,
     });
     let scan = Scan {

@@ -91,7 +91,7 @@ impl Session {
         match operation {
             None => {}
             Some(operation) if joined == 0 && !reply.is_empty() => self.count_request(operation, verdict_on(reply)),
-            // Pipelined HSETs that were merged into one update have one line of the reply each.
+            // Pipelined commands that were merged into one update have one line of the reply each.
             Some(operation) => {
                 for line in reply.split_inclusive(|byte| *byte == b'\n').take(1 + joined) {
                     self.count_request(operation, verdict_on(line));

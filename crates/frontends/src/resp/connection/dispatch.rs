@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use torc_core::access::{Need, Permit};
 use torc_core::base::limits::VALUE_BYTES_MAX;
-use torc_core::model::bucket::Mode;
+use torc_core::model::bucket::{Conflict, Mode};
 
 use super::Connection;
 use super::backlog::Step;
@@ -17,7 +17,7 @@ use crate::memcached::errors::write_error;
 use crate::requests::{Operation, Verdict};
 use crate::resp::access;
 use crate::resp::commands::call::Call;
-use crate::resp::commands::handlers::handler_of;
+use crate::resp::commands::handlers::{Handler, handler_of, merging_handler_of};
 use crate::resp::commands::{databases, monitor, redirects, transactions};
 use crate::resp::host::Host;
 use crate::resp::session::Replying;
@@ -153,10 +153,12 @@ impl Connection {
     }
 
     fn handle(&mut self, _: Permit, spec: &'static CommandSpec, args: Args<'_>, bytes: usize, host: &mut dyn Host) {
-        let Some(handler) = handler_of(spec) else {
-            let refused = self.session.needs_agreement(spec.name, host);
-            self.count_rejected(args);
-            return self.refuse(&refused);
+        let handler = match handler_of(spec).map_or_else(|| self.merging_handler(spec, host), Ok) {
+            Ok(handler) => handler,
+            Err(refused) => {
+                self.count_rejected(args);
+                return self.refuse(&refused);
+            }
         };
         let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
@@ -195,6 +197,23 @@ impl Connection {
             output_bytes: length,
         };
         self.count_handled(spec, args, operation, before, host);
+    }
+
+    /// The handler of a command that not every available bucket supports.
+    ///
+    /// # Errors
+    /// WRONGMODE, NOBUCKET.
+    fn merging_handler(&mut self, spec: &CommandSpec, host: &dyn Host) -> Result<Handler, Refused> {
+        let Some(handler) = merging_handler_of(spec) else {
+            return Err(self.session.needs_agreement(spec.name, host));
+        };
+        if self.session.bucket(host.catalog())?.conflict == Conflict::Merge {
+            return Ok(handler);
+        }
+        let Refused(line) = self.session.needs_agreement(spec.name, host);
+        Err(Refused::of(format!(
+            "{line}. For counters and sets that stay available, create a bucket with `--conflict merge`"
+        )))
     }
 
     /// Refuses the command at the front of the input, which has a string too long for any bucket or is too long as a

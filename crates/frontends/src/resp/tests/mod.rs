@@ -6,6 +6,7 @@ mod hash_scans;
 mod jobs;
 mod memcached;
 mod memory_budget;
+mod merging;
 mod node;
 mod options;
 mod order;

@@ -6,10 +6,11 @@ use proptest::prelude::*;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 
-use crate::resp::commands::handlers::handler_of;
+use crate::resp::commands::handlers::{handler_of, merging_handler_of};
 use crate::resp::connection::Connection;
 use crate::resp::session::transaction::TRANSACTION_BYTES_MAX;
 use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};
+use crate::resp::tests::merging::merging;
 use crate::resp::tests::node::{Client, World, command};
 use crate::resp::wire::parser;
 
@@ -165,13 +166,13 @@ proptest! {
             Just("k"), Just("h"), Just("0"), Just("-1"), Just("9223372036854775807"), Just("EX"), Just("GET"),
             Just("MATCH"),
             Just("COUNT"), Just("WITHVALUES"), Just(""), Just("SET"), Just("*[")
-        ], 0..5)), 1..20), split in any::<prop::sample::Index>(), database in 0..2) {
+        ], 0..5)), 1..20), split in any::<prop::sample::Index>(), database in 0..2, merges: bool) {
         let mut stream = Vec::new();
         let mut expected = 0;
         // These wait for ever, or have no one reply in RESP2.
         let is_left_out = |spec: &CommandSpec| spec.has(BLOCKING) || spec.has(NO_MULTI) || matches!(spec.name,
             "quit" | "hello");
-        let is_there = |spec: &CommandSpec| database == 1 || handler_of(spec).is_some();
+        let is_there = |spec: &CommandSpec| database == 1 || handler_of(spec).or(merging_handler_of(spec)).is_some();
         let specs: Vec<_> = COMMANDS.iter().filter(|spec| is_there(spec) && !is_left_out(spec)).collect();
         for (index, words) in &commands {
             let spec = index.get(&specs);
@@ -180,7 +181,7 @@ proptest! {
             expected += 1;
         }
         let at = split.index(stream.len() + 1);
-        let mut client = Client::new();
+        let mut client = if merges { merging(None) } else { Client::new() };
         client.ask(&format!("SELECT {database}"));
         client.give(&stream[..at]);
         client.give(&stream[at..]);

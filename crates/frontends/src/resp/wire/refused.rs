@@ -94,7 +94,8 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         }
         Cause::KeyTooLarge { limit, actual } => format!("the key has {actual} bytes; {limit} are allowed").into(),
         Cause::ResultTooLarge { limit } => {
-            format!("the result is larger than the {limit} bytes that one command may gather; use SCAN or HSCAN").into()
+            format!("the result is larger than the {limit} bytes that one command may gather; use SCAN, HSCAN or SSCAN")
+                .into()
         }
         Cause::Busy { retry_after_ms } => {
             format!("too many requests are in flight; try again after {retry_after_ms} ms").into()
