@@ -109,8 +109,8 @@ pub(crate) struct Gather {
     long_until: usize,
     /// The most fields in a part before `long_until`.
     long_items_max: usize,
-    /// Commands that complete the last part, and run before the next: the deletes of what DEL has found in a bucket with
-    /// siblings, or the view that settles [`Named::Unsure`].
+    /// Commands that complete the last part, and run before the next: the deletes of what DEL has found in a bucket
+    /// with siblings, or the view that settles [`Named::Unsure`].
     follow_ups: Vec<Command>,
     reply: Items,
     /// The integer reply so far.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::{KeyKind, KeyView, Position, Want};
 
+use crate::resp::answer::encoding::Encoding;
 use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::hash_scan::HashScan;
 use crate::resp::answer::items::Items;
@@ -36,6 +37,8 @@ pub(crate) enum Fields {
     Counted(i64),
     /// MEMORY USAGE, whose key may also be a string: the bytes so far.
     Measured(usize),
+    /// OBJECT ENCODING, whose key may also be a string.
+    Encoded(Encoding),
     /// HRANDFIELD, SRANDMEMBER.
     AtRandom(RandomFields),
     /// HSCAN, SSCAN.
@@ -63,7 +66,9 @@ impl AllFields {
     pub(crate) fn start(scope: Scope, key: Bytes, kind: Option<KeyKind>, fields: Fields) -> (Command, Answer) {
         let position = match &fields {
             Fields::Scanned(scan) => scan.first_part(),
-            Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::AtRandom(_) => Position::default(),
+            Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::Encoded(_) | Fields::AtRandom(_) => {
+                Position::default()
+            }
         };
         let first = scope.view(key.clone(), Want::AllFields(position));
         let part_bytes = 0;
@@ -85,7 +90,7 @@ impl AllFields {
     pub(crate) fn held_bytes(&self) -> usize {
         match &self.fields {
             Fields::Shown(_, items) => items.held_bytes() + self.part_bytes,
-            Fields::Counted(_) | Fields::Measured(_) => 0,
+            Fields::Counted(_) | Fields::Measured(_) | Fields::Encoded(_) => 0,
             Fields::AtRandom(random) => random.held_bytes(),
             Fields::Scanned(scan) => scan.held_bytes(),
         }
@@ -93,6 +98,9 @@ impl AllFields {
 
     /// Handles one part of the hash.
     pub(crate) fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+        if let Fields::Encoded(encoding) = &mut self.fields {
+            encoding.take(&view);
+        }
         let fits = self.kind.is_none() || self.kind == kind_of(&view);
         let (part, next) = match view {
             KeyView::String { value, .. } if fits => (vec![(Bytes::new(), Some(value))], None),
@@ -104,7 +112,7 @@ impl AllFields {
                     Fields::Shown(_, items) => *items = Items::default(),
                     Fields::Counted(count) => *count = 0,
                     Fields::Measured(bytes) => *bytes = 0,
-                    Fields::AtRandom(_) | Fields::Scanned(_) => {}
+                    Fields::Encoded(_) | Fields::AtRandom(_) | Fields::Scanned(_) => {}
                 }
                 (Vec::new(), None)
             }
@@ -117,7 +125,10 @@ impl AllFields {
         self.take(part, turn)?;
         let next = match &mut self.fields {
             Fields::Scanned(scan) => scan.next_part(next),
-            Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::AtRandom(_) => next,
+            Fields::Encoded(encoding) if encoding.is_final() => None,
+            Fields::Shown(..) | Fields::Counted(_) | Fields::Measured(_) | Fields::Encoded(_) | Fields::AtRandom(_) => {
+                next
+            }
         };
         if let Some(next) = next {
             self.part_bytes = PARTS_AHEAD * next.part_bytes_max();
@@ -130,6 +141,7 @@ impl AllFields {
             Fields::Counted(count) => turn.reply.integer(count),
             Fields::Measured(0) => turn.reply.nil(),
             Fields::Measured(bytes) => turn.reply.integer(bytes as i64),
+            Fields::Encoded(encoding) => turn.reply.bulk_or_nil(encoding.name.map(str::as_bytes)),
             Fields::AtRandom(random) => random.write(self.kind, turn)?,
             Fields::Scanned(scan) => scan.write(turn)?,
         }
@@ -153,6 +165,7 @@ impl AllFields {
             Fields::Counted(count) => *count += part.len() as i64,
             // Each field is a record with the key in its name.
             Fields::Measured(bytes) => *bytes += part.iter().map(|field| self.key.len() + weight(field)).sum::<usize>(),
+            Fields::Encoded(_) => {}
             Fields::AtRandom(random) => random.take(part)?,
             Fields::Scanned(scan) => scan.take(part),
         }

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::keyspace::Position;
 
+use crate::resp::answer::encoding::{COMPACT_FIELDS_MAX, is_short};
 use crate::resp::answer::field::{Field, weight};
-use crate::resp::answer::string::{LISTPACK_FIELDS_MAX, is_short};
 use crate::resp::answer::turn::Turn;
 use crate::resp::host::hash_cursors::{HashCursors, Walked};
 use crate::resp::matcher::keep_matching;
@@ -94,7 +94,7 @@ impl HashScan {
                 Start::Sought(_) if self.hash.cursor(&field.0) != self.cursor => continue,
                 Start::Sought(_) => self.start = Start::At(field.0.clone()),
             }
-            self.is_small &= self.found.len() < LISTPACK_FIELDS_MAX && is_short(&field);
+            self.is_small &= self.found.len() < COMPACT_FIELDS_MAX && is_short(&field);
             if !self.is_small && (self.found.len() >= self.count || self.found_bytes >= PAGE_BYTES_MAX) {
                 let rest = self.found.split_off(self.count.min(self.found.len()));
                 self.next = Some(rest.into_iter().next().unwrap_or(field).0);
@@ -126,7 +126,7 @@ impl HashScan {
 
     /// How many fields the page lacks, plus one that tells where the next page begins.
     fn lacking(&self) -> usize {
-        let page = if self.is_small { LISTPACK_FIELDS_MAX } else { self.count };
+        let page = if self.is_small { COMPACT_FIELDS_MAX } else { self.count };
         (page + 1).saturating_sub(self.found.len())
     }
 

@@ -124,9 +124,9 @@ fn as_merged(first: &Update) -> Option<Update> {
 
 /// Adds a command to a merged update, if it fits. Returns true if it did.
 fn extend(merged: &mut Update, next: &Update) -> bool {
+    let is_short = |(field, value): &(Bytes, Bytes)| field.len() + value.len() <= PAIR_BYTES_MAX;
     match (merged, next) {
-        (Update::HashSetEach(pairs), Update::HashSet(more)) if matches!(&more[..], [(field, value)] if field.len() + value.len() <= PAIR_BYTES_MAX) =>
-        {
+        (Update::HashSetEach(pairs), Update::HashSet(more)) if more.len() == 1 && is_short(&more[0]) => {
             pairs.extend_from_slice(more);
         }
         (Update::SetAddEach(members), Update::SetAdd(more)) if more.len() == 1 => members.extend_from_slice(more),

@@ -6,6 +6,7 @@
 //! record under which a hash's fields lie. A *view* reads the head and some fields together.
 
 mod count;
+mod encoding;
 mod field;
 mod flush_all;
 mod gather;
@@ -39,6 +40,7 @@ use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::Writer;
 
 pub(crate) use count::Count;
+pub(crate) use encoding::Encoding;
 pub(crate) use flush_all::FlushAll;
 pub(crate) use gather::{Gather, Gathering};
 pub(crate) use hash::AllFields;
@@ -111,8 +113,6 @@ pub(crate) enum Answer {
     Exists,
     /// string, hash, set or none.
     Kind,
-    /// OBJECT ENCODING.
-    Encoding,
     /// OBJECT REFCOUNT and IDLETIME: this number if the key exists, or nil.
     IfThere(i64),
     /// TTL, PTTL, EXPIRETIME, PEXPIRETIME.
@@ -121,7 +121,7 @@ pub(crate) enum Answer {
     DeleteFound(Box<Target>),
     /// HGET, HEXISTS, HSTRLEN, SISMEMBER.
     OneField(Box<OneField>),
-    /// HGETALL, HKEYS, HVALS, HLEN, HRANDFIELD, HSCAN, and the same for sets.
+    /// HGETALL, HKEYS, HVALS, HLEN, HRANDFIELD, HSCAN, and the same for sets; MEMORY USAGE, OBJECT ENCODING.
     AllFields(Box<AllFields>),
     /// SCAN, KEYS, RANDOMKEY.
     Walk(Box<Walk>),
@@ -309,10 +309,6 @@ impl Answer {
             }),
             Self::IfThere(_) if kind.is_none() => reply.nil(),
             Self::IfThere(number) => reply.integer(number),
-            Self::Encoding => match string::encoding(&view) {
-                Some(name) => reply.bulk(name.as_bytes()),
-                None => reply.nil(),
-            },
             Self::Ttl(form) => {
                 let now = turn.host.now();
                 turn.reply.integer(walk::ttl(&view, form, now));

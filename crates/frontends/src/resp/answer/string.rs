@@ -1,18 +1,6 @@
 //! Replies with strings and substrings.
 
-use torc_core::model::keyspace::KeyView;
-use torc_redis::number;
-
-use crate::resp::answer::field::Field;
 use crate::resp::wire::writer::Writer;
-
-/// The longest string that Redis encodes as `embstr`.
-const EMBSTR_BYTES_MAX: usize = 44;
-/// Most fields, and longest field or value, of a hash that Redis keeps as a *listpack*, its compact encoding.
-pub(crate) const LISTPACK_FIELDS_MAX: usize = 512;
-const LISTPACK_BYTES_MAX: usize = 64;
-/// Most members of a set of integers that Redis keeps as an *intset*.
-const INTSET_MEMBERS_MAX: usize = 512;
 
 /// Which part of a string is answered.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -36,11 +24,6 @@ impl StringPart {
     }
 }
 
-/// True if a field and its value are no longer than those of a listpack.
-pub(crate) fn is_short((field, value): &Field) -> bool {
-    field.len() <= LISTPACK_BYTES_MAX && value.as_ref().is_none_or(|value| value.len() <= LISTPACK_BYTES_MAX)
-}
-
 fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
     let length = value.len() as i64;
     if start < 0 && end < 0 && start > end {
@@ -52,25 +35,6 @@ fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
         return &[];
     }
     &value[start as usize..=end as usize]
-}
-
-/// What OBJECT ENCODING answers: what Redis would choose.
-pub(crate) fn encoding(view: &KeyView) -> Option<&'static str> {
-    match view {
-        KeyView::Absent => None,
-        KeyView::String { value, .. } if number::integer(value).is_some() => Some("int"),
-        KeyView::String { value, .. } if value.len() <= EMBSTR_BYTES_MAX => Some("embstr"),
-        KeyView::String { .. } => Some("raw"),
-        KeyView::Set { fields, next, .. } => {
-            let is_integer = |(member, _): &Field| number::integer(member).is_some();
-            let is_intset = next.is_none() && fields.len() <= INTSET_MEMBERS_MAX && fields.iter().all(is_integer);
-            Some(if is_intset { "intset" } else { "hashtable" })
-        }
-        KeyView::Hash { fields, next, .. } => {
-            let is_listpack = next.is_none() && fields.len() <= LISTPACK_FIELDS_MAX && fields.iter().all(is_short);
-            Some(if is_listpack { "listpack" } else { "hashtable" })
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! Commands on keys of any type in an available bucket: existence, expiry and deletion. A key's *head* is its main
 //! record, which has its type and expiry.
 
-use torc_core::model::keyspace::{ExpireIf, Position, Update, Want};
+use torc_core::model::keyspace::{ExpireIf, Update, Want};
 use torc_redis::options::{ExpireConditions, MemoryCommand, ObjectCommand};
 
-use crate::resp::answer::{AllFields, Answer, Fields, Gathering, TtlForm};
+use crate::resp::answer::{AllFields, Answer, Encoding, Fields, Gathering, TtlForm};
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::commands::expiry;
 use crate::resp::wire::refused::Refused;
@@ -66,9 +66,9 @@ pub(crate) fn object(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             return Ok(help(call, &lines));
         }
         ObjectCommand::Encoding => {
-            let want = Want::AllFields(Position::default());
-            let command = call.scope()?.view(call.args.bytes(2), want);
-            return Ok(CommandPlan::Key(command, Answer::Encoding));
+            let fields = Fields::Encoded(Encoding::default());
+            let (command, answer) = AllFields::start(call.scope()?, call.args.bytes(2), None, fields);
+            return Ok(CommandPlan::Key(command, answer));
         }
         ObjectCommand::RefCount => Answer::IfThere(1),
         ObjectCommand::IdleTime => Answer::IfThere(0),

@@ -35,6 +35,7 @@ fn increments_answer_the_total_and_a_counter_is_a_string() {
          OBJECT ENCODING n => $3|int
          APPEND n 0 => :3
          DECR n => :499
+         GET n => $3|499
          HINCRBY h f -3 => :-3
          HSET h g 4 t text => :2
          HINCRBY h g 1 => :5
@@ -147,6 +148,7 @@ fn a_large_set_is_written_and_read_in_parts() {
     // The only member that is left lies beyond the first part.
     client.script(&format!("SADD s z => :1\n SREM s {all} => :1300"));
     assert_eq!(client.ask("HLEN s"), WRONG_TYPE);
+    client.script("SREM s z => :1\n OBJECT ENCODING s => $-1\n SADD s 7 => :1\n OBJECT ENCODING s => $6|intset");
 }
 
 #[test]
@@ -237,6 +239,7 @@ fn line() -> impl Strategy<Value = String> {
         6 => step().prop_map(|step| format!("INCRBY n {step}")),
         4 => ("[ab]", step()).prop_map(|(field, step)| format!("HINCRBY n {field} {step}")),
         4 => "SADD n [abc]",
+        1 => "SET n [1x]",
         3 => "DEL n|SREM n [abc]|HDEL n [ab]|HSET n [ab] [1x]|SISMEMBER n a|HGET n a|SCARD n|HLEN n|TYPE n|GET n",
     ]
 }
