@@ -10,7 +10,7 @@ use crate::available::increments;
 use crate::base::limits::{CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, SIBLINGS_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
-use crate::model::bucket::{Bucket, Conflict, StorageClass};
+use crate::model::bucket::StorageClass;
 use crate::model::causality::codec::{self, record_hash};
 use crate::model::causality::{
     ActorEpochs, Context, Dot, Earlier, Expiry, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Timestamp,
@@ -84,15 +84,10 @@ fn incremented(key: &RecordKey, update: Registers, current: Option<&Arc<Record>>
     }
 }
 
-/// The tombstone that an expired string or counter of a merging bucket becomes before it is collected. A replica that
-/// misses the order to collect keeps its copy. An increment replaces nothing, so after the next `EXPIRE` that copy would
-/// count towards the key's next life.
+/// The tombstone that a dead record with this hash becomes, if it is not to be removed yet.
 fn erasure_of(key: &RecordKey, hash: u128, current: Option<&Arc<Record>>, site: &Site) -> Option<Arc<Record>> {
-    let is_merging = |bucket: &Arc<Bucket>| bucket.conflict == Conflict::Merge;
-    let record = current.filter(|_| site.catalog.bucket(key.bucket()).is_some_and(is_merging))?;
-    let head = record.as_lww().filter(|_| key.sort_key().is_empty())?;
-    let is_due = head.has_content() && head.expires_at().is_some() && !active(Mutant::CounterCollectedAtOnce);
-    (is_due && record_hash(key, record) == hash).then(|| Arc::new(Record::Lww(LwwRecord::erasure(head.highest()))))
+    let record = current.filter(|record| site.is_erased_first(key, record) && record_hash(key, record) == hash)?;
+    Some(Arc::new(Record::Lww(LwwRecord::erasure(record.highest_hlc()))))
 }
 
 /// Drops the context entries of ended actor epochs, if the record is still the one with this hash.

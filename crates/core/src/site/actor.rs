@@ -4,8 +4,8 @@
 //! stop, and if a majority of the peers confirm that nothing happened since. A failed commit or disk corruption ends
 //! it. A context from a client never does.
 //!
-//! The owner of a counter's share is an actor too. Its key epoch counts how often this node has lost steps of its shares
-//! in the partition.
+//! The owner of a counter's share is an actor too. Its key epoch counts how often this node has lost steps of its
+//! shares in the partition.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId, Place};
 use crate::base::limits::CONTEXT_ENTRIES_MAX;
@@ -96,12 +96,11 @@ impl Stamper {
         self.may_resume = true;
     }
 
-    /// Ends the current actor epoch. A node that has stamped since it started never returns to an earlier epoch,
-    /// whatever peers confirm later: it may have reported those as ended.
+    /// Ends the current actor epoch. The one from before the clean stop ends with it, whatever peers confirm later: the
+    /// disk may have lost some of its writes too.
     pub fn begin(&mut self, actor_epoch: ActorEpoch) {
         *self = Self {
-            may_resume: self.may_resume,
-            has_stamped: self.has_stamped,
+            has_stamped: true,
             ..Self::new(self.node, actor_epoch)
         };
     }
@@ -367,6 +366,9 @@ mod tests {
         let mut used = stamper();
         used.next_dot(&Context::new(), Lineage::Record);
         assert!(!used.resume(&marker));
+        let mut damaged = stamper();
+        damaged.begin(ActorEpoch(8));
+        assert!(!damaged.resume(&marker), "a discarded file may have held its last dots");
     }
 
     /// The record is collected after two writes; then a client that read between them puts with its old context at
@@ -406,10 +408,9 @@ mod tests {
         let mut stamper = stamper();
         assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(7)));
         stamper.await_resumption();
-        stamper.begin(ActorEpoch(8));
         assert_eq!(stamper.settled_actor_epoch(), None, "the one before the stop may go on");
         stamper.next_dot(&Context::new(), Lineage::Record);
-        assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(8)));
+        assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(7)));
         stamper.begin(ActorEpoch(9));
         assert_eq!(stamper.settled_actor_epoch(), Some(ActorEpoch(9)));
         let before_the_stop = CleanMarker {

@@ -12,6 +12,7 @@ use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Time, Wall};
 use crate::cluster::ring::Partitions;
+use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
 use crate::model::storage::Write;
@@ -325,6 +326,18 @@ impl Site {
     pub(crate) fn garbage_at(&self, dies_at: Wall) -> Time {
         let lives_ms = dies_at.0.saturating_sub(self.now.wall.0);
         self.now.time.plus_ms(lives_ms).plus_ms(self.aged_after_ms())
+    }
+
+    /// True if tombstone GC must make a tombstone of this dead record before it removes it: the record is the head of a
+    /// merging bucket's key, and has an expiry. A replica that misses the order keeps its copy, and an increment
+    /// replaces nothing. So that copy's expiry would take the key's next life, or a new expiry would bring its count
+    /// back.
+    pub(crate) fn is_erased_first(&self, key: &RecordKey, record: &Record) -> bool {
+        let conflict = self.catalog.bucket(key.bucket()).map(|bucket| bucket.conflict);
+        conflict == Some(Conflict::Merge)
+            && key.sort_key().is_empty()
+            && record.as_lww().is_some_and(|head| head.expires_at().is_some())
+            && !active(Mutant::CounterCollectedAtOnce)
     }
 
     /// Adds the tombstones and expiring records of a commit to the estimates of their slices.

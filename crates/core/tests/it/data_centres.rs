@@ -174,32 +174,45 @@ fn a_local_quorum_where_no_copy_is_says_so() {
     }
 }
 
-/// They take turns there: two updates of one key at two replicas would overwrite one another.
+/// The replica that runs an update, which must succeed.
+fn coordinator(cluster: &mut Cluster, asked: NodeId, update: UpdateKey) -> NodeId {
+    let request = cluster.begin(asked, Command::Update(update));
+    let mut sent = cluster.wire.iter();
+    let forward = sent.find(|(.., envelope)| matches!(envelope.message, Message::Forward(_)));
+    let coordinator = forward.map_or(asked, |&(_, to, _)| to);
+    cluster.deliver();
+    let outcome = cluster.outcome(request);
+    assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
+    coordinator
+}
+
+/// Two `APPEND`s at two replicas would overwrite one another, so they take turns at the primary.
 #[test]
-fn updates_go_to_the_primary_whatever_their_quorum() {
+fn an_update_with_a_local_quorum_runs_in_its_data_centre_unless_it_rewrites_the_value() {
     let mut cluster = cluster();
     for at in 0..12 {
         let key = format!("k{at}");
         let (replicas, _) = cluster.preference_list(REGISTERS, &key);
-        for asked in cluster.names.clone() {
-            let update = UpdateKey {
-                target: target(REGISTERS, &key),
-                update: Update::HashSet(vec![(Bytes::from_static(b"f"), Bytes::from_static(b"v"))]),
-                options: write(QuorumSize::LocalQuorum, true),
-            };
-            let request = cluster.begin(asked, Command::Update(update));
-            for (_, to, envelope) in &cluster.wire {
-                assert!(
-                    !matches!(envelope.message, Message::Forward(_)) || *to == replicas[0],
-                    "{key} through {asked:?}"
-                );
+        let names = cluster.names.clone();
+        for &asked in &names {
+            let is_near = |node: &&NodeId| names[..3].contains(node) == names[..3].contains(&asked);
+            let near = *replicas.iter().find(is_near).expect("a near replica");
+            let set_field = Update::HashSet(vec![(Bytes::from_static(b"f"), Bytes::from_static(b"v"))]);
+            for (update, size, expected) in [
+                (set_field.clone(), QuorumSize::LocalQuorum, near),
+                (set_field, QuorumSize::Quorum, replicas[0]),
+                (Update::Del, QuorumSize::LocalOne, near),
+                (Update::Append("v".into()), QuorumSize::LocalQuorum, replicas[0]),
+                (Update::GetDel, QuorumSize::LocalQuorum, replicas[0]),
+            ] {
+                let what = format!("{update:?} of {key} through {asked:?}");
+                let update = UpdateKey {
+                    target: target(REGISTERS, &key),
+                    update,
+                    options: write(size, true),
+                };
+                assert_eq!(coordinator(&mut cluster, asked, update), expected, "{what}");
             }
-            cluster.deliver();
-            let outcome = cluster.outcome(request);
-            assert!(
-                matches!(outcome, Some(Outcome::Updated(..))),
-                "{key} through {asked:?}: {outcome:?}"
-            );
         }
     }
 }

@@ -16,6 +16,7 @@ mod clock_jumps;
 mod cluster;
 mod consistent;
 mod contexts;
+mod counters;
 mod damage;
 mod data_centres;
 mod digest_reads;

@@ -1,6 +1,6 @@
 //! Writes whose only replica is this node: a plain put or a simple update, computed on records that the store has in
-//! memory. Such a write needs no read, quorum or message, and waits only for its commit. Its outcomes are the same as those of
-//! [`super::put`] and [`super::update`].
+//! memory. Such a write needs no read, quorum or message, and waits only for its commit. Its outcomes are the same as
+//! those of [`super::put`] and [`super::update`].
 
 use bytes::Bytes;
 

@@ -1,6 +1,5 @@
-//! Folds the old [shares](crate::model::causality::Share) of a counter into one. A fold hides whatever it has missed, so
-//! it must know the last acknowledged step of each. It reads in three rounds, and gives up unless all nodes answer:
-//!
+//! Folds the old [shares](crate::model::causality::Share) of a counter into one. A fold hides what it has missed, so it
+//! must know the last acknowledged step of each. It reads in three rounds, and gives up unless all nodes answer:
 //! ```text
 //! replicas: which shares are closed at all? ─▶ hints, wherever they may be ─▶ replicas again ─▶ the fold is sent
 //! ```

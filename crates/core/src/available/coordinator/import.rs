@@ -272,7 +272,8 @@ fn reconcile_one(
     Ok(())
 }
 
-/// The clock of the key's deletion, if that hides the imported record or a part of its count, and nothing newer is there.
+/// The clock of the key's deletion, if that hides the imported record or a part of its count, and nothing newer is
+/// there.
 fn deleted_at(brought: &LwwRecord, held: Option<&LwwRecord>, cleared_at: Hlc, wall: Wall) -> Option<Hlc> {
     let mut merged = brought.clone();
     held.into_iter().for_each(|held| merged.merge(held));

@@ -1,8 +1,9 @@
-//! Read-modify-write of a Redis key, at [one of its replicas](crate::available::eligibility::rank): take the key's lock, read at quorum, compute, commit
-//! head and fields in one batch while replicating them, and answer once w replicas hold them durably. Updates of the
-//! same kind that wait for the lock are coalesced with it (`coalesced.rs`). A Redis key's *head* is its record with the
-//! empty sort key; the fields of a hash are further records under it. An update is *outbid* if a replica holds a
-//! greater timestamp that its read missed; it is then computed again, unless it is an increment, which would count twice.
+//! Read-modify-write of a Redis key, at [one of its replicas](crate::available::eligibility::rank): take the key's
+//! lock, read at quorum, compute, commit head and fields in one batch while replicating them, and answer once w
+//! replicas hold them durably. Updates of the same kind that wait for the lock are coalesced with it (`coalesced.rs`).
+//! A Redis key's *head* is its record with the empty sort key; the fields of a hash are further records under it. An
+//! update is *outbid* if a replica holds a greater timestamp that its read missed; it is then computed again, unless it
+//! is an increment, which would count twice.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

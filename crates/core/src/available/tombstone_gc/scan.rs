@@ -68,7 +68,8 @@ pub(super) struct Scan {
     pages: u32,
     /// The latest reading of the clock by which records were found dead.
     pub found_at: Wall,
-    has_aged_fields: bool,
+    /// The scan has found fields to remove, or heads to make tombstones of.
+    must_rest: bool,
 }
 
 impl Scan {
@@ -87,7 +88,7 @@ impl Scan {
             aged_name_bytes: 0,
             pages: 0,
             found_at: Wall(0),
-            has_aged_fields: false,
+            must_rest: false,
         })
     }
 
@@ -161,7 +162,7 @@ impl Scan {
         };
         match verdict {
             Verdict::Aged => {
-                self.has_aged_fields |= key.is_field();
+                self.must_rest |= key.is_field() || site.is_erased_first(key, record);
                 self.aged_name_bytes += key.as_bytes().len();
                 self.aged.push(candidate(Vec::new()));
             }
@@ -183,9 +184,10 @@ impl Scan {
 
     fn end(&self, site: &mut Site) {
         site.deaths.end_scan(self.place);
-        // A head is not collected if fields near it were removed during the grace period. So scans of this place pause
-        // for that long, or removals of further fields would keep the heads for ever.
-        if self.has_aged_fields {
+        // A head is not collected if, during the grace period, fields near it were removed or heads near it became
+        // tombstones. So scans of this place pause for that long, or further such changes would keep the heads for
+        // ever.
+        if self.must_rest {
             site.deaths.rest(self.place, site.garbage_at(Wall(0)));
         }
     }

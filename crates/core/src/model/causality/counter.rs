@@ -52,10 +52,18 @@ impl LwwRecord {
     pub fn without_hidden(&self, cleared_at: Hlc) -> Self {
         let mut record = self.clone();
         if !self.shares.is_empty() {
-            record.merge(&Self::erasure(cleared_at));
-            record.merge(&Self::erasure(record.outlived_up_to()));
+            record.merge(&Self::erasure(self.hidden_up_to(cleared_at)));
         }
         record
+    }
+
+    /// The clock up to which `cleared_at`, or an expiry that was set after it and has been outlived, hides the record.
+    #[must_use]
+    pub(crate) fn hidden_up_to(&self, cleared_at: Hlc) -> Hlc {
+        if self.expiry.timestamp.hlc <= cleared_at {
+            return cleared_at;
+        }
+        cleared_at.max(self.outlived_up_to())
     }
 
     /// The clock at which the expiry deletes the record, if it has one. That is never before the expiry was set, even

@@ -46,7 +46,7 @@ impl Key<'_> {
     fn hidden_up_to(&mut self, record: Option<&LwwRecord>, is_shown: bool, cleared_at: Hlc) -> Hlc {
         let Some(record) = record else { return cleared_at };
         if is_shown {
-            return cleared_at.max(record.without_hidden(cleared_at).cleared_at);
+            return record.hidden_up_to(cleared_at);
         }
         let expired_at = record.expiry_clock().filter(|_| record.is_expired(self.wall));
         if expired_at.is_some() && active(Mutant::ClearedAtPresent) {
@@ -55,8 +55,8 @@ impl Key<'_> {
         cleared_at.max(record.highest()).max(expired_at.unwrap_or_default())
     }
 
-    /// The key's expiry, and the clock after which a new share would outlive it. A hybrid clock that is ahead gets there
-    /// before the key expires.
+    /// The key's expiry, and the clock after which a new share would outlive it. A hybrid clock that is ahead gets
+    /// there before the key expires.
     fn expiry_to_renew(&self) -> Option<(Wall, Hlc)> {
         Some((self.head.expires_at?, self.gathered.head.as_ref()?.expiry_clock()?))
     }

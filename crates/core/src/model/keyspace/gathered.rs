@@ -219,10 +219,10 @@ pub(crate) fn want_of(update: &Update) -> Want {
     }
 }
 
-/// What else to read before [`crate::model::keyspace::apply`]: an update that has read only the fields that it names may
-/// have to know whether any other is left. If none is, the key is gone: it may get another type, and its expiry must not
-/// come back with a new field. Rare: nothing to read if the head suits the update and has no expiry, or if one of the
-/// named fields shows.
+/// What else to read before [`crate::model::keyspace::apply`]: an update that has read only the fields that it names
+/// may have to know whether any other is left. If none is, the key is gone: it may get another type, and its expiry
+/// must not come back with a new field. Rare: nothing to read if the head suits the update and has no expiry, or if one
+/// of the named fields shows.
 #[must_use]
 pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
     let (kind, adds) = match update {

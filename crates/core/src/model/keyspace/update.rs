@@ -165,17 +165,18 @@ impl Key<'_> {
         self.write_head(head_write(timestamp, Payload::Tombstone, None));
     }
 
-    /// Sets the expiry register alone, so that a concurrent write of the value keeps its own. Shares that the old expiry
-    /// has taken are erased, or they would come back.
+    /// Sets the expiry register alone, so that a concurrent write of the value keeps its own. Shares that the old
+    /// expiry has taken are erased, or they would come back.
     fn write_expiry(&mut self, at: Option<Wall>) {
         let expiry = Expiry {
             timestamp: self.timestamps.stamp(),
             at,
         };
-        let outlived_up_to = self.gathered.head.as_ref().map(|head| head.outlived_up_to());
+        let counter = self.gathered.head.as_ref().filter(|head| !head.shares.is_empty());
+        let hidden_up_to = counter.map(|counter| counter.hidden_up_to(self.gathered.partition_cleared_at));
         self.write_head(LwwRecord {
             expiry,
-            ..LwwRecord::erasure(outlived_up_to.unwrap_or_default())
+            ..LwwRecord::erasure(hidden_up_to.unwrap_or_default())
         });
     }
 

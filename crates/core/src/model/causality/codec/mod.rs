@@ -5,8 +5,7 @@
 //! | version u8 | form u8 | body (v1, v2) | CRC32C u32 LE of everything before |
 //! ```
 //!
-//! Version 2 adds when each entry of the version vector last grew; version 3 has more room for clients' request ids.
-//! Version 4 has counters and sets.
+//! Version 2 adds when each entry of the version vector last grew, 3 more room for request ids, 4 counters and sets.
 
 use bytes::Bytes;
 use twox_hash::XxHash3_128;

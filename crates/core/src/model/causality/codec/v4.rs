@@ -1,14 +1,5 @@
 //! Version 4 of the record encoding: a last-writer-wins record with the shares of a counter, or the head or a member of
-//! a set. The format is frozen.
-//!
-//! ```text
-//! | flags u8 | shares: count v, (timestamp, steps v, low v, high v)* | form and body as in v1 |
-//! flags: bits 0-1 what the body's payload "hash head" stands for (0 itself, 1 a set's head, 2 a member),
-//!        bit 2 the marks are whole
-//! ```
-//!
-//! `v` is LEB128. `low` and `high` are the halves of a share's sum in zigzag form. Shares are sorted, and began after the
-//! body's timestamp.
+//! a set. The layout is drawn below the imports. The format is frozen.
 
 use bytes::Bytes;
 
@@ -16,6 +7,12 @@ use crate::base::cursor::{Cursor, Malformed, push_varint};
 use crate::model::causality::codec::marks::{self, Form};
 use crate::model::causality::codec::v1;
 use crate::model::causality::{LwwRecord, Payload, Share, Shares};
+
+// record: | flags u8 | shares: count v, (timestamp, steps v, low v, high v)* | form and body as in v1 |
+// flags:  bits 0-1 what the body's payload "hash head" stands for (0 itself, 1 a set's head, 2 a member),
+//         bit 2 the marks are whole
+// `v` is LEB128. `low` and `high` are the halves of a share's sum in zigzag form. Shares are sorted, and began after
+// the body's timestamp.
 
 const AS_IN_BODY: u8 = 0;
 const SET_HEAD: u8 = 1;

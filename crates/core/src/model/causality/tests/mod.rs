@@ -1,4 +1,5 @@
 //! Properties of records that must hold in every history.
 
+mod counters;
 mod histories;
 mod laws;

@@ -109,27 +109,19 @@ impl LocalReplica {
     fn view(&self, want: &Want) -> KeyView {
         let mut gathered = Gathered::begin(want);
         self.gather(&mut gathered, want);
-        match view(&gathered, want, self.wall) {
-            KeyView::Hash {
-                mut fields,
-                next: Some(next),
-                expires_at,
-            } => {
-                if let KeyView::Hash { fields: others, .. } = self.view(&Want::AllFields(next)) {
-                    fields.extend(others);
-                }
-                let next = None;
-                match fields.is_empty() {
-                    true => KeyView::Absent,
-                    false => KeyView::Hash {
-                        fields,
-                        next,
-                        expires_at,
-                    },
-                }
+        let mut whole = view(&gathered, want, self.wall);
+        if let KeyView::Hash { fields, next, .. } | KeyView::Set { fields, next, .. } = &mut whole
+            && let Some(next) = next.take()
+        {
+            let rest = self.view(&Want::AllFields(next));
+            if let KeyView::Hash { fields: others, .. } | KeyView::Set { fields: others, .. } = rest {
+                fields.extend(others);
             }
-            whole => whole,
+            if fields.is_empty() {
+                return KeyView::Absent;
+            }
         }
+        whole
     }
 
     /// Updates that share one read and one batch of writes.
@@ -192,7 +184,8 @@ fn names() -> impl Strategy<Value = Bytes> {
 }
 
 fn values() -> impl Strategy<Value = Bytes> {
-    proptest::collection::vec(any::<u8>(), 0..=VALUE_BYTES_MAX as usize + 1).prop_map(Bytes::from)
+    let bytes = proptest::collection::vec(any::<u8>(), 0..=VALUE_BYTES_MAX as usize + 1).prop_map(Bytes::from);
+    prop_oneof![bytes, (-9..99).prop_map(|number: i32| number.to_string().into())]
 }
 
 /// Moments around the wall times that a run of steps passes.
@@ -217,20 +210,28 @@ fn updates() -> impl Strategy<Value = Update> {
         Just(ExpireIf::Earlier),
         Just(ExpireIf::SomeEarlier)
     ];
+    let some_names = || proptest::collection::vec(names(), 1..4);
+    let increments = || prop_oneof![9 => -9..9_i64, 1 => Just(i64::MAX)];
     prop_oneof![
-           2 => (values(), expiry_changes(), any::<bool>())
-               .prop_map(|(value, expiry, return_old)| Update::Set { value, expiry, return_old }),
-           1 => values().prop_map(Update::Append),
-           1 => (0..16_u32, values()).prop_map(|(offset, data)| Update::SetRange { offset, data }),
-           1 => Just(Update::GetDel),
-           1 => expiry_changes().prop_map(Update::GetEx),
-           2 => Just(Update::Del),
-           4 => (moments(), conditions).prop_map(|(at, condition)| Update::Expire { at, condition }),
-           1 => Just(Update::Persist),
-           6 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSet),
-           3 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSetEach),
-    4 => proptest::collection::vec(names(), 1..4).prop_map(Update::HashDel),
-       ]
+        2 => (values(), expiry_changes(), any::<bool>())
+            .prop_map(|(value, expiry, return_old)| Update::Set { value, expiry, return_old }),
+        1 => values().prop_map(Update::Append),
+        1 => (0..16_u32, values()).prop_map(|(offset, data)| Update::SetRange { offset, data }),
+        1 => Just(Update::GetDel),
+        1 => expiry_changes().prop_map(Update::GetEx),
+        3 => Just(Update::Del),
+        5 => (moments(), conditions).prop_map(|(at, condition)| Update::Expire { at, condition }),
+        1 => Just(Update::Persist),
+        4 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSet),
+        2 => proptest::collection::vec((names(), values()), 1..4).prop_map(Update::HashSetEach),
+        4 => some_names().prop_map(Update::HashDel),
+        6 => (increments(), proptest::option::weighted(0.2, Just(Wall(9_000))))
+            .prop_map(|(by, expires_at)| Update::Incr { by, expires_at }),
+        4 => (names(), increments()).prop_map(|(field, by)| Update::HashIncr { field, by }),
+        2 => some_names().prop_map(Update::SetAdd),
+        2 => some_names().prop_map(Update::SetAddEach),
+        4 => some_names().prop_map(Update::SetRemove),
+    ]
 }
 
 /// Updates that may share a read.

@@ -3,6 +3,7 @@
 mod raft;
 mod reads;
 mod tombstone_gc;
+mod updates;
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::model::causality::arbitrary::{
 use crate::model::causality::{Record, codec};
 use crate::model::command::{Command, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey};
 use crate::model::key::RecordKey;
-use crate::model::keyspace::{ExpireIf, ExpiryChange, Update, UpdateReply};
+use crate::model::keyspace::UpdateReply;
 use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Written};
 use crate::model::quorum::{DcId, QuorumSize};
 use crate::model::storage::{Generation, Range, Space};
@@ -32,6 +33,7 @@ use crate::protocol::message::{
 use crate::protocol::read_batch::{CopiesBuilder, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::arbitrary::reads::{read_answer, read_want};
 use crate::protocol::wire::arbitrary::tombstone_gc::tombstone_gc;
+use crate::protocol::wire::arbitrary::updates::update;
 
 fn epoch() -> impl Strategy<Value = Epoch> {
     any::<u64>().prop_map(Epoch)
@@ -115,52 +117,6 @@ fn put() -> impl Strategy<Value = Put> {
             options,
         },
     )
-}
-
-fn update() -> impl Strategy<Value = Update> {
-    let expiry = || {
-        prop_oneof![
-            Just(ExpiryChange::Keep),
-            Just(ExpiryChange::Clear),
-            any::<u64>().prop_map(|ms| ExpiryChange::At(Wall(ms)))
-        ]
-    };
-    let condition = prop::sample::select(vec![
-        ExpireIf::Always,
-        ExpireIf::None,
-        ExpireIf::Some,
-        ExpireIf::Later,
-        ExpireIf::Earlier,
-        ExpireIf::SomeEarlier,
-    ]);
-    prop_oneof![
-        (bytes(), expiry(), any::<bool>()).prop_map(|(value, expiry, return_old)| Update::Set {
-            value,
-            expiry,
-            return_old
-        }),
-        bytes().prop_map(Update::Append),
-        (any::<u32>(), bytes()).prop_map(|(offset, data)| Update::SetRange { offset, data }),
-        Just(Update::GetDel),
-        expiry().prop_map(Update::GetEx),
-        Just(Update::Del),
-        (any::<u64>(), condition).prop_map(|(at, condition)| Update::Expire {
-            at: Wall(at),
-            condition
-        }),
-        Just(Update::Persist),
-        prop::collection::vec((bytes(), bytes()), 0..4).prop_map(Update::HashSet),
-        prop::collection::vec((bytes(), bytes()), 0..4).prop_map(Update::HashSetEach),
-        prop::collection::vec(bytes(), 0..4).prop_map(Update::HashDel),
-        any::<(i64, Option<u64>)>().prop_map(|(by, at)| Update::Incr {
-            by,
-            expires_at: at.map(Wall)
-        }),
-        (bytes(), any::<i64>()).prop_map(|(field, by)| Update::HashIncr { field, by }),
-        prop::collection::vec(bytes(), 0..4).prop_map(Update::SetAdd),
-        prop::collection::vec(bytes(), 0..4).prop_map(Update::SetAddEach),
-        prop::collection::vec(bytes(), 0..4).prop_map(Update::SetRemove),
-    ]
 }
 
 fn command() -> impl Strategy<Value = Command> {

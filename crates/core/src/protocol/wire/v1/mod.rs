@@ -3,11 +3,15 @@
 //! `kind` holds any variant of an enum. The fields are documented at the types that these messages encode, most of
 //! which have the same names in `protocol::message`.
 
+mod forward;
 mod groups;
 mod handshake;
 
 use bytes::Bytes;
 
+pub(super) use self::forward::{
+    Answered, Command, Failed, Forward, ForwardReply, Options, Outcome, Put, Target, Update, Updated, Written,
+};
 pub(super) use self::groups::{Cluster, Raft};
 pub(super) use self::handshake::{Hello, HelloReply};
 
@@ -212,172 +216,6 @@ pub(super) struct Timestamp {
     pub(super) key_epoch: u64,
     #[prost(uint64, tag = "5")]
     pub(super) counter: u64,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Forward {
-    #[prost(fixed64, tag = "1")]
-    pub(super) op: u64,
-    #[prost(uint32, tag = "2")]
-    pub(super) deadline_ms: u32,
-    #[prost(bool, tag = "3")]
-    pub(super) is_retry: bool,
-    #[prost(message, optional, tag = "4")]
-    pub(super) target: Option<Target>,
-    #[prost(message, optional, tag = "5")]
-    pub(super) options: Option<Options>,
-    #[prost(fixed64, tag = "6")]
-    pub(super) session: u64,
-    #[prost(bool, tag = "7")]
-    pub(super) is_for_fallback: bool,
-    #[prost(fixed64, tag = "8")]
-    pub(super) number: u64,
-    #[prost(uint64, tag = "9")]
-    pub(super) epoch: u64,
-    #[prost(oneof = "Command", tags = "10, 11")]
-    pub(super) command: Option<Command>,
-}
-
-#[derive(Clone, PartialEq, prost::Oneof)]
-pub(super) enum Command {
-    #[prost(message, tag = "10")]
-    Put(Put),
-    #[prost(message, tag = "11")]
-    Update(Update),
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Target {
-    #[prost(uint32, tag = "1")]
-    pub(super) bucket: u32,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub(super) key: Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub(super) sort: Bytes,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Options {
-    #[prost(uint32, tag = "1")]
-    pub(super) read_code: u32,
-    #[prost(uint32, tag = "2")]
-    pub(super) write_code: u32,
-    #[prost(bool, tag = "3")]
-    pub(super) is_strict: bool,
-    #[prost(uint32, optional, tag = "4")]
-    pub(super) timeout_ms: Option<u32>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Put {
-    #[prost(uint32, tag = "1")]
-    pub(super) action_code: u32,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub(super) data: Bytes,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub(super) content_type: Bytes,
-    #[prost(uint32, tag = "4")]
-    pub(super) ttl_code: u32,
-    #[prost(uint64, tag = "5")]
-    pub(super) ttl_ms: u64,
-    #[prost(uint32, tag = "6")]
-    pub(super) context_code: u32,
-    #[prost(bytes = "bytes", tag = "7")]
-    pub(super) context: Bytes,
-    #[prost(string, optional, tag = "8")]
-    pub(super) request: Option<String>,
-    #[prost(uint64, tag = "9")]
-    pub(super) ttl_after_ms: u64,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Update {
-    #[prost(uint32, tag = "1")]
-    pub(super) update_code: u32,
-    #[prost(bytes = "bytes", tag = "2")]
-    pub(super) data: Bytes,
-    #[prost(uint32, tag = "3")]
-    pub(super) expiry_code: u32,
-    #[prost(uint64, tag = "4")]
-    pub(super) expires_at_ms: u64,
-    #[prost(uint32, tag = "5")]
-    pub(super) condition_code: u32,
-    #[prost(uint32, tag = "6")]
-    pub(super) offset: u32,
-    #[prost(bool, tag = "7")]
-    pub(super) is_old_returned: bool,
-    #[prost(bytes = "bytes", tag = "8")]
-    pub(super) field_list: Bytes,
-    #[prost(sint64, tag = "9")]
-    pub(super) increment: i64,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ForwardReply {
-    #[prost(fixed64, tag = "1")]
-    pub(super) op: u64,
-    #[prost(message, optional, tag = "2")]
-    pub(super) answered: Option<Answered>,
-    #[prost(oneof = "Outcome", tags = "10, 11, 12")]
-    pub(super) outcome: Option<Outcome>,
-}
-
-#[derive(Clone, PartialEq, prost::Oneof)]
-pub(super) enum Outcome {
-    #[prost(message, tag = "10")]
-    Written(Written),
-    #[prost(message, tag = "11")]
-    Updated(Updated),
-    #[prost(message, tag = "12")]
-    Failed(Failed),
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Answered {
-    #[prost(uint32, tag = "1")]
-    pub(super) answered: u32,
-    #[prost(uint32, tag = "2")]
-    pub(super) n: u32,
-    #[prost(bool, tag = "3")]
-    pub(super) is_sloppy: bool,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Written {
-    #[prost(bytes = "bytes", tag = "1")]
-    pub(super) context: Bytes,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Updated {
-    #[prost(uint32, tag = "1")]
-    pub(super) reply_code: u32,
-    #[prost(sint64, tag = "2")]
-    pub(super) integer: i64,
-    #[prost(bytes = "bytes", optional, tag = "3")]
-    pub(super) value: Option<Bytes>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Failed {
-    #[prost(uint32, tag = "1")]
-    pub(super) cause_code: u32,
-    #[prost(bool, tag = "2")]
-    pub(super) is_unknown: bool,
-    #[prost(string, tag = "3")]
-    pub(super) text: String,
-    #[prost(uint64, tag = "4")]
-    pub(super) limit: u64,
-    #[prost(uint64, tag = "5")]
-    pub(super) actual: u64,
-    #[prost(uint32, tag = "6")]
-    pub(super) needed: u32,
-    #[prost(uint32, tag = "7")]
-    pub(super) answered: u32,
-    #[prost(uint32, tag = "8")]
-    pub(super) n: u32,
-    #[prost(uint32, tag = "9")]
-    pub(super) retry_after_ms: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
