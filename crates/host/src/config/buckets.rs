@@ -2,8 +2,10 @@
 //! cluster has anyway; an entry with the name of one changes its settings.
 
 use serde::{Deserialize, Serialize};
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::BUCKETS_MAX;
+use torc_core::cluster::Member;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
@@ -96,10 +98,12 @@ impl Config {
         listed.collect()
     }
 
-    /// The buckets of a cluster that this node founds. The rest of the list is created as soon as it serves.
-    pub fn first_buckets(&self) -> Vec<Bucket> {
+    /// The buckets of a cluster that this node founds with these members. The rest of the list is created as soon as it
+    /// serves, and all members can read the settings.
+    pub fn first_buckets(&self, founders: &[Member]) -> Vec<Bucket> {
+        let may_merge = founders.iter().all(|member| member.features & features::MERGING != 0);
         let mut buckets = self.all_buckets();
-        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX);
+        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && (may_merge || bucket.conflict != Conflict::Merge));
         buckets
     }
 

@@ -175,7 +175,7 @@ fn a_secret_that_can_be_guessed_is_refused_and_not_repeated() {
 
 #[test]
 fn a_cluster_in_memory_begins_with_two_buffered_buckets_there() {
-    let mut buckets = read("storage = \"memory\"").expect("legal").first_buckets();
+    let mut buckets = read("storage = \"memory\"").expect("legal").first_buckets(&[]);
     buckets.retain(|bucket| (bucket.storage, bucket.durability) == (StorageClass::Memory, Durability::Buffered));
     let names: Vec<&str> = buckets.iter().map(|bucket| &*bucket.name).collect();
     assert_eq!(names, ["default", "redis"]);
@@ -266,7 +266,20 @@ fn a_cluster_is_founded_with_the_listed_buckets() {
         n: 5,
         ..Bucket::consistent(BucketId(40), "jobs")
     });
-    assert_eq!(read(text).expect("legal").first_buckets(), expected);
+    assert_eq!(read(text).expect("legal").first_buckets(&[]), expected);
+}
+
+/// A founder of an older release could not read the cluster's first state.
+#[test]
+fn a_cluster_is_founded_with_a_merging_bucket_only_if_all_founders_know_those() {
+    use torc_core::base::features::MERGING;
+    let config = read(r#"buckets = [{ name = "votes", conflict = "merge" }]"#).expect("legal");
+    let votes = Bucket::available(BucketId(16), "votes", Conflict::Merge);
+    let mut founders = [1, 2].map(|process| config.hello(process).member);
+    assert!(config.first_buckets(&founders).contains(&votes));
+    founders[1].features &= !MERGING;
+    assert_eq!(config.first_buckets(&founders), Bucket::initial());
+    assert_eq!(config.listed_buckets(), [votes], "it is created later");
 }
 
 #[test]

@@ -177,7 +177,8 @@ async fn find_cluster(
                     members = members.len(),
                     "this node founds a cluster"
                 );
-                let mut cluster = Cluster::found(seed(), config.partitions, members, config.first_buckets());
+                let buckets = config.first_buckets(&members);
+                let mut cluster = Cluster::found(seed(), config.partitions, members, buckets);
                 // A node that takes only TLS has reached all founders over TLS, so the cluster is secured from the
                 // start.
                 if config.is_tls_only() {
