@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{
-    ClientContext, Context, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, codec, token,
+    ClientContext, Context, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, codec, parse_integer, token,
 };
 use torc_core::model::outcome::{Inspected, InspectedState};
 use torc_core::model::seal::Seal;
@@ -107,7 +107,12 @@ fn siblings(record: &SiblingsRecord, seal: &Seal, nodes: &impl NodeNames) -> Map
 
 /// Shows the record of a last-writer-wins bucket.
 fn register(record: &LwwRecord, seal: &Seal, nodes: &impl NodeNames) -> Map<String, Value> {
-    let mut parts = payload(&record.payload);
+    let shown = record.totalled(Hlc::ZERO);
+    let mut parts = payload(&shown.payload);
+    if !record.shares.is_empty() {
+        parts.insert("holds".into(), "counter".into());
+        parts.insert("counter".into(), counter(record, &shown.payload, nodes));
+    }
     let token = token::encode(&ClientContext::Clock(record.highest()), seal);
     let more = [
         ("kind", Value::from("lww")),
@@ -122,6 +127,30 @@ fn register(record: &LwwRecord, seal: &Seal, nodes: &impl NodeNames) -> Map<Stri
     ];
     parts.extend(more.into_iter().map(|(name, value)| (name.to_owned(), value)));
     parts
+}
+
+/// Shows how a counter's total comes about. Sums are strings, because they have 128 bits.
+fn counter(record: &LwwRecord, total: &Payload, nodes: &impl NodeNames) -> Value {
+    let counted = record.without_hidden(Hlc::ZERO);
+    let start = match &counted.payload {
+        Payload::Value(value) => parse_integer(&value.data),
+        Payload::Tombstone | Payload::HashHead | Payload::SetHead | Payload::Member => Some(0),
+    };
+    let total = match (total, start) {
+        (Payload::Value(value), Some(_)) => Some(String::from_utf8_lossy(&value.data)),
+        _ => None,
+    };
+    let shares = record.shares.as_slice().iter().map(|share| {
+        json!({
+            "node": (!share.is_fold()).then(|| names::node(share.began.dot.actor.node, nodes)),
+            "began": clock(share.began.hlc),
+            "steps": share.steps,
+            "sum": share.sum.to_string(),
+            "fold": share.is_fold(),
+            "expired": counted.shares.as_slice().binary_search(share).is_err(),
+        })
+    });
+    json!({ "total": total, "start": start.map(|start| start.to_string()), "shares": Value::from_iter(shares) })
 }
 
 fn payload(payload: &Payload) -> Map<String, Value> {

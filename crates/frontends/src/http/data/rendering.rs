@@ -142,7 +142,7 @@ fn failed(kind: &Kind, failure: Failure) -> Problem {
 /// 404 for a key that holds nothing to show.
 pub(crate) fn nothing_there(found: &Found) -> Problem {
     let message = if found.is_hash {
-        "the key is a Redis hash: HGETALL shows its fields, and GET /v1/kv/{bucket}?key=… lists them"
+        "the key is a Redis hash or set: HGETALL or SMEMBERS shows it, and GET /v1/kv/{bucket}?key=… lists it"
     } else if found.tombstones > 0 {
         "the key was deleted or has expired"
     } else {

@@ -294,10 +294,9 @@ fn payload_fields() -> Vec<(&'static str, Value)> {
 
 fn record() -> Value {
     let request = object(&[("id", text()), ("dot", text()), ("at", moment())], &[]);
-    let holds = || one_of(&["value", "tombstone", "hash"]);
     let version = object(
         &[
-            ("holds", holds()),
+            ("holds", one_of(&["value", "tombstone", "hash"])),
             ("dot", text()),
             ("written_at", moment()),
             ("expires_at", moment_or_null()),
@@ -311,7 +310,11 @@ fn record() -> Value {
     let mut optional = payload_fields();
     optional.extend([
         ("siblings", list(&version)),
-        ("holds", holds()),
+        (
+            "holds",
+            one_of(&["value", "tombstone", "hash", "set", "member", "counter"]),
+        ),
+        ("counter", counter()),
         ("dot", text()),
         ("clock", reference("Clock")),
         ("written_at", moment()),
@@ -328,6 +331,28 @@ fn record() -> Value {
             ("checksum", text()),
         ],
         &optional,
+    )
+}
+
+fn counter() -> Value {
+    let share = object(
+        &[
+            ("node", text_or_null()),
+            ("began", reference("Clock")),
+            ("steps", whole()),
+            ("sum", text()),
+            ("fold", truth()),
+            ("expired", truth()),
+        ],
+        &[],
+    );
+    object(
+        &[
+            ("total", text_or_null()),
+            ("start", text_or_null()),
+            ("shares", list(&share)),
+        ],
+        &[],
     )
 }
 

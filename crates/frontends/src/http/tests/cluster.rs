@@ -24,6 +24,15 @@ fn four_nodes() -> Cluster {
     Cluster::found(7, 16, members.into(), Bucket::initial())
 }
 
+/// One node with these features.
+fn having(features: u64) -> Cluster {
+    let member = Member {
+        features,
+        ..Member::named("n1")
+    };
+    Cluster::found(7, 16, vec![member], Bucket::initial())
+}
+
 fn order(method: &str, target: &str, body: &Value) -> Result<Order, HttpReply> {
     let method = method.parse().expect("a method");
     match Server::new().route(&method, target, &[], body.to_string().as_bytes()) {
@@ -84,17 +93,6 @@ fn a_put_changes_what_it_names_and_takes_back_what_a_get_shows() {
 #[test]
 fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
     use torc_core::base::features::{ALL, SPLIT_RECOVERY};
-    let having = |features| {
-        Cluster::found(
-            7,
-            16,
-            vec![Member {
-                features,
-                ..Member::named("n1")
-            }],
-            Bucket::initial(),
-        )
-    };
     let refusal = |cluster: &mut Cluster, name, order| {
         let reply = put(cluster, name, &json!({ "pipeline_order": order })).expect_err(order);
         assert_eq!(reply.status, 400);
@@ -118,6 +116,25 @@ fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
         let usual = put(cluster, "strong", &json!({ "pipeline_order": "connection" })).expect("the default");
         assert_eq!(usual.get("pipeline_order"), None);
     }
+}
+
+#[test]
+fn a_bucket_can_merge_once_all_nodes_are_upgraded() {
+    use torc_core::base::features::{ALL, MERGING};
+    let (mut old, mut new) = (having(ALL - MERGING), having(ALL));
+    let refusal = |cluster: &mut Cluster, name, conflict| {
+        message(&put(cluster, name, &json!({ "conflict": conflict })).expect_err(conflict))
+    };
+    assert!(refusal(&mut old, "votes", "merge").contains("once all nodes are upgraded"));
+    assert!(refusal(&mut new, "votes", "crdt").contains("can be siblings, lww or merge"));
+    assert!(refusal(&mut new, "redis", "merge").contains("conflict"));
+    let votes = put(&mut new, "votes", &json!({ "conflict": "merge" })).expect("all are upgraded");
+    assert_eq!(votes["conflict"], "merge");
+    // Restores and configuration files reach the cluster group without this route.
+    let bucket = new.bucket_named("votes").expect("it is there").clone();
+    let command = old.to_create(bucket, torc_core::cluster::ring::Wanted::Copies(3));
+    let refused = old.apply(old.epoch() + 1, command);
+    assert!(refused.is_err_and(|why| why.to_string().contains("upgraded")));
 }
 
 #[test]

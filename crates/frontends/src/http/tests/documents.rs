@@ -6,7 +6,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use torc_core::base::id::NodeId;
-use torc_core::model::causality::token;
+use torc_core::base::time::{Hlc, Wall};
+use torc_core::model::causality::{self, LwwRecord, Payload, Record, Share, Shares, Timestamp, token};
 use torc_core::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcome};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::background::{Background, Backlog};
@@ -321,6 +322,70 @@ fn replicas_that_are_silent_or_damaged_are_shown_so() {
         (&body["homes"][1]["node"], &body["homes"][1]["state"]),
         (&unknown.into(), &"silent".into())
     );
+}
+
+/// How an inspection shows this record, after a check against the schema.
+fn inspected(record: LwwRecord) -> Value {
+    let server = Server::new();
+    let Route::Command(planned) = server.route(&http::Method::GET, "/v1/inspect/redis/k", &[], b"") else {
+        panic!("a command")
+    };
+    let outcome = Outcome::Inspected(Inspected {
+        replicas: Vec::new(),
+        merged: Some(Record::Lww(record).into()),
+    });
+    let shown = body_of(&planned.rendering.reply(outcome, &*server.ring))["merged"].take();
+    schema::check(&shown, &json!({ "$ref": "#/components/schemas/Record" })).expect("as documented");
+    shown
+}
+
+#[test]
+fn a_counter_is_shown_with_its_shares_and_every_digit() {
+    let mut by_n1 = Timestamp::end_of(Hlc::at(Wall(3_000)));
+    by_n1.dot.actor.node = NodeId(1);
+    let shares = [(Timestamp::end_of(Hlc::at(Wall(1_000))), 9, 1 << 70), (by_n1, 2, -4)];
+    let shares = shares.map(|(began, steps, sum)| Share { began, steps, sum });
+    let counter = |start: &'static str| LwwRecord {
+        payload: Payload::Value(causality::Value::plain(start.into())),
+        shares: Shares::from_sorted(shares.into()).expect("sorted"),
+        ..LwwRecord::default()
+    };
+    let began = |second: u8| json!({ "at": format!("1970-01-01T00:00:0{second}.000Z"), "count": 0 });
+    let shown = inspected(counter("5"));
+    assert_eq!(
+        (&shown["holds"], &shown["value_bytes"]),
+        (&"counter".into(), &22.into())
+    );
+    let fold = json!({
+        "node": null, "began": began(1), "steps": 9, "sum": "1180591620717411303424", "fold": true, "expired": false,
+    });
+    let own = json!({ "node": "n1", "began": began(3), "steps": 2, "sum": "-4", "fold": false, "expired": false });
+    let expected = json!({ "total": "1180591620717411303425", "start": "5", "shares": [fold, own] });
+    assert_eq!(shown["counter"], expected);
+
+    let text = inspected(counter("tea"));
+    assert_eq!(
+        (&text["value"], &text["counter"]["total"]),
+        (&"dGVh".into(), &Value::Null)
+    );
+
+    let mut outlived = counter("5");
+    outlived.expiry.timestamp.hlc = Hlc::at(Wall(1_500));
+    outlived.expiry.at = Some(Wall(2_000));
+    let mut expected = json!({ "total": "-4", "start": "0", "shares": [fold, own] });
+    expected["shares"][0]["expired"] = true.into();
+    assert_eq!(inspected(outlived)["counter"], expected);
+}
+
+#[test]
+fn the_head_and_the_members_of_a_set_are_shown_so() {
+    for (payload, holds) in [(Payload::SetHead, "set"), (Payload::Member, "member")] {
+        let shown = inspected(LwwRecord {
+            payload,
+            ..LwwRecord::default()
+        });
+        assert_eq!((&shown["holds"], shown.get("counter")), (&holds.into(), None));
+    }
 }
 
 #[test]

@@ -99,6 +99,11 @@ fn contexts(node: &Node, exposition: &mut Exposition) {
             stats.folded_contexts,
         ),
         (
+            "torc_folded_counters",
+            "Times that this node folded the old shares of a counter into one",
+            stats.folded_counters,
+        ),
+        (
             "torc_contexts_over_limit",
             "Puts that left a context above its bound",
             stats.contexts_over_limit,
