@@ -49,7 +49,8 @@ const CONNECTIONS: usize = 16;
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("what").args(["bucket", "all"]).required(true))]
 pub struct ImportArgs {
-    /// The bucket, of the same kind as the one that was exported; or ddb.NAME for a DynamoDB table
+    /// The bucket, of the same kind as the one that was exported (a merging one takes lww too); or ddb.NAME for a
+    /// DynamoDB table
     pub bucket: Option<String>,
     /// The file to read, or the folder of DynamoDB's export to S3 [default: standard input]
     #[arg(value_parser = home::parser())]

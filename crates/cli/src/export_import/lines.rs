@@ -67,10 +67,16 @@ impl Content {
     fn bucket_kind(&self) -> &'static str {
         match self {
             Self::Record(Record::Siblings(_)) => "siblings",
+            Self::Record(Record::Lww(record)) if record.needs_merging() => "merge",
             Self::Record(Record::Lww(_)) => "lww",
             Self::Piece(_) => "consistent",
         }
     }
+}
+
+/// True if a bucket of this kind takes all the records that one of the kind `exported` can hold.
+pub fn takes_all(kind: &str, exported: &str) -> bool {
+    kind == exported || (kind, exported) == ("merge", "lww")
 }
 
 impl<'a> Line<'a> {
@@ -136,7 +142,7 @@ pub struct Reader<R> {
     text: Text<R>,
     /// The file and its bucket, for errors.
     origin: String,
-    /// The kind of the bucket that is imported into: `siblings`, `lww` or `consistent`.
+    /// The kind of the bucket that is imported into: `siblings`, `lww`, `merge` or `consistent`.
     bucket_kind: String,
     /// `--partial`: an incomplete export is noted in `gap`, and is no error.
     allows_part: bool,
@@ -255,7 +261,11 @@ impl<R: Read> Reader<R> {
     fn content(&self, record: &Bytes) -> Result<Content, Failure> {
         let (wanted, is_consistent) = (&self.bucket_kind, self.bucket_kind == "consistent");
         let why = match Content::decode(record, is_consistent).or_else(|| Content::decode(record, !is_consistent)) {
-            Some(content) if content.bucket_kind() == wanted => return Ok(content),
+            Some(content) if takes_all(wanted, content.bucket_kind()) => return Ok(content),
+            Some(content) if content.bucket_kind() == "merge" => format!(
+                "the record is of a counter or a set that merges, and this bucket is {wanted}; import it into one that \
+                 is created with `--conflict merge`"
+            ),
             Some(content) => format!(
                 "the record is of a {} bucket, and this one is {wanted}; import it into one of its own kind",
                 content.bucket_kind()

@@ -105,8 +105,7 @@ impl Settings {
         self.buckets.iter().find(|bucket| bucket["name"] == name)
     }
 
-    /// `siblings`, `lww` or `consistent`: records fit only into a bucket of their kind. `None` if there is no such
-    /// bucket.
+    /// `siblings`, `lww`, `merge` or `consistent`, which decides what records fit. `None` if there is no such bucket.
     pub fn kind_of(&self, name: &str) -> Option<String> {
         let bucket = self.bucket(name)?;
         let field = if bucket["mode"] == "consistent" {

@@ -10,7 +10,7 @@ use torc_core::model::bucket::{Bucket, TABLES_BUCKET};
 use torc_host::escaping::shell_word;
 
 use super::export::{INCOMPLETE, file_of};
-use super::lines::{Reader, not_whole};
+use super::lines::{Reader, not_whole, takes_all};
 use super::proof::Sum;
 use super::settings::{self, Settings};
 use super::tables;
@@ -319,10 +319,11 @@ fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings
     for bucket in buckets {
         match (then.and_then(|then| then.kind_of(bucket)), now.kind_of(bucket)) {
             (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),
-            (Some(was), Some(is)) if was != is => {
+            // Whether a merging bucket had more than an `lww` one takes is found when its file is checked.
+            (Some(was), Some(is)) if !takes_all(&is, &was) && !takes_all(&was, &is) => {
                 unlike.push(format!("bucket '{bucket}' is {is} here and {was} in the backup"));
             }
-            (Some(kind), _) | (None, Some(kind)) => kinds.push(kind),
+            (_, Some(kind)) | (Some(kind), None) => kinds.push(kind),
         }
     }
     if !unknown.is_empty() {

@@ -27,10 +27,10 @@ use crate::harness::{Cluster, Node, Reply, Settings, command, done, err, eventua
 const SOON: Duration = Duration::from_secs(60);
 
 /// A folder for backups.
-struct Target(TempDir);
+pub struct Target(TempDir);
 
 impl Target {
-    fn new() -> Self {
+    pub fn new() -> Self {
         Self(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory"))
     }
 
@@ -43,7 +43,7 @@ impl Target {
         format!("{partitions}\nbackup.to = {:?}\n{more}", self.0.path())
     }
 
-    fn cluster(&self, nodes: u16, more: &str) -> Cluster {
+    pub fn cluster(&self, nodes: u16, more: &str) -> Cluster {
         start(nodes, &self.settings(more))
     }
 
@@ -77,26 +77,26 @@ fn torc(cluster: &Cluster, line: &str) -> std::process::Output {
 }
 
 #[track_caller]
-fn run(cluster: &Cluster, line: &str) -> Value {
+pub fn run(cluster: &Cluster, line: &str) -> Value {
     serde_json::from_str(&done(&torc(cluster, &format!("--json {line}")))).expect("JSON")
 }
 
 /// The error of a command that must fail.
 #[track_caller]
-fn refused(cluster: &Cluster, line: &str) -> String {
+pub fn refused(cluster: &Cluster, line: &str) -> String {
     let output = torc(cluster, line);
     assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
     err(&output)
 }
 
 #[track_caller]
-fn assert_has(text: &str, part: &str) {
+pub fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "no '{part}' in: {text}");
 }
 
 /// Makes one, and gives its ID.
 #[track_caller]
-fn back_up(cluster: &Cluster) -> String {
+pub fn back_up(cluster: &Cluster) -> String {
     id_of(&run(cluster, "backup now"))
 }
 
@@ -105,7 +105,7 @@ fn id_of(job: &Value) -> String {
 }
 
 /// The newest first.
-fn listed(cluster: &Cluster) -> Vec<Value> {
+pub fn listed(cluster: &Cluster) -> Vec<Value> {
     serde_json::from_value(run(cluster, "backup list")["backups"].take()).expect("a list")
 }
 
