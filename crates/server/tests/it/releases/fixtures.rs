@@ -1,6 +1,7 @@
 //! Clusters that earlier releases have filled and stopped, and their exports.
 
 use std::net::{TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -17,18 +18,31 @@ const FIXTURES: [&str; 2] = ["0.2.0", "0.3.0"];
 /// The nodes of a fixture remember one another's addresses, which lie in this block of ports.
 pub(super) const BASE_PORT: u16 = 25_800;
 
+fn archive(release: &str, name: &str) -> PathBuf {
+    root().join("releases").join(release).join(format!("{name}.tar.gz"))
+}
+
+fn tar(verb: &str, archive: &Path, dir: &Path, files: &[&str]) {
+    let mut tar = Command::new("tar");
+    tar.args(["--owner=0", "--group=0", verb]).arg(archive).args(files);
+    done(&tar.current_dir(dir).output().expect("tar is installed"));
+}
+
+/// Writes these files of `dir` into `releases/RELEASE/NAME.tar.gz`.
+pub(super) fn pack(dir: &Path, release: &str, name: &str, files: &[&str]) {
+    assert!(!archive(release, name).exists(), "a fixture is never changed");
+    tar("-czf", &archive(release, name), dir, files);
+}
+
+/// Extracts these files of `releases/RELEASE/NAME.tar.gz`, or all if none is named.
+pub(super) fn unpack_into(dir: &Path, release: &str, name: &str, files: &[&str]) {
+    tar("-xzf", &archive(release, name), dir, files);
+}
+
 /// A directory with the files of `releases/RELEASE/NAME.tar.gz`.
 pub(super) fn unpacked(release: &str, name: &str) -> TempDir {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
-    let archive = root().join("releases").join(release).join(format!("{name}.tar.gz"));
-    let mut tar = Command::new("tar");
-    done(
-        &tar.arg("-xzf")
-            .arg(archive)
-            .current_dir(&dir)
-            .output()
-            .expect("tar is installed"),
-    );
+    unpack_into(dir.path(), release, name, &[]);
     dir
 }
 

@@ -1,27 +1,16 @@
 //! A node's directory of format 8: half of its consistent records are in tables, and the others only within Raft
 //! entries, to which apply markers refer. Its collections have tree nodes in the row form.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::Duration;
 
-use super::root;
-use crate::harness::{Cluster, Reply, Resp, Settings, done, eventually};
+use super::fixtures::{pack, unpack_into};
+use crate::harness::{Cluster, Reply, Resp, Settings, eventually};
 
 const HALVES: [&str; 2] = ["flushed", "logged"];
 const ELEMENTS: usize = 300;
 /// The name of an apply marker begins with these bytes.
 const MARKER: &[u8] = b"\xff\xff\xff\xffa";
-
-fn archive() -> PathBuf {
-    root().join("releases/0.4.0/node.tar.gz")
-}
-
-fn tar(verb: &str, dir: &Path, names: &[&str]) {
-    let mut tar = Command::new("tar");
-    tar.args(["--owner=0", "--group=0", verb]).arg(archive()).args(names);
-    done(&tar.current_dir(dir).output().expect("tar is installed"));
-}
 
 fn one_node() -> Cluster {
     Cluster::configure(&Settings {
@@ -74,7 +63,7 @@ fn check(redis: &mut Resp, half: &str) {
 #[test]
 fn a_directory_of_format_8_opens_whole_and_goes_on() {
     let mut cluster = one_node();
-    tar("-xzf", cluster.dir.path(), &[]);
+    unpack_into(cluster.dir.path(), "0.4.0", "node", &[]);
     let dir = cluster[0].dir.clone();
     assert_eq!(
         torc_store::format_of(&dir),
@@ -107,7 +96,6 @@ fn a_new_directory_has_format_7_until_a_consistent_bucket_is_written() {
 #[test]
 #[ignore = "writes the fixture of format 8"]
 fn store_a_directory_of_format_8() {
-    assert!(!archive().exists(), "a fixture is never changed");
     let mut cluster = one_node();
     // A start flushes the log.
     for half in HALVES {
@@ -117,5 +105,5 @@ fn store_a_directory_of_format_8() {
         std::thread::sleep(Duration::from_secs(2));
         cluster.stop_all();
     }
-    tar("-czf", cluster.dir.path(), &["n1"]);
+    pack(cluster.dir.path(), "0.4.0", "node", &["n1"]);
 }

@@ -4,6 +4,7 @@
 mod fixtures;
 mod format_8;
 mod lists;
+mod merging;
 mod questions;
 mod secured;
 mod surface;
