@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use torc_host::config::{DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
 use torc_host::http_client::Endpoint;
 
+use super::data_centres;
 use super::plan::NodePlan;
 
 /// One node of the file.
@@ -28,6 +29,9 @@ pub struct Entry {
     /// The path of the admin socket, which only a secured node has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     admin_socket: Option<String>,
+    /// The data centre, if the node's configuration names one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dc: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,7 +52,13 @@ impl Entry {
             dynamodb: node.serves_dynamodb().then(|| node.address(DYNAMODB_PORT)),
             memcached: node.serves_memcached().then(|| node.address(MEMCACHED_PORT)),
             admin_socket: node.admin_socket().map(|path| path.display().to_string()),
+            dc: node.dc(),
         }
+    }
+
+    /// The data centre in which it stands.
+    pub fn dc(&self) -> &str {
+        self.dc.as_deref().unwrap_or(data_centres::FIRST)
     }
 
     /// Where it answers this program without a key.
@@ -77,22 +87,17 @@ pub fn read(dir: &Path) -> Vec<Entry> {
     serde_json::from_slice(&text).map_or_else(|_| Vec::new(), |file: ClusterFile| file.nodes)
 }
 
-/// Prints nodes as a table.
+/// Prints nodes as a table. It has a column of data centres only if a node names one.
 pub fn print(nodes: &[Entry]) {
+    let has_dcs = nodes.iter().any(|node| node.dc.is_some());
     let mut table = Table::new();
-    table.load_style(TableStyle::new()).set_header([
-        "node",
-        "pid",
-        "HTTP",
-        "Redis",
-        "DynamoDB",
-        "memcached",
-        "directory",
-    ]);
+    let titles = ["node", "pid", "HTTP", "Redis", "DynamoDB", "memcached", "directory"];
+    let header = titles.into_iter().chain(has_dcs.then_some("dc"));
+    table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
     for node in nodes {
         let (pid, dynamodb) = (node.pid.to_string(), node.dynamodb.as_deref().unwrap_or("-"));
         let memcached = node.memcached.as_deref().unwrap_or("-");
-        table.add_row([
+        let cells = [
             &*node.name,
             &pid,
             &node.http,
@@ -100,7 +105,8 @@ pub fn print(nodes: &[Entry]) {
             dynamodb,
             memcached,
             &node.dir,
-        ]);
+        ];
+        table.add_row(Vec::from_iter(cells.into_iter().chain(has_dcs.then_some(node.dc()))));
     }
     println!("{}", table.trim_fmt());
 }

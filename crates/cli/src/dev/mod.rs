@@ -3,6 +3,7 @@
 mod by_hand;
 mod cluster_file;
 mod control;
+mod data_centres;
 mod databases;
 mod lab;
 mod plan;
@@ -30,9 +31,14 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(20);
 /// Run a whole local cluster: one process per node, supervised; Ctrl-C stops it all
 #[derive(Debug, Args)]
 pub struct DevArgs {
-    /// How many nodes a new cluster has [default: 3]
+    /// How many nodes a new cluster has [default: 3 for each data centre]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=i64::from(plan::NODES_MAX)))]
     pub nodes: Option<u16>,
+
+    /// How many data centres a new cluster has; its nodes take turns, so n1 is in dc1 and n2 in dc2 [default: 1]
+    #[arg(long, value_name = "N", conflicts_with_all = ["add", "scale"],
+        value_parser = clap::value_parser!(u16).range(1..=i64::from(data_centres::COUNT_MAX)))]
+    pub dcs: Option<u16>,
 
     /// Where the nodes keep their data; kept at the end and found again [default: a temporary directory, removed at the
     /// end]

@@ -11,12 +11,14 @@ use torc_host::config::{
 };
 use torc_host::data_dir::departure::Departure;
 
+use super::data_centres::DataCentres;
 use super::scale::{self, Scale};
 use super::{DevArgs, STOP_TIME_MAX, by_hand, cluster_file, secure};
 
 pub(super) const NODES_MAX: u16 = 64;
 pub(super) const LOOPBACK: &str = "127.0.0.1";
 pub(super) const EVERYWHERE: &str = "0.0.0.0";
+/// For each data centre.
 const NODES_DEFAULT: u16 = 3;
 /// Ports from one node's base port to the next.
 const PORTS_APART: u16 = 10;
@@ -57,6 +59,7 @@ pub struct ClusterPlan {
     redis: Option<RedisMode>,
     allows_faults: bool,
     scale: Option<Scale>,
+    data_centres: DataCentres,
     /// Held while the cluster runs, so that no second one uses the directory.
     _lock: File,
 }
@@ -93,9 +96,17 @@ impl NodePlan {
             .is_some_and(|name| name.as_str() != Some(""))
     }
 
+    /// The data centre that its file names.
+    pub fn dc(&self) -> Option<String> {
+        self.file()?.get("dc")?.as_str().map(str::to_owned)
+    }
+
     fn setting(&self, table: &str, name: &str) -> Option<Value> {
-        let file: Table = read_file(&self.config()).ok()?.parse().ok()?;
-        file.get(table)?.get(name).cloned()
+        self.file()?.get(table)?.get(name).cloned()
+    }
+
+    fn file(&self) -> Option<Table> {
+        read_file(&self.config()).ok()?.parse().ok()
     }
 
     /// Its entry in `[[members]]`.
@@ -146,11 +157,15 @@ impl ClusterPlan {
             redis: args.redis,
             allows_faults: args.allow_faults || args.lab,
             scale: args.scale,
+            data_centres: DataCentres { count: 1 },
             _lock: lock,
         };
         if numbers.is_empty() {
-            let usual = args.scale.map_or(NODES_DEFAULT, |scale| scale.min);
-            numbers.extend(1..=args.nodes.unwrap_or(usual));
+            let dcs = args.dcs.unwrap_or(1);
+            let usual = args.scale.map_or(NODES_DEFAULT * dcs, |scale| scale.min);
+            let count = args.nodes.unwrap_or(usual);
+            plan.data_centres = DataCentres::new(dcs, count)?;
+            numbers.extend(1..=count);
         } else if args.nodes.is_some_and(|count| usize::from(count) != numbers.len()) {
             eprintln!(
                 "torc dev: --nodes is ignored: {} holds a cluster of {}; `torc dev --add` and `torc cluster leave` \
@@ -164,6 +179,7 @@ impl ClusterPlan {
         }
         plan.keep_storage();
         plan.keep_redis();
+        plan.keep_data_centres(args.dcs);
         plan.end_what_still_runs();
         Self::check_ports(&plan.nodes)?;
         plan.write_configs()?;
@@ -254,11 +270,26 @@ impl ClusterPlan {
         self.redis = founded;
     }
 
+    /// A member can't move to another data centre, so a directory keeps the `--dcs` that its cluster was founded with.
+    fn keep_data_centres(&mut self, asked: Option<u16>) {
+        if self.held_configs().next().is_none() {
+            return;
+        }
+        // `cluster.json` still knows where a node stood whose directory was deleted.
+        let listed = cluster_file::read(&self.dir).into_iter().filter_map(|node| node.dc);
+        self.data_centres = DataCentres::held(self.nodes.iter().filter_map(NodePlan::dc).chain(listed));
+        let held = self.data_centres.count;
+        if asked.is_some_and(|count| count != held) {
+            eprintln!(
+                "torc dev: --dcs is ignored: {} holds a cluster with `--dcs {held}`; name a new --dir",
+                self.dir.display()
+            );
+        }
+    }
+
     /// The parsed `torc.toml` of each node that has one from an earlier run.
     fn held_configs(&self) -> impl Iterator<Item = Table> {
-        self.nodes
-            .iter()
-            .filter_map(|node| read_file(&node.config()).ok()?.parse().ok())
+        self.nodes.iter().filter_map(NodePlan::file)
     }
 
     /// Stops this cluster's nodes that still run: left over from a killed `torc dev`, or started by hand.
@@ -320,7 +351,7 @@ impl ClusterPlan {
             Ok(text) => text
                 .parse()
                 .with_context(|| format!("{} can't be read as TOML", path.display()))?,
-            Err(_) if !path.exists() => self.new_config(),
+            Err(_) if !path.exists() => self.new_config(node),
             Err(error) => return Err(error.context(format!("cannot read {}", path.display()))),
         };
         let text = |text: &str| Value::String(text.to_owned());
@@ -351,8 +382,11 @@ impl ClusterPlan {
         written.with_context(|| format!("cannot write {}", path.display()))
     }
 
-    fn new_config(&self) -> Table {
+    fn new_config(&self, node: &NodePlan) -> Table {
         let mut table = Table::new();
+        if let Some(dc) = self.data_centres.of_node(node.number) {
+            table.insert("dc".into(), Value::String(dc));
+        }
         table.insert("log".into(), Value::String("file".into()));
         table.insert(
             "memory_max".into(),

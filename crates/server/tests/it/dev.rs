@@ -102,6 +102,32 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
     assert!(text.contains("Redis databases 0, 2-15: consistent"), "{text}");
 }
 
+#[test]
+fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with() {
+    let (turn, parent) = (Turn::take(), folder());
+    let (dir, base) = (parent.path().join("c"), turn.base_port());
+    let run = |flags: &[&str]| {
+        let mut command = Command::new(TORC);
+        command.args(["dev", "--base-port", &base.to_string(), "--dir"]);
+        command.arg(&dir).args(flags).output().expect("torc starts")
+    };
+    assert!(err(&run(&["--dcs", "3", "--nodes", "2"])).contains("each data centre needs a node"));
+    let dev = Dev::start(&dir, base, &["--dcs", "2", "--nodes", "3"]);
+    assert_eq!(dev.end(Signal::INT), Some(0));
+
+    let dev = Dev::start(&dir, base, &["--dcs", "3"]);
+    let told = std::fs::read_to_string(dir.with_extension("stderr")).expect("its errors");
+    assert!(told.contains("--dcs is ignored"), "{told}");
+    assert!(done(&run(&["--add"])).contains(" dc2"));
+    let cluster = dev.http(0).send("GET", "/v1/cluster", &[], b"");
+    let cluster = cluster.expect("an answer").json();
+    for (name, dc) in [("n1", "dc1"), ("n2", "dc2"), ("n3", "dc1"), ("n4", "dc2")] {
+        let mut members = cluster["nodes"].as_array().expect("a list").iter();
+        assert!(members.any(|it| it["name"] == name && it["dc"] == dc), "{cluster}");
+    }
+    assert_eq!(dev.end(Signal::INT), Some(0));
+}
+
 /// It printed its table for people all the same.
 #[test]
 fn in_json_it_prints_its_nodes_and_then_ready() {

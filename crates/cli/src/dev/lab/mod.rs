@@ -65,14 +65,18 @@ impl Node {
         self.is_running && !self.is_paused
     }
 
-    fn view(&self) -> Value {
+    fn view(&self, all: &[Self]) -> Value {
         let state = match (self.is_running, self.is_paused) {
             (false, _) => "stopped",
             (true, true) => "paused",
             (true, false) => "running",
         };
         let (cut, slow) = (!self.faults.cut.is_empty(), self.faults.fsync == FsyncFault::Slow);
-        json!({ "name": self.entry.name, "state": state, "cut": cut, "slow": slow })
+        let (name, dc) = (&self.entry.name, self.entry.dc());
+        let is_reached = |other: &Self| other.entry.name != *name && !self.faults.cut.contains(&other.entry.name);
+        // It is cut off together with the rest of its data centre.
+        let apart = cut && all.iter().any(is_reached);
+        json!({ "name": name, "dc": dc, "state": state, "cut": cut, "apart": apart, "slow": slow })
     }
 }
 
@@ -156,7 +160,8 @@ impl Lab {
     }
 
     fn view(&self) -> HttpReply {
-        let nodes = Vec::from_iter(self.machines.nodes().iter().map(Node::view));
+        let all = self.machines.nodes().clone();
+        let nodes = Vec::from_iter(all.iter().map(|node| node.view(&all)));
         HttpReply::document(&json!({ "nodes": nodes, "load": lock(&self.load).is_some() }))
     }
 
@@ -191,7 +196,27 @@ impl Lab {
                 let act = Act::of(word).ok_or_else(Problem::no_such_path)?;
                 self.order(Order::Node(name.to_owned(), act)).await?;
             }
+            ["dcs", dc, "cut"] => self.cut_off(dc).await?,
             _ => return Err(Problem::no_such_path()),
+        }
+        Ok(())
+    }
+
+    /// Cuts the nodes of a data centre off from all other members, but not from one another.
+    async fn cut_off(&self, dc: &str) -> Result<(), Problem> {
+        let nodes = self.machines.nodes().clone();
+        let inside = nodes.iter().filter(|node| node.entry.dc() == dc);
+        // A node that does not answer can't be given the fault, and would later link the two sides.
+        let inside = inside.map(|node| self.machines.answering(&node.entry.name));
+        let inside: Vec<Node> = inside.collect::<Result<_, _>>()?;
+        let first = inside.first();
+        let first = first.ok_or_else(|| Problem::new(Code::NotFound, "the lab has no data centre of this name"))?;
+        let members = ready::members(&first.entry).await;
+        let members = members.map_err(|why| Problem::new(Code::Unavailable, why))?;
+        let outside = Vec::from_iter(members.into_iter().filter(|row| row.dc != dc).map(|row| row.name));
+        for node in &inside {
+            self.set_faults(&node.entry.name, |faults| faults.cut.clone_from(&outside))
+                .await?;
         }
         Ok(())
     }

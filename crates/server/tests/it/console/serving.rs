@@ -110,7 +110,11 @@ fn the_lab_needs_its_key_and_ends_its_nodes_in_any_state() {
     for change in ["n1/pause", "n2/cut", "n2/slow", "n3/kill"] {
         url.ask("POST", &format!("/lab/nodes/{change}")).expect(200);
     }
-    let node = |name, state, has_faults| json!({ "name": name, "state": state, "cut": has_faults, "slow": has_faults });
+    let node = |name, state, has_faults| {
+        json!({
+            "name": name, "dc": "dc1", "state": state, "cut": has_faults, "apart": false, "slow": has_faults
+        })
+    };
     let expected = [
         node("n1", "paused", false),
         node("n2", "running", true),
@@ -120,6 +124,8 @@ fn the_lab_needs_its_key_and_ends_its_nodes_in_any_state() {
     assert_eq!(url.ask("GET", "/v1/faults").json()["cut"], json!(["n1", "n3"]));
     url.ask("GET", "/lab/nodes/n1/v1/status").expect(503);
     url.ask("POST", "/lab/nodes").expect(409);
+    url.ask("POST", "/lab/dcs/dc1/cut").expect(503);
+    url.ask("POST", "/lab/dcs/dc9/cut").expect(404);
     url.ask("POST", "/lab/nodes/n2/fast").expect(200);
     assert_eq!(lab.dev.end(Signal::TERM), Some(0));
     let told = std::fs::read_to_string(lab.dir.path().join("lab.stderr")).expect("its errors");
