@@ -134,14 +134,26 @@
 /** @typedef {{holds: string, value?: string | null, value_bytes?: number, dot: string}} Version */
 
 /**
+ * @typedef {object} Share
+ * @property {string | null} node Null for a fold.
+ * @property {{at: string, count: number}} began
+ * @property {number} steps
+ * @property {string} sum
+ * @property {boolean} fold
+ * @property {boolean} expired
+ */
+
+/** @typedef {{total: string | null, start: string | null, shares: Share[]}} Counter */
+
+/**
  * What a replica stores for a key. A record of a last-writer-wins bucket is its own only version.
- * @typedef {Version & {checksum: string, siblings?: Version[], written_at?: string,
+ * @typedef {Version & {checksum: string, siblings?: Version[], written_at?: string, counter?: Counter,
  *   context: {vector?: {actor: string, counter: number}[], dots?: string[]}}} StoredRecord
  */
 
 /** @typedef {{node: string, state: string, record: StoredRecord | null}} Holding */
 /** @typedef {{homes: Holding[], merged: StoredRecord | null}} Inspected */
-/** @typedef {{name: string, state: string, cut: boolean, slow: boolean}} LabNode */
+/** @typedef {{name: string, dc: string, state: string, cut: boolean, apart: boolean, slow: boolean}} LabNode */
 /** @typedef {{nodes: LabNode[], load: boolean}} Lab */
 
 export {};

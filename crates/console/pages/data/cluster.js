@@ -4,7 +4,7 @@ import { parameter, place } from "../place.js";
 import { isOld, poll, whileShown } from "../poll.js";
 
 /** @import { Source } from "../poll.js" */
-/** @import { Buckets, Cluster, Member, Partitions, Status } from "../documents.js" */
+/** @import { Bucket, Buckets, Cluster, Member, Partitions, Status } from "../documents.js" */
 
 const COLOURS = 8;
 
@@ -74,6 +74,12 @@ export function colourOf(name) {
   const at = cluster().data?.nodes.findIndex((member) => member.name === name) ?? -1;
   return at < 0 ? "" : `c${at % COLOURS}`;
 }
+
+/**
+ * A merging bucket is one of these too.
+ * @param {Bucket} bucket
+ */
+export const isLww = ({ mode, conflict }) => mode === "available" && conflict !== "siblings";
 
 /**
  * The bucket whose ring is shown unless another is chosen.

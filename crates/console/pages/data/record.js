@@ -2,8 +2,9 @@
 // revision. So it never replaces what the user has not seen. A last-writer-wins bucket refuses no write, so there the
 // key is read once more just before.
 
-import { ApiError, asHeader, call } from "../api.js";
+import { ApiError, asHeader, call, segment } from "../api.js";
 import { fromBase64, utf8 } from "../text.js";
+import { isLww } from "./cluster.js";
 import { conflict } from "./redis.js";
 
 /** @import { Bucket, Found, Sibling } from "../documents.js" */
@@ -19,10 +20,14 @@ import { conflict } from "./redis.js";
  * @property {Value[]} values
  * @property {number} tombstones
  * @property {string} [revision]
- * @property {boolean} isHash The key is a Redis hash, whose fields a write would hide.
+ * @property {boolean} isCollection The key is a Redis hash or set, whose elements a write would hide.
  * @property {Record<string, string>} guard The headers of a change.
  * @property {number} skewMs How far the node's clock is ahead of the browser's.
  */
+
+/** @type {(route: string, bucket: Bucket, key: string, sort: string) => string} */
+export const pathOf = (route, { name }, key, sort) =>
+  `v1/${route}/${segment(encodeURIComponent(name))}/${segment(key)}?sort=${sort}`;
 
 /**
  * @param {Bucket} bucket
@@ -43,18 +48,26 @@ export async function read(bucket, path, more) {
   if (found.revision !== undefined) guard["if-match"] = `"${found.revision}"`;
   else if (bucket.mode === "consistent") guard["if-none-match"] = "*";
   else if (found.context !== null) guard["torc-context"] = found.context;
-  const isHash = status === 404 && json.message.includes("Redis hash");
+  const isCollection = status === 404 && /Redis (hash|set)/.test(json.message);
   const skewMs = Date.parse(headers.get("date") ?? "") - Date.now() || 0;
   const { tombstones, revision } = found;
-  return { bucket, path, more, values, tombstones, revision, isHash, guard, skewMs };
+  return { bucket, path, more, values, tombstones, revision, isCollection, guard, skewMs };
 }
 
+/**
+ * What tells one state of a key from another. An increment may change a counter and not its context.
+ * @param {Read} found
+ */
+export const stateOf = ({ bucket, guard, values }) =>
+  JSON.stringify([guard, bucket.conflict === "merge" && values[0]?.value]);
+
 /** @param {Read} basis */
-async function checkUnchanged({ bucket, path, more, values, guard }) {
-  if (bucket.mode === "consistent" || bucket.conflict !== "lww") return;
+async function checkUnchanged(basis) {
+  const { bucket, path, more, values } = basis;
+  if (!isLww(bucket)) return;
   const now = await read(bucket, path, more);
   const isStillAbsent = values.length === 0 && now.values.length === 0;
-  if (now.isHash || !(isStillAbsent || now.guard["torc-context"] === guard["torc-context"])) throw conflict();
+  if (now.isCollection || !(isStillAbsent || stateOf(now) === stateOf(basis))) throw conflict();
 }
 
 /**

@@ -1,15 +1,17 @@
 // What the lab does to the cluster. Its requests go straight to each node, so it sees even one that is cut off.
 
 import { ApiError, call } from "../api.js";
+import { versionsOf } from "../parts/replicas.js";
 import { poll, refresh } from "../poll.js";
 import { fromBase64, utf8 } from "../text.js";
 
-/** @import { Found, Inspected, Lab, Status } from "../documents.js" */
+/** @import { Found, Inspected, Lab, LabNode, Status } from "../documents.js" */
 /** @import { Source } from "../poll.js" */
 
 /** @typedef {{bucket: string, key: string}} Target The key is percent-encoded. */
 /** @typedef {{isDone: boolean, words: string, context: string | null, values: string[], isSloppy: boolean}} Result */
 
+export const COUNTERS = "lab-count";
 const WAIT_MS_MAX = 90_000;
 const REPAIRS = ["hints", "anti_entropy"];
 
@@ -19,6 +21,7 @@ const BUCKETS = {
   // With two replicas, three nodes are enough to have a fallback.
   "lab-pair": { n: 2, conflict: "siblings" },
   "lab-raft": { n: 3, mode: "consistent" },
+  [COUNTERS]: { conflict: "merge", placement: { dc1: 3, dc2: 3 }, r: "local_quorum", w: "local_quorum" },
 };
 
 /** @returns {Source<Lab>} */
@@ -109,6 +112,17 @@ export async function ensureBucket(bucket) {
 }
 
 /**
+ * The node that keeps hints for a replica. One of its own data centre comes first.
+ * @param {string} replica
+ * @param {string[]} fallbacks
+ * @param {LabNode[]} nodes
+ */
+export function fallbackOf(replica, fallbacks, nodes) {
+  const dcOf = (/** @type {string} */ node) => nodes.find(({ name }) => name === node)?.dc;
+  return fallbacks.find((node) => dcOf(node) === dcOf(replica)) ?? fallbacks[0];
+}
+
+/**
  * The values that a replica holds itself.
  * @param {string} node
  * @param {Target} target
@@ -116,8 +130,8 @@ export async function ensureBucket(bucket) {
 export async function valuesAt(node, { bucket, key }) {
   /** @type {Inspected} */
   const { homes } = await get(at(node, `inspect/${bucket}/${key}?timeout_ms=500`));
-  const versions = homes.find((holding) => holding.node === node)?.record?.siblings ?? [];
-  return versions.map(({ value }) => textOf(value ?? ""));
+  const record = homes.find((holding) => holding.node === node)?.record;
+  return record ? versionsOf(record).map(({ value }) => textOf(value ?? "")) : [];
 }
 
 /** @param {string} base64 */
@@ -142,6 +156,21 @@ export function write(node, target, value, query, context) {
  * @param {string} query
  */
 export const read = (node, target, query) => ask("GET", node, target, query, { expected: ["not_found"] });
+
+/**
+ * @param {string} node
+ * @param {Target} target
+ * @param {number} by
+ * @returns {Promise<Result>}
+ */
+export async function increment(node, { bucket, key }, by) {
+  const body = JSON.stringify({ commands: [["INCRBY", key, by]] });
+  const [reply] = (await call("POST", at(node, `redis/${bucket}`), { body })).json.replies;
+  refresh("lab/");
+  const total = String(reply.error ?? reply.integer ?? reply);
+  const words = `${node} answers INCRBY ${by} with ${total}.`;
+  return { isDone: !reply.error, words, context: null, values: [total], isSloppy: false };
+}
 
 /**
  * @param {string} method

@@ -3,9 +3,22 @@
 
 import { ApiError } from "../api.js";
 import { plural } from "../text.js";
-import { get, order, read, setRepair, status, until, untilLinked, valuesAt, write } from "./control.js";
+import {
+  COUNTERS,
+  get,
+  heal,
+  increment,
+  order,
+  read,
+  setRepair,
+  status,
+  until,
+  untilLinked,
+  valuesAt,
+  write,
+} from "./control.js";
 
-/** @import { Cluster, Partitions } from "../documents.js" */
+/** @import { Cluster, LabNode, Partitions } from "../documents.js" */
 /** @import { Result, Target } from "./control.js" */
 
 /** @typedef {{label: string, act: () => Promise<string>, look: string}} Step */
@@ -16,7 +29,8 @@ import { get, order, read, setRepair, status, until, untilLinked, valuesAt, writ
  * @property {string} about
  * @property {string} bucket
  * @property {boolean} [isAboutRing]
- * @property {(target: Target, replicas: string[], fallbacks: string[]) => Step[]} steps
+ * @property {(target: Target, replicas: string[], fallback: string, nodes: LabNode[]) => Step[]} steps The fallback is
+ *   that of the second replica.
  */
 
 /**
@@ -32,6 +46,9 @@ function report(result, isAsExplained = result.isDone) {
     );
   return result.words;
 }
+
+/** @type {(request: Promise<Result>, value: string) => Promise<string>} */
+const expect = (request, value) => request.then((result) => report(result, String(result.values) === value));
 
 /**
  * A client that remembers the context of its last request.
@@ -79,7 +96,7 @@ const untilHeld = (node, target, value) =>
   until(`${node} holds “${value}”`, async () => String(await valuesAt(node, target)) === value);
 
 /** @type {Experiment["steps"]} */
-function handoff(target, [a, b], [fallback]) {
+function handoff(target, [a, b], fallback) {
   const user = client(target);
   return [
     {
@@ -147,9 +164,6 @@ function siblings(target, [a, b]) {
 /** @type {Experiment["steps"]} */
 function quorums(target, [a, b, c]) {
   const user = client(target);
-  /** @type {(query: string, value: string) => Promise<string>} */
-  const expect = (query, value) =>
-    read(c, target, query).then((result) => report(result, String(result.values) === value));
   return [
     {
       label: `Write “old”, and cut off ${c}`,
@@ -161,7 +175,7 @@ function quorums(target, [a, b, c]) {
     },
     {
       label: `Write “new” with w = 1, and read at ${c} with r = 1`,
-      act: async () => `${report(await user.write(a, "new", "w=1"))} ${await expect("r=1", "old")}`,
+      act: async () => `${report(await user.write(a, "new", "w=1"))} ${await expect(read(c, target, "r=1"), "old")}`,
       look: "A stale read. Since r + w is not more than n, a read can miss every replica that took the write.",
     },
     {
@@ -178,7 +192,7 @@ function quorums(target, [a, b, c]) {
       act: async () => {
         await reconnect(c);
         await isolate(a, "cut");
-        return expect("r=2&strict=true", "newer");
+        return expect(read(c, target, "r=2&strict=true"), "newer");
       },
       look: `Any two replicas include one that took the write: here ${b}. The read has repaired ${c} as well.`,
     },
@@ -223,8 +237,7 @@ function minority(target, voters) {
       label: "Reconnect the old leader, and read there",
       act: async () => {
         await reconnect(leader);
-        const result = await read(leader, target, "");
-        return report(result, String(result.values) === "80");
+        return expect(read(leader, target, ""), "80");
       },
       look: "It catches up from the new leader's log. There was only ever one balance, so there is nothing to merge.",
     },
@@ -232,7 +245,7 @@ function minority(target, voters) {
 }
 
 /** @type {Experiment["steps"]} */
-function merkle(target, [a, b], [fallback]) {
+function merkle(target, [a, b], fallback) {
   const user = client(target);
   const repaired = async () =>
     (await status(a)).anti_entropy.keys_repaired + (await status(b)).anti_entropy.keys_repaired;
@@ -309,6 +322,52 @@ function join({ bucket }) {
   ];
 }
 
+/** @type {Experiment["steps"]} */
+function counting(target, replicas, _, nodes) {
+  const [a, b] = ["dc1", "dc2"].map(
+    (dc) => replicas.find((replica) => nodes.some((node) => node.name === replica && node.dc === dc)) ?? "",
+  );
+  const agree = async () => {
+    const totals = await Promise.all(replicas.map((node) => valuesAt(node, target)));
+    return new Set(totals.map(String)).size === 1;
+  };
+  return [
+    {
+      label: "Add 10 in dc1",
+      act: async () => {
+        const words = await expect(increment(a, target, 10), "10");
+        await until("all replicas hold it", agree);
+        return words;
+      },
+      look: "This merging bucket has three replicas in each data centre. All hold the 10 as its coordinator's share.",
+    },
+    {
+      label: "Cut the data centres apart",
+      act: async () => {
+        await setRepair({ paused: true });
+        await order("dcs/dc2/cut");
+        return "No message passes between dc1 and dc2, and background repair is paused.";
+      },
+      look: "Here r and w are local_quorum: two of the three replicas where the client is. Each side has those.",
+    },
+    {
+      label: "Add 5 in dc1, and 3 in dc2",
+      act: async () => `${await expect(increment(a, target, 5), "15")} ${await expect(increment(b, target, 3), "13")}`,
+      look: "Neither side knows the true total. Each coordinator has added only to a share of its own.",
+    },
+    {
+      label: "Let them meet, and read at both",
+      act: async () => {
+        await heal();
+        await setRepair({ paused: false, run_now: true }, ["anti_entropy"]);
+        await until("all replicas agree", agree);
+        return `${await expect(read(a, target, ""), "18")} ${await expect(read(b, target, ""), "18")}`;
+      },
+      look: "Background repair has merged the shares: 10 + 5 + 3. The 10, which both sides had, count only once.",
+    },
+  ];
+}
+
 /** @type {Experiment[]} */
 export const EXPERIMENTS = [
   {
@@ -327,5 +386,11 @@ export const EXPERIMENTS = [
     bucket: "lab",
     steps: join,
     isAboutRing: true,
+  },
+  {
+    title: "Two data centres",
+    about: "Both count while cut apart, and the totals add up. Needs --dcs 2.",
+    bucket: COUNTERS,
+    steps: counting,
   },
 ];

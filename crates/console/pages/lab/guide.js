@@ -3,7 +3,7 @@
 import { ApiError } from "../api.js";
 import { focusOn, h } from "../dom.js";
 import { Action, button, card, meter, muted } from "../parts/widgets.js";
-import { ensureBucket, get, heal, order, setRepair, until } from "./control.js";
+import { COUNTERS, ensureBucket, fallbackOf, get, heal, order, setRepair, until } from "./control.js";
 import { EXPERIMENTS } from "./experiments.js";
 import { watch } from "./watch.js";
 
@@ -87,8 +87,13 @@ function offer(experiment) {
 async function begin(experiment) {
   const { bucket } = experiment;
   run = { experiment, steps: [], results: [] };
-  if ((await order("load/stop")).nodes.length < NODES_MIN) {
-    throw new ApiError(0, "few", `the experiments need ${NODES_MIN} nodes; add more`);
+  const { nodes } = await order("load/stop");
+  const dcs = Map.groupBy(nodes, ({ dc }) => dc);
+  if (bucket === COUNTERS && !dcs.has("dc2")) {
+    throw new ApiError(0, "dcs", "this lab has one data centre; stop it, and run `torc dev --lab --dcs 2` instead");
+  }
+  if ([...dcs.values()].some(({ length }) => length < NODES_MIN)) {
+    throw new ApiError(0, "few", `the experiments need ${NODES_MIN} nodes in each data centre; add more`);
   }
   await heal();
   await ensureBucket(bucket);
@@ -97,7 +102,7 @@ async function begin(experiment) {
   /** @type {Preference} */
   const { homes, fallbacks } = await get(`v1/ring?bucket=${bucket}&key=${key}`);
   watch({ bucket, key });
-  run.steps = experiment.steps({ bucket, key }, homes, fallbacks);
+  run.steps = experiment.steps({ bucket, key }, homes, fallbackOf(homes[1], fallbacks, nodes), nodes);
 }
 
 async function advance() {

@@ -2,14 +2,14 @@
 
 import { cluster, partitionsOf } from "../data/cluster.js";
 import { h } from "../dom.js";
-import { dotLegend } from "../parts/replicas.js";
+import { legend } from "../parts/replicas.js";
 import { paged } from "../parts/table.js";
 import { recentThroughput } from "../parts/traffic.js";
 import { wheel } from "../parts/wheel.js";
 import { Action, badge, button, card, heading, loaded, meter, nodeName } from "../parts/widgets.js";
 import { poll } from "../poll.js";
 import { plural } from "../text.js";
-import { at, heal, labState, order } from "./control.js";
+import { COUNTERS, at, heal, labState, order } from "./control.js";
 import { guide, isAboutRing } from "./guide.js";
 import { clientCard, holdings, watched, whereWatched } from "./watch.js";
 
@@ -44,14 +44,31 @@ export function lab() {
     healing.view(),
     loaded(state, ({ nodes }) => {
       const holding = holdings(nodes, statusOf);
-      const { shown, pager } = paged("lab", nodes, 12);
-      const cards = shown.map((node) => machine(node, holding(node)));
-      const machines = h("div.stack", {}, h("div.machines", {}, cards), pager, dotLegend());
+      const dcs = Map.groupBy(nodes, ({ dc }) => dc);
+      const { shown, pager } = paged("lab", [...dcs.values()].flat(), 12);
+      const card = (/** @type {LabNode} */ node) => machine(node, holding(node));
+      const rows = [...Map.groupBy(shown, ({ dc }) => dc)].map(([dc, own]) => [
+        dcs.size > 1 && dataCentre(dc, dcs.get(dc) ?? []),
+        h("div.machines", {}, own.map(card)),
+      ]);
+      const machines = h("div.stack", {}, rows, pager, legend(watched().bucket === COUNTERS));
       const parts = [machines, loaded(cluster(), effects)];
       const stage = h("div.stack", {}, isAboutRing() ? parts.reverse() : parts, clientCard(nodes));
       return h("div.columns.wide-right", {}, guide(), stage);
     }),
   );
+}
+
+/**
+ * @param {string} dc
+ * @param {LabNode[]} nodes
+ */
+function dataCentre(dc, nodes) {
+  const apart = nodes.filter((node) => node.apart);
+  const reconnect = () => Promise.all(apart.map(({ name }) => order(`nodes/${name}/reconnect`)));
+  const cut = () => order(`dcs/${encodeURIComponent(dc)}/cut`);
+  const [label, work] = apart.length > 0 ? ["Reconnect", reconnect] : ["Cut off", cut];
+  return h("div.row.between", {}, h("h2", {}, "Data centre ", dc), button(`${label} ${dc}`, action.of(work)));
 }
 
 /**
@@ -111,9 +128,10 @@ function machine(node, holding) {
  * @param {LabNode} node
  * @param {Status | null} status
  */
-function condition({ state, cut, slow }, status) {
+function condition({ state, cut, apart, slow }, status) {
   if (state === "stopped") return ["bad", "killed"];
   if (state === "paused") return ["warn", "paused"];
+  if (apart) return ["warn", "dc cut off"];
   if (cut || slow) return ["warn", cut ? "cut off" : "slow disk"];
   return status ? ["good", "running"] : ["quiet", "starting"];
 }

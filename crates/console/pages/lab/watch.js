@@ -7,7 +7,7 @@ import { Action, badge, button, card, choice, field, muted, notice } from "../pa
 import { href } from "../place.js";
 import { poll } from "../poll.js";
 import { fromBase64, keyText, oneLine } from "../text.js";
-import { at, read, write } from "./control.js";
+import { COUNTERS, at, fallbackOf, increment, read, write } from "./control.js";
 
 /** @import { Child } from "../dom.js" */
 /** @import { Found, Inspected, LabNode, Preference, Status } from "../documents.js" */
@@ -54,7 +54,7 @@ export function holdings(nodes, statusOf) {
     const head = (/** @type {string} */ role, /** @type {Child} */ aside) =>
       h("div.row.between", {}, h("h4", {}, role), aside);
     if (preference.data === null) return h("p.muted", {}, preference.error?.message ?? "Loading…");
-    if (fallbacks[0] === node.name) {
+    if (homes.some((home) => fallbackOf(home, fallbacks, nodes) === node.name)) {
       return [
         head("Fallback", null),
         h("p.muted", {}, "While a replica is down, it keeps that one's writes as hints."),
@@ -109,9 +109,12 @@ export function clientCard(nodes) {
   const note = (/** @type {Result} */ result) => {
     [last, context] = [result, result.context ?? context];
   };
+  const isCounter = target.bucket === COUNTERS;
+  const seen = context ? "writes replace what you have seen" : "you have seen no version yet";
+  const add = user.action.of(() => increment(node, target, 1).then(note));
   return card(
     ["Be the client of ", h("a", { href: href("keys", target) }, target.bucket, " / ", keyText(target.key))],
-    context ? "writes replace what you have seen" : "you have seen no version yet",
+    isCounter ? "Add 1 uses local quorums; Write resets the counter" : seen,
     h(
       "div.stack",
       {},
@@ -119,6 +122,7 @@ export function clientCard(nodes) {
         "div.row.opener",
         {},
         choice("At node", node, names, (name) => (user.node = name)),
+        isCounter && button("Add 1", add),
         field("Value", user.value, (text) => (user.value = text)),
         choice("w", user.w, QUORUMS, (w) => (user.w = w)),
         button(

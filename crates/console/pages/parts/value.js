@@ -1,10 +1,11 @@
 // Showing and editing a value of any bytes.
 
 import { ApiError } from "../api.js";
+import { isLww } from "../data/cluster.js";
 import { HIDDEN, h } from "../dom.js";
 import { bytesOf, hexDump, utf8, visible } from "../text.js";
 import { formatJson, fromEscaped, toEscaped } from "../words.js";
-import { area, button, switcher } from "./widgets.js";
+import { area, button, notice, switcher } from "./widgets.js";
 
 /** @import { Bucket } from "../documents.js" */
 
@@ -93,11 +94,17 @@ export class Text {
 /**
  * What an editor says in a bucket that can't test and write in one step.
  * @param {Bucket} bucket
+ * @param {Uint8Array | undefined} old The string or field that is replaced. Any integer may be counted on elsewhere.
+ * @param {string} increment The command that adds to it.
  */
-export const raceNote = ({ mode, conflict }) =>
-  mode === "available" &&
-  conflict === "lww" &&
-  h("p.muted.note", {}, "In this bucket the last writer wins: a write that comes just as you save can be lost.");
+export function raceNote(bucket, old, increment) {
+  if (bucket.conflict === "merge" && old && /^-?\d+$/.test(reading(old).text ?? "")) {
+    const lost = "your value replaces all increments, even those that have not arrived here yet";
+    return notice("warn", `Saving resets this counter: ${lost}. To add to it, run ${increment}.`);
+  }
+  const race = "In this bucket the last writer wins: a write that comes just as you save can be lost.";
+  return isLww(bucket) && h("p.muted.note", {}, race);
+}
 
 /**
  * A time to live as the user has typed it.

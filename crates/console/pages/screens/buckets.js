@@ -25,6 +25,8 @@ import { backupOf } from "./backups.js";
 
 /** @type {Record<string, string>} */
 const GROUP_LEVELS = { serving: "good", changing: "info", degraded: "warn", stopped: "bad" };
+/** @type {Record<string, string>} */
+const CONFLICTS = { lww: "last writer wins", merge: "counters and sets merge" };
 
 let filter = "";
 
@@ -57,6 +59,7 @@ export function buckets() {
       "in a terminal",
       commands([
         ["An available bucket", "torc bucket create NAME"],
+        ["One whose counters and sets merge", "torc bucket create NAME --conflict merge"],
         ["A consistent bucket", "torc bucket create NAME --mode consistent"],
         ["A user who may read and write it", "torc user create USER --grant write:NAME"],
       ]),
@@ -179,6 +182,7 @@ function settings(bucket) {
     ["Replicas", `${replicas(bucket)}, ${places}`],
     ["Quorums", bucket.mode === "available" && `r = ${bucket.r}, w = ${bucket.w}`],
     ["Conflicts", bucket.mode === "available" && conflicts(bucket)],
+    ["Other values", bucket.conflict === "merge" && CONFLICTS.lww],
     ["Storage", `${bucket.storage}, ${bucket.durability}`],
     ["Groups", bucket.groups !== undefined && `${bucket.groups} or more`],
     ["Pipeline order", bucket.mode === "consistent" && (bucket.pipeline_order ?? "connection")],
@@ -193,7 +197,7 @@ function settings(bucket) {
 const replicas = ({ n, n_wanted }) => (n < n_wanted ? `${n} of ${n_wanted}` : String(n));
 
 /** @param {Bucket} bucket */
-const conflicts = ({ conflict }) => (conflict === "lww" ? "last writer wins" : conflict);
+const conflicts = ({ conflict }) => CONFLICTS[conflict] ?? conflict;
 
 /** @param {string} bucket */
 function databasesOf(bucket) {

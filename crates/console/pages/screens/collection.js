@@ -4,11 +4,12 @@ import { ApiError, asApiError } from "../api.js";
 import { COLLECTIONS } from "../data/collections.js";
 import { bytesIn, change, run, send } from "../data/redis.js";
 import { focusOn, h } from "../dom.js";
+import { replicas } from "../parts/replicas.js";
 import { cursorPages, table } from "../parts/table.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
 import { badge, button, empty, field, loaded, muted, notice } from "../parts/widgets.js";
 import { ONCE, poll, whileShown } from "../poll.js";
-import { bytesOf, count, duration, oneLine, percentDecode, plural, size, toBase64 } from "../text.js";
+import { bytesOf, count, duration, oneLine, percentDecode, percentEncode, plural, size, toBase64 } from "../text.js";
 
 /** @import { Change, Collection, Row } from "../data/collections.js" */
 /** @import { Check, Command, Reply } from "../data/redis.js" */
@@ -282,6 +283,7 @@ function elements(work, { type, rows, next }) {
  */
 function element(work, type) {
   const { row, draft, key, panel } = work;
+  const isField = type === COLLECTIONS.hash;
   const title = row ? [type.name || type.value, " ", oneLine(row.name, 80)] : `New ${type.noun}`;
   const close = () => {
     work.open(null);
@@ -310,7 +312,7 @@ function element(work, type) {
       row !== null &&
         draft.isRebased &&
         h("div.stack", {}, muted("Saving replaces this:"), work.viewer.view(row.value, IF_CUT)),
-      raceNote(work.bucket),
+      raceNote(work.bucket, isField ? row?.value : undefined, "HINCRBY"),
       h("div.row", {}, button("Save", panel.task.handler(save, "Saved."), "primary"), button("Cancel", close)),
     );
   }
@@ -332,6 +334,7 @@ function element(work, type) {
       ),
       work.viewer.switcher(row.value),
     ),
+    isField && work.bucket.conflict === "merge" && replicas(work.bucket, panel.key, `%01${percentEncode(row.name)}`),
   );
 }
 

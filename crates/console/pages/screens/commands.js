@@ -4,7 +4,7 @@ import { bucketList, chosenBucket, usualBucket } from "../data/cluster.js";
 import { bytesIn, run, send } from "../data/redis.js";
 import { h } from "../dom.js";
 import { Task } from "../parts/task.js";
-import { area, button, card, choice, empty, heading, loaded, muted } from "../parts/widgets.js";
+import { area, button, card, choice, empty, heading, loaded, muted, notice } from "../parts/widgets.js";
 import { go } from "../place.js";
 import { ONCE, poll, whileShown } from "../poll.js";
 import { bytesOf, count, names, oneLine, visible } from "../text.js";
@@ -29,6 +29,11 @@ const DESTROYS = [
   /^((copy|restore|restore-asking) .* replace |function load replace )/,
   /^(xgroup (destroy|delconsumer)|(function|script) (flush|delete|restore)|client kill)/,
 ];
+/** The command table is the same for all buckets. */
+const IN_MERGING =
+  "In this bucket increments add up, but two clients may get the same total. SET and DEL reset a counter. It refuses " +
+  "INCRBYFLOAT, SET NX, SPOP, commands on several sets, lists, sorted sets, scripts and the like.";
+const IN_AVAILABLE = "This bucket is available, so it refuses INCR, sets, lists, scripts and the like.";
 
 let typed = "";
 /** How many steps back in the history the box is, and what was typed before the first. */
@@ -215,6 +220,7 @@ function layOut(reply) {
 
 /** @param {string} bucket */
 function help(bucket) {
+  const { mode, conflict } = bucketList().data?.buckets.find(({ name }) => name === bucket) ?? {};
   const word = (typed.trim().split("\n").at(-1) ?? "").trim().split(/\s/)[0].toLowerCase();
   const entry = (/** @type {Help} */ { name, summary, group, arity, flags }) => {
     const words = Math.abs(arity) - 1;
@@ -225,6 +231,7 @@ function help(bucket) {
   return card(
     "Help",
     "from the command table",
+    mode === "available" && notice("info", conflict === "merge" ? IN_MERGING : IN_AVAILABLE),
     loaded(
       poll("command table", ONCE, () => commandTable(bucket)),
       (all) => {

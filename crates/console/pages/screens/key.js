@@ -1,15 +1,16 @@
 // One key: its siblings side by side, writing, merging and deleting, and what each replica holds. Redis's collections
 // are in `collection.js`.
 
-import { ApiError, call, segment } from "../api.js";
+import { ApiError } from "../api.js";
+import { isLww } from "../data/cluster.js";
 import { COLLECTIONS } from "../data/collections.js";
-import { read, remove, write } from "../data/record.js";
+import { pathOf, read, remove, stateOf, write } from "../data/record.js";
 import { focusOn, h } from "../dom.js";
-import { dot, dotLegend, held, standing } from "../parts/replicas.js";
+import { dot, replicas } from "../parts/replicas.js";
 import { paged } from "../parts/table.js";
 import { Task } from "../parts/task.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
-import { badge, button, card, empty, field, loaded, muted, nodeName, notice } from "../parts/widgets.js";
+import { badge, button, card, empty, field, loaded, muted, notice } from "../parts/widgets.js";
 import { ONCE, forget, poll, refresh } from "../poll.js";
 import { bytesOf, clock, duration, recordName, size } from "../text.js";
 import { groupOf } from "./buckets.js";
@@ -17,8 +18,7 @@ import { collectionPanel } from "./collection.js";
 import { noteKey } from "./tree.js";
 
 /** @import { Read, Value } from "../data/record.js" */
-/** @import { Bucket, Inspected } from "../documents.js" */
-/** @import { Source } from "../poll.js" */
+/** @import { Bucket } from "../documents.js" */
 
 /**
  * The key may be read again while a draft is open. The draft keeps its basis unless the user has asked for that read.
@@ -91,13 +91,10 @@ export function keyPanel(bucket, key, sort, query) {
     panel = new Panel(bucket.name, key, sort);
     focusOn(".key button");
   }
-  /** @type {(route: string) => string} */
-  const pathAt = (route) => `v1/${route}/${segment(encodeURIComponent(bucket.name))}/${segment(key)}?sort=${sort}`;
-  const load = async () => ({ json: await read(bucket, pathAt("kv"), query), bytes: 0 });
-  const inspect = () => call("GET", `${pathAt("inspect")}&timeout_ms=1500`);
+  const load = async () => ({ json: await read(bucket, pathOf("kv", bucket, key, sort), query), bytes: 0 });
   const source = poll(`value ${name} ${query}`, ONCE, load);
   if (source.data || source.error) {
-    panel.isCollection = sort === "" && (source.data?.isHash ?? source.error?.code === "wrong_mode");
+    panel.isCollection = sort === "" && (source.data?.isCollection ?? source.error?.code === "wrong_mode");
   }
   const isCollection = panel.isCollection || panel.creating !== "";
   const onkeydown = (/** @type {KeyboardEvent} */ event) => void (event.key === "Escape" && cancel());
@@ -110,7 +107,9 @@ export function keyPanel(bucket, key, sort, query) {
       h("div.stack", {}, isCollection ? collectionPanel(bucket, panel) : loaded(source, content)),
     ),
     !isCollection &&
-      (bucket.mode === "consistent" ? voters(bucket.name) : replicas(poll(`replicas ${name}`, 2000, inspect))),
+      (bucket.mode === "consistent"
+        ? voters(bucket.name)
+        : card("At each replica", "live; a read repairs those that are behind", replicas(bucket, key, sort))),
   );
 }
 
@@ -127,7 +126,7 @@ function content(found) {
   const { shown, pager } = paged(`siblings ${panel.name}`, values, 6);
   const cards = shown.map((value) => sibling(value, found, keep(value)));
   const { draft, task } = panel;
-  const isOutdated = draft?.basis && JSON.stringify(draft.basis.guard) !== JSON.stringify(found.guard);
+  const isOutdated = draft?.basis && stateOf(draft.basis) !== stateOf(found);
   return [
     isConflict &&
       notice(
@@ -195,7 +194,8 @@ function tools(found) {
   const open = panel;
   const drop = () => remove(found).then(() => open.onChanged(false));
   const ask = () => panel.task.ask("Delete this key?", "Yes, delete", drop, "Deleted.");
-  const types = bucket.mode === "consistent" ? Object.keys(COLLECTIONS) : bucket.conflict === "lww" ? ["hash"] : [];
+  const ofLww = bucket.conflict === "merge" ? ["hash", "set"] : ["hash"];
+  const types = bucket.mode === "consistent" ? Object.keys(COLLECTIONS) : isLww(bucket) ? ofLww : [];
   const create = (/** @type {string} */ type) =>
     button(`New ${COLLECTIONS[type].title}`, () => (panel.creating = type));
   return h(
@@ -238,7 +238,7 @@ function editor(draft, basis) {
     "div.stack",
     {},
     draft.text.view("New value"),
-    raceNote(basis.bucket),
+    raceNote(basis.bucket, panel.sort ? undefined : basis.values[0]?.bytes, "INCRBY"),
     h(
       "div.row.opener",
       {},
@@ -247,30 +247,6 @@ function editor(draft, basis) {
       button("Save", panel.change(save, basis.values.length > 1 ? MERGED : "Saved."), "primary"),
       button("Cancel", cancel),
     ),
-  );
-}
-
-/** @param {Source<Inspected>} source */
-function replicas(source) {
-  return card(
-    "At each replica",
-    "live; a read repairs those that are behind",
-    loaded(source, ({ homes }) => {
-      const records = homes.flatMap(({ record }) => record ?? []);
-      return h(
-        "div.replicas",
-        {},
-        homes.map((holding) =>
-          h(
-            "article.replica",
-            {},
-            h("header.row.between", {}, nodeName(holding.node), standing(holding, records)),
-            held(holding),
-          ),
-        ),
-      );
-    }),
-    dotLegend(),
   );
 }
 

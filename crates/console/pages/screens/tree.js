@@ -1,6 +1,7 @@
 // Finding a bucket's keys by prefix or pattern. Those found so far are shown as a tree, divided at each colon.
 
 import { call, segment } from "../api.js";
+import { isLww } from "../data/cluster.js";
 import { run } from "../data/redis.js";
 import { h } from "../dom.js";
 import { Search } from "../parts/search.js";
@@ -48,11 +49,8 @@ class Tree {
       const { json } = await call("GET", `${path}${filter}&start=${encodeURIComponent(start)}`);
       /** @type {Entry[]} */
       const listed = json.items;
-      // The fields of a Redis hash are records of their own, whose sort keys begin with the byte 1.
-      const items = listed.map(({ key, sort }) => ({
-        key,
-        sort: bucket.conflict === "lww" && sort.startsWith("%01") ? "" : sort,
-      }));
+      // The elements of a hash or set are records of their own, whose sort keys begin with the byte 1.
+      const items = listed.map(({ key, sort }) => ({ key, sort: isLww(bucket) && sort.startsWith("%01") ? "" : sort }));
       return {
         items: distinct(items),
         next: json.next,

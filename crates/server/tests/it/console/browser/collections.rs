@@ -5,9 +5,9 @@ use crate::console::small;
 use crate::harness::browser::{ENTER, ESCAPE};
 use crate::harness::{Browser, Cluster, Reply, done, torc};
 
-const CONFLICT: &str = "has changed this since you read it";
+pub(super) const CONFLICT: &str = "has changed this since you read it";
 
-fn text(text: &str) -> Reply {
+pub(super) fn text(text: &str) -> Reply {
     Reply::Bulk(text.into())
 }
 
@@ -16,18 +16,18 @@ fn texts(all: &[&str]) -> Reply {
 }
 
 /// Opens an element, and types a new value for it.
-fn edit(browser: &Browser, element: &str, label: &str, value: &str) {
+pub(super) fn edit(browser: &Browser, element: &str, label: &str, value: &str) {
     browser.click_within("//table", element);
     browser.click("Edit");
     browser.fill(label, value);
 }
 
-fn save(browser: &Browser) {
+pub(super) fn save(browser: &Browser) {
     browser.click("Save");
     browser.sees(".key [role=status]", "Saved.");
 }
 
-fn delete(browser: &Browser, element: &str) {
+pub(super) fn delete(browser: &Browser, element: &str) {
     browser.click_within("//table", element);
     browser.click("Delete");
     browser.click("Yes, delete");

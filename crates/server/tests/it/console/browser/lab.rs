@@ -2,6 +2,7 @@
 
 use rustix::process::Signal;
 
+use super::look_at;
 use crate::console::Lab;
 use crate::harness::Browser;
 
@@ -9,9 +10,26 @@ use crate::harness::Browser;
 /// how often.
 type Experiment = (&'static str, &'static [(&'static str, usize)]);
 
-fn run(experiments: &[Experiment]) {
-    let (lab, browser) = (Lab::start(&[]), Browser::start());
+const HANDOFF: Experiment = (
+    "Hinted handoff",
+    &[("tea", 2), ("killed", 1), ("1 hint for", 1), ("milk", 2)],
+);
+const SIBLINGS: Experiment = (
+    "Siblings",
+    &[("bread", 3), ("diverged", 3), ("bread, jam", 3), ("bread, jam, tea", 3)],
+);
+const QUORUMS: Experiment = ("Quorums", &[("old\n", 3), ("old\n", 1), ("newer", 2), ("newer", 3)]);
+const MINORITY: Experiment = ("A minority", &[("100\n", 3), ("cut off", 1), ("80\n", 2), ("80\n", 3)]);
+const MERKLE: Experiment = ("Merkle repair", &[("1 hint for", 1), ("hint for", 0), ("v2", 2)]);
+
+fn run(flags: &[&str], experiments: &[Experiment]) {
+    let (lab, browser) = (Lab::start(flags), Browser::start());
     browser.open(&lab.url.0);
+    follow(&browser, experiments);
+    assert_eq!(lab.dev.end(Signal::TERM), Some(0));
+}
+
+fn follow(browser: &Browser, experiments: &[Experiment]) {
     for (title, shown) in experiments {
         browser.click(title);
         browser.sees(".guide", &format!("0 of {} steps", shown.len()));
@@ -32,33 +50,52 @@ fn run(experiments: &[Experiment]) {
     browser.until("all are ticked off", || {
         browser.count(".experiments .done") == experiments.len() as u64
     });
-    assert_eq!(lab.dev.end(Signal::TERM), Some(0));
 }
 
 #[test]
 #[ignore = "needs Chromium"]
 fn handoff_siblings_and_quorums_happen_as_they_are_explained() {
-    run(&[
-        (
-            "Hinted handoff",
-            &[("tea", 2), ("killed", 1), ("1 hint for", 1), ("milk", 2)],
-        ),
-        (
-            "Siblings",
-            &[("bread", 3), ("diverged", 3), ("bread, jam", 3), ("bread, jam, tea", 3)],
-        ),
-        ("Quorums", &[("old\n", 3), ("old\n", 1), ("newer", 2), ("newer", 3)]),
-    ]);
+    run(&[], &[HANDOFF, SIBLINGS, QUORUMS]);
 }
 
 #[test]
 #[ignore = "needs Chromium"]
 fn a_minority_a_merkle_repair_and_a_join_happen_as_they_are_explained() {
-    run(&[
-        ("A minority", &[("100\n", 3), ("cut off", 1), ("80\n", 2), ("80\n", 3)]),
-        ("Merkle repair", &[("1 hint for", 1), ("hint for", 0), ("v2", 2)]),
-        ("A node joins", &[("running", 3), ("running", 4), ("joining", 0)]),
-    ]);
+    let join: Experiment = ("A node joins", &[("running", 3), ("running", 4), ("joining", 0)]);
+    run(&[], &[MINORITY, MERKLE, join]);
+}
+
+/// There a replica's fallback is in its own data centre, and may not be the first of the list.
+#[test]
+#[ignore = "needs Chromium"]
+fn the_experiments_of_one_data_centre_work_in_two() {
+    let join: Experiment = ("A node joins", &[("running", 6), ("running", 7), ("joining", 0)]);
+    run(&["--dcs", "2"], &[HANDOFF, SIBLINGS, QUORUMS, MINORITY, MERKLE, join]);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn two_data_centres_count_apart_and_add_up_as_it_is_explained() {
+    let (lab, browser) = (Lab::start(&["--dcs", "2"]), Browser::start());
+    browser.open(&lab.url.0);
+    let counting: Experiment = (
+        "Two data centres",
+        &[("+10", 6), ("dc cut off", 3), ("diverged", 6), ("18\ntotal", 6)],
+    );
+    follow(&browser, &[counting]);
+
+    // The client is at n1, in dc1.
+    browser.click("Cut off dc1");
+    browser.sees("[data-node=n1] header", "dc cut off");
+    browser.click("Add 1");
+    browser.sees("main", "n1 answers INCRBY 1 with 19.");
+    browser.until("dc2 is behind", || {
+        browser.text(".machines").matches("behind").count() == 3
+    });
+    look_at(&browser, "lab-two-data-centres");
+    browser.click("Reconnect dc1");
+    browser.until("all run", || browser.count(".machine.good") == 6);
+    assert_eq!(lab.dev.end(Signal::TERM), Some(0));
 }
 
 #[test]
@@ -91,6 +128,8 @@ fn nodes_are_killed_paused_and_slowed_and_all_is_healed() {
     browser.sees("main", "n1 is not running");
     browser.click("Heal all");
     browser.until("all run", || browser.count(".machine.good") == 3);
+    browser.click("Two data centres");
+    browser.sees(".guide [role=alert]", "torc dev --lab --dcs 2");
     browser.click("Overview");
     browser.sees(".verdict h2", "Healthy");
     assert_eq!(lab.dev.end(Signal::TERM), Some(0));

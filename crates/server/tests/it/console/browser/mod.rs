@@ -6,6 +6,7 @@ mod commands;
 mod keys;
 mod lab;
 mod large;
+mod merging;
 mod screens;
 mod tables;
 
