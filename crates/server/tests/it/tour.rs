@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -98,23 +99,14 @@ impl Drop for Shell {
     }
 }
 
-#[test]
-fn the_tour_works_as_documented() {
-    let turn = Turn::take();
-    let base_port = turn.base_port();
-    let parent = tempfile::Builder::new()
-        .prefix("tour-")
-        .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
-        .expect("a directory");
-    let dir = parent.path();
-    fs::create_dir_all(dir.join("target/debug")).expect("a directory");
-    std::os::unix::fs::symlink(TORC, dir.join("target/debug/torc")).expect("a link");
-
-    let steps = steps(PAGE, base_port);
-    let (first, rest) = steps.split_first().expect("a tour");
-    let name = first.command.strip_prefix(START);
-    let data = dir.join(name.expect("the tour begins with a cluster"));
-    let cluster = Dev::start(&data, base_port, &[]);
+/// Starts the cluster of the first step, and runs the others against it. `export` has set up the user's second
+/// terminal. Returns the running cluster and its directory.
+fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, PathBuf) {
+    let (first, rest) = steps.split_first().expect("a step");
+    let arguments = first.command.strip_prefix(START).expect("it begins with a cluster");
+    let arguments = Vec::from_iter(arguments.split(' '));
+    let data = dir.join(arguments[0]);
+    let cluster = Dev::start(&data, base_port, &arguments[1..]);
     // `torc dev` mentions `TORC_ADDR` only because the test does not use the default ports.
     let table = cluster.lines.iter().filter(|line| !line.contains("TORC_ADDR"));
     assert_eq!(
@@ -129,7 +121,7 @@ fn the_tour_works_as_documented() {
         .enumerate()
         .map(|(at, step)| format!("exec >{at}.out 2>&1\n{}\n{}", step.command, pause(&step.command)))
         .collect();
-    fs::write(dir.join("tour.sh"), script).expect("a file");
+    fs::write(dir.join("tour.sh"), format!("{export}\n{script}")).expect("a file");
     // On a terminal curl shows no progress either.
     fs::write(dir.join(".curlrc"), "silent\nshow-error\n").expect("a file");
     let mut bash = Command::new("bash");
@@ -142,7 +134,25 @@ fn the_tour_works_as_documented() {
         let printed = fs::read_to_string(dir.join(format!("{at}.out"))).expect("every command was run");
         assert_same(&step.command, &step.shown, &printed);
     }
+    (cluster, data)
+}
 
+#[test]
+fn the_tour_works_as_documented() {
+    let turn = Turn::take();
+    let base_port = turn.base_port();
+    let parent = tempfile::Builder::new()
+        .prefix("tour-")
+        .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
+        .expect("a directory");
+    let dir = parent.path();
+    fs::create_dir_all(dir.join("target/debug")).expect("a directory");
+    std::os::unix::fs::symlink(TORC, dir.join("target/debug/torc")).expect("a link");
+
+    let steps = steps(PAGE, base_port);
+    let starts_again = steps.iter().rposition(|step| step.command.starts_with(START));
+    let (in_one, in_two) = steps.split_at(starts_again.expect("a cluster"));
+    let (cluster, data) = follow(in_one, "", dir, base_port);
     // The node that the tour started by hand must stop with the others, and not block the next start.
     assert_eq!(cluster.end(Signal::INT), Some(0));
     let second = format!("127.0.0.1:{}", base_port + 22);
@@ -151,4 +161,8 @@ fn the_tour_works_as_documented() {
         "a node outlived the cluster"
     );
     assert_eq!(Dev::start(&data, base_port, &[]).end(Signal::INT), Some(0));
+
+    let export = in_one.iter().find(|step| step.command.starts_with("export "));
+    let (cluster, _) = follow(in_two, &export.expect("a PATH").command, dir, base_port);
+    assert_eq!(cluster.end(Signal::INT), Some(0));
 }
