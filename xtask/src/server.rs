@@ -149,7 +149,7 @@ impl Server {
         let server = Self::start_with(kind, program, folder, Vec::new())?;
         let is_one_torc = matches!(kind, Kind::Torc | Kind::TorcWithin(_));
         if is_one_torc && durability != Durability::Always {
-            server.make_bucket_anew(durability)?;
+            server.make_bucket_anew(&serde_json::json!({"conflict": "lww", "durability": durability.torc()}))?;
         }
         Ok(server)
     }
@@ -171,15 +171,13 @@ impl Server {
         Ok(server)
     }
 
-    /// The bucket `redis` of a new cluster is `synced`, and a bucket's durability can't change.
-    fn make_bucket_anew(&self, durability: Durability) -> anyhow::Result<()> {
-        let (client, url) = (
-            Client::new(),
-            format!("http://127.0.0.1:{}/v1/buckets/redis", self.base_port + 2),
-        );
-        let settings = serde_json::json!({"conflict": "lww", "durability": durability.torc()});
-        client.json("DELETE", &url, None)?;
-        client.json("PUT", &url, Some(&settings)).map(drop)
+    /// Replaces the bucket of database 0, as [`make_bucket_anew`] does, and waits until all nodes have the new one.
+    pub fn make_bucket_anew(&self, settings: &serde_json::Value) -> anyhow::Result<()> {
+        let Some(address) = self.http.first() else {
+            return make_bucket_anew(&format!("127.0.0.1:{}", self.base_port + 2), settings);
+        };
+        make_bucket_anew(address, settings)?;
+        self.order("cluster wait")
     }
 
     /// Replaces a bucket of `torc dev` with a split one, and waits for its groups.
@@ -194,6 +192,13 @@ impl Server {
         let mut wait = Command::new(&self.program);
         wait.args(["--addr", &self.http[0], "cluster", "wait"]);
         children::run(wait.stdout(Stdio::null()), READY_TIME_MAX)
+    }
+
+    /// Makes a merging bucket, and maps Redis database 15 to it.
+    pub fn add_merging_database(&self) -> anyhow::Result<()> {
+        self.order("bucket create merging --conflict merge")?;
+        self.order("cluster set-database 15 merging")?;
+        self.order("cluster wait")
     }
 
     /// A port that was free at its start, and that no node of `torc dev` takes.
@@ -410,6 +415,13 @@ impl Drop for Server {
 /// `torc serve` that ends with this task. Its log is beside its configuration.
 pub fn serve(program: &Path, config: &Path) -> anyhow::Result<Command> {
     Ok(process::serve(Command::new(program), config)?)
+}
+
+/// Replaces the bucket `redis` through a node's HTTP address. A bucket's `durability` and `conflict` can't change.
+pub fn make_bucket_anew(address: &str, settings: &serde_json::Value) -> anyhow::Result<()> {
+    let (client, url) = (Client::new(), format!("http://{address}/v1/buckets/redis"));
+    client.json("DELETE", &url, None)?;
+    client.json("PUT", &url, Some(settings)).map(drop)
 }
 
 /// Writes a new token, or password, into a new file.

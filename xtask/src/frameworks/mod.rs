@@ -51,7 +51,10 @@ const PROGRAMS: &[&str] = &[
     "moving_in_cluster.py",
     "moving_in_logs.py",
     "moving_in_writes.py",
+    MERGING_CACHES,
 ];
+/// It gets a merging bucket as database 15, so it comes last.
+const MERGING_CACHES: &str = "with_merging_caches.py";
 /// The real servers that some programs compare with: their name there, conda-forge's package, and its version.
 const SERVERS: [(&str, &str, &str); 4] = [
     ("redis-6", "redis-server", "6.2"),
@@ -135,6 +138,9 @@ fn kill_leaders(
             .try_for_each(|bucket| server.split(bucket, groups))?;
     }
     for name in programs {
+        if **name == MERGING_CACHES {
+            server.add_merging_database()?;
+        }
         let started = Instant::now();
         let mut command = tools.command(name);
         command

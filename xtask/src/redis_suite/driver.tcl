@@ -12,8 +12,10 @@
 lassign $argv unit host port skipfile
 set argv [list --host $host --port $port --singledb --durable --skipfile $skipfile]
 # `consistent/NAME` is `unit/NAME` in a consistent bucket. There the tests are not stopped by how Redis lays values out.
-set ::is_consistent [regsub {^consistent/} $unit {unit/} unit]
-if {$::is_consistent} {lappend argv --ignore-encoding --ignore-digest}
+# `merging/NAME` is the same unit in a merging bucket.
+set wanted [lindex [split $unit /] 0]
+regsub {^(consistent|merging)/} $unit {unit/} unit
+if {$wanted eq "consistent"} {lappend argv --ignore-encoding --ignore-digest}
 set argc [llength $argv]
 
 set file [open tests/test_helper.tcl]
@@ -37,7 +39,13 @@ proc send_data_packet {fd status data {elapsed 0}} {
 
 # With --singledb the suite uses database 0, so that gets the bucket of the wanted mode.
 set probe [redis $host $port]
-if {[catch {$probe llen probe}] == $::is_consistent} {$probe swapdb 0 1}
+foreach database {0 1 15} {
+    $probe select $database
+    set found [expr {![catch {$probe llen probe}] ? "consistent" : ![catch {$probe scard probe}] ? "merging" : "unit"}]
+    if {$found ne $wanted} continue
+    if {$database != 0} {$probe swapdb 0 $database}
+    break
+}
 $probe close
 
 rename redis suite_redis

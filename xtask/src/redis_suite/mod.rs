@@ -23,7 +23,8 @@ pub struct Options {
     /// Host of a running server.
     #[arg(long, default_value = "127.0.0.1")]
     host: String,
-    /// Redis port of a running server, which will be emptied; without it a cluster of three nodes is started.
+    /// Redis port of a running server, which will be emptied; without it a cluster of three nodes is started. The units
+    /// `merging/…` need a merging bucket as database 15.
     #[arg(long)]
     port: Option<u16>,
     /// Units to run instead of all that the expectations name.
@@ -76,6 +77,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             std::fs::create_dir_all(&data)?;
             let torc = options.torc.clone().map_or_else(|| server::build(root), Ok)?;
             let cluster = Server::start(Kind::TorcDev, &torc, &data, Durability::Always)?;
+            cluster.add_merging_database()?;
             let address = cluster.addresses[0].clone();
             (Some(cluster), address)
         }

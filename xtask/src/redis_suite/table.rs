@@ -13,10 +13,10 @@ pub fn page(judged: &[(TestResult, Judgement)], units: &[String], redis: &str) -
     let _ = writeln!(
         page,
         "Written by `cargo xtask redis-suite`; do not edit. It runs units of the test suite of {redis} (from Debian's \
-         source\npackage, fetched when it runs) against Torc: `unit/…` in an available bucket, `consistent/…` in a \
-         consistent one,\nthere with the suite's options `--ignore-encoding` and `--ignore-digest`. What can't pass, \
-         and why, is kept in\n[redis-suite.toml](../../xtask/redis-suite.toml). A test that can't pass says nothing \
-         about the commands it uses besides.\n"
+         source\npackage, fetched when it runs) against Torc: `unit/…` in an available bucket, `merging/…` in a \
+         merging one, and\n`consistent/…` in a consistent one, there with the suite's options `--ignore-encoding` and \
+         `--ignore-digest`. What can't\npass, and why, is kept in [redis-suite.toml](../../xtask/redis-suite.toml). A \
+         test that can't pass says nothing about\nthe commands it uses besides.\n"
     );
     push_units(&mut page, judged, units);
     for wanted in categories(judged) {
