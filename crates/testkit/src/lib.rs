@@ -1,4 +1,5 @@
-//! What the process tests and `xtask` need to drive real nodes: a process, a RESP client and an HTTP client.
+//! What the process tests and `xtask` need to drive real nodes: a process, a RESP client, an HTTP client, and a link
+//! between two data centres.
 //!
 //! The kit depends on none of Torc's crates. So its clients share no bug with the server, and `xtask` builds while the
 //! server does not.
@@ -6,4 +7,5 @@
 pub mod http;
 pub mod process;
 pub mod resp;
+pub mod wan;
 pub mod wire;

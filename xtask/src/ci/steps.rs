@@ -96,6 +96,11 @@ pub const PLAN: &[Round] = &[
         lanes: &[&[product_step("counts", &[], crate::bench::counts_step)]],
         is_long: true,
     },
+    // No request may fail, and one does if its replica is starved for 300 ms.
+    Round {
+        lanes: &[&[product_step("long-cut", &["build"], long_cut)]],
+        is_long: true,
+    },
     // Each of these ends every process that is left after it, so nothing can run beside them.
     Round {
         lanes: &[&[
@@ -212,6 +217,12 @@ fn collection_costs(root: &Path) -> anyhow::Result<String> {
 fn backfill_mutants(root: &Path) -> anyhow::Result<String> {
     let words = "--package torc-dynamodb --features mutants --test it the_planted_bug";
     ignored_tests(root, "backfill-mutants", words, 2)
+}
+
+/// Two data centres count while their link is cut for five minutes, as a black hole and by resets.
+fn long_cut(root: &Path) -> anyhow::Result<String> {
+    let words = "--workspace --test it no_request_fails_in_five_minutes";
+    ignored_tests(root, "long-cut", words, 2)
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {
