@@ -1,7 +1,8 @@
 //! `cargo xtask chaos`: real nodes under load, while the ring changes and everything goes wrong that can on one
 //! machine. Clients know what they were promised. Nothing of it may be missing, and nothing deleted may come back.
 //! After each fault the ring must come to rest by itself, and at the end all replicas must hold the same. What clients
-//! of the consistent bucket and of tables were answered must be linearizable.
+//! of the consistent bucket and of tables were answered must be linearizable, and the counters of a merging bucket
+//! must add up.
 
 mod clients;
 mod faults;
@@ -22,6 +23,7 @@ use clap::Parser;
 
 use self::clients::bank::Bank;
 use self::clients::history;
+use self::clients::merging::Merging;
 use self::clients::strong::{self, Strong};
 use self::clients::tables::Tables;
 use self::clients::writer::{Totals, Writer, all_at_once, under_load};
@@ -138,6 +140,11 @@ fn inject_fault(
     let bank = (has_tables && !options.stages)
         .then(|| Bank::new(cluster))
         .transpose()?;
+    let merging = Merging::new(cluster);
+    // The previous release has no merging buckets, so an upgrade has to end first.
+    if options.upgrade_to.is_none() {
+        merging.open()?;
+    }
     let beside = |is_over: &AtomicBool| {
         std::thread::scope(|scope| {
             for client in 0..strong::CLIENTS {
@@ -150,12 +157,15 @@ fn inject_fault(
             if let Some(bank) = &bank {
                 scope.spawn(|| bank.work(options.seed, is_over));
             }
+            scope.spawn(|| merging.work(options.seed, is_over));
             sampler.work(is_over);
         })
     };
     let ended = under_load(writers, beside, || {
         if let Some(program) = &options.upgrade_to {
             upgrade::run(program, cluster, &strong, tally, &mut marks)?;
+            merging.open()?;
+            upgrade::serve(tally)?;
             if options.secured {
                 securing::run(cluster, &strong, tally, &mut marks)?;
             }
@@ -176,8 +186,9 @@ fn inject_fault(
     let ended = ended.and_then(|()| strong.read_everything());
     let ended = ended.and_then(|()| tables.iter().try_for_each(Tables::read_everything));
     let ended = ended.and_then(|()| bank.iter().try_for_each(Bank::judge));
+    let ended = ended.and_then(|()| merging.judge());
     let names = writers.iter().flat_map(Writer::names).collect();
-    let unequal = ended.and_then(|()| cluster.await_equal(names));
+    let unequal = ended.and_then(|()| cluster.await_equal("default", names));
     all_at_once(writers, Writer::check_everything);
     let count = unequal.as_ref().ok().copied();
     std::fs::create_dir_all(out)?;

@@ -3,6 +3,7 @@
 pub mod bank;
 pub mod history;
 pub mod known;
+pub mod merging;
 pub mod strong;
 pub mod tables;
 pub mod writer;

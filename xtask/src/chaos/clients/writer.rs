@@ -230,7 +230,11 @@ impl Writer {
         lines.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut words = format!("{name}: {what}\n");
         words.extend(lines.iter().map(|(at_s, line)| format!("{at_s:>10.3} s  {line}\n")));
-        for replica in self.cluster.replicas(&self.cluster.client(), &name).unwrap_or_default() {
+        for replica in self
+            .cluster
+            .replicas(&self.cluster.client(), "default", &name)
+            .unwrap_or_default()
+        {
             let replica: String = replica.to_string().chars().take(400).collect();
             words.push_str(&format!("         now  {replica}\n"));
         }

@@ -83,7 +83,7 @@ impl Change {
                 format!("{} gets capacity {capacity}", node.name)
             }
             Self::Copies => {
-                let before = cluster.copies()?;
+                let before = cluster.copies("default")?;
                 let others: Vec<_> = (2..=members.len().min(5) as u64).filter(|n| *n != before).collect();
                 let n = draw.one_of(&others);
                 cluster.order("PUT", "/v1/buckets/default", Some(&json!({"n": n})))?;
@@ -141,7 +141,7 @@ fn dispensable(cluster: &Cluster) -> anyhow::Result<usize> {
     Ok(cluster
         .members()
         .len()
-        .saturating_sub(MEMBERS_MIN.max(cluster.copies()? as usize)))
+        .saturating_sub(MEMBERS_MIN.max(cluster.copies("default")? as usize)))
 }
 
 fn names(nodes: &[&Node]) -> String {

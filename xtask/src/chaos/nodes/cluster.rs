@@ -181,9 +181,9 @@ impl Cluster {
         self.change_request(&serde_json::json!({"leave": names}))
     }
 
-    /// How many copies the clients' bucket has.
-    pub fn copies(&self) -> anyhow::Result<u64> {
-        self.contact().ask("/v1/buckets/default")?["n"]
+    /// How many copies a bucket has.
+    pub fn copies(&self, bucket: &str) -> anyhow::Result<u64> {
+        self.contact().ask(&format!("/v1/buckets/{bucket}"))?["n"]
             .as_u64()
             .context("a bucket has an n")
     }
@@ -208,15 +208,15 @@ impl Cluster {
     }
 
     /// What each replica holds of a key. Asking repairs nothing.
-    pub fn replicas(&self, client: &Client, key: &str) -> anyhow::Result<Vec<Value>> {
-        let url = self.contact().url(&format!("/v1/inspect/default/{key}"));
+    pub fn replicas(&self, client: &Client, bucket: &str, key: &str) -> anyhow::Result<Vec<Value>> {
+        let url = self.contact().url(&format!("/v1/inspect/{bucket}/{key}"));
         Ok(serde_json::from_value(client.json("GET", &url, None)?["homes"].take())?)
     }
 
     /// Waits until the replicas of these keys hold the same, without anybody reading them. Says how many do not in the
     /// end.
-    pub fn await_equal(&self, mut keys: Vec<String>) -> anyhow::Result<u64> {
-        let (client, copies) = (self.client(), self.copies()?);
+    pub fn await_equal(&self, bucket: &str, mut keys: Vec<String>) -> anyhow::Result<u64> {
+        let (client, copies) = (self.client(), self.copies(bucket)?);
         let are_equal = |replicas: Vec<Value>| {
             let is_as_first = |replica: &Value| {
                 (replica["state"] == "record" || replica["state"] == "absent")
@@ -225,7 +225,7 @@ impl Cluster {
             replicas.len() as u64 == copies && replicas.iter().all(is_as_first)
         };
         let equal = retry_for(REST_TIME_MAX, || {
-            keys.retain(|key| !self.replicas(&client, key).is_ok_and(are_equal));
+            keys.retain(|key| !self.replicas(&client, bucket, key).is_ok_and(are_equal));
             ensure!(keys.is_empty(), "the replicas of {} differ", keys[0]);
             Ok(())
         });

@@ -237,7 +237,7 @@ fn copied(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
 fn bytes_by_node(cluster: &Cluster, keys: &[String]) -> anyhow::Result<BTreeMap<String, u64>> {
     let (client, mut held) = (Client::new(), BTreeMap::new());
     for key in keys {
-        for replica in cluster.replicas(&client, key)? {
+        for replica in cluster.replicas(&client, "default", key)? {
             let node = replica["node"].as_str().context("a replica has a name")?;
             let bytes = replica["record"]["stored_bytes"]
                 .as_u64()
