@@ -7,6 +7,7 @@
 mod context;
 mod entrants;
 mod measuring;
+mod nodes;
 mod options;
 mod parts;
 mod results;
@@ -24,7 +25,7 @@ use self::context::{Bench, KEYS};
 use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
-use self::parts::{counts, etcd, level, security, single, size, upkeep, ycsb};
+use self::parts::{counts, data_centres, etcd, level, merging, restarts, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
@@ -116,6 +117,9 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
             Part::Ycsb => ycsb::measure(bench, disks, &mut results.ycsb)?,
             Part::Upkeep => upkeep::measure(bench, disks, &mut results.upkeep)?,
             Part::Level => level::measure(bench, disks, &mut results.level)?,
+            Part::Merging => merging::measure(bench, disks, &mut results.merging)?,
+            Part::Restarts => restarts::measure(bench, disks, &mut results.restarts)?,
+            Part::DataCentres => data_centres::measure(bench, disks, &mut results.data_centres)?,
             Part::Etcd => etcd::measure(bench, disks, &mut results.etcd)?,
             Part::Watches => etcd::watches::measure(bench, disks, &mut results.watches)?,
             Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),

@@ -21,8 +21,8 @@ pub struct Options {
     /// Runs of each server in each case [default: 3 in single, etcd, watches and ycsb, 7 with only security, else 5].
     #[arg(long)]
     pairs: Option<usize>,
-    /// Measured seconds of each run [default: 1 in single and with only security, 2 in etcd and ycsb, 4 in watches,
-    /// else 3].
+    /// Measured seconds of each run [default: 1 in single, merging and with only security, 2 in etcd and ycsb, 4 in
+    /// watches, else 3].
     #[arg(long, value_parser = positive)]
     seconds: Option<f64>,
     /// Where the servers keep their data; must be on a disk [default: target/bench/data].
@@ -34,7 +34,7 @@ pub struct Options {
     /// Measure this `torc` instead of one that is built now with the profile `release`.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
-    /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security.
+    /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security and data-centres.
     #[arg(long, value_name = "FILE")]
     pub(super) before: Option<PathBuf>,
     /// The other stores in single, ycsb and counts; with no name, none [default: all, or none with --before].
@@ -52,13 +52,14 @@ pub struct Options {
     /// Time them without the light load, as the clients' writes are.
     #[arg(long)]
     pub(super) alone: bool,
-    /// Commands that a connection sends at once in single and ycsb.
+    /// Commands that a connection sends at once in single, ycsb and merging.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,
-    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep and counts.
+    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep, merging, data-centres and counts.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
     scale: f64,
-    /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches].
+    /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches], and keys
+    /// a second in level [default: a quarter of the highest rate].
     #[arg(long, value_parser = value_parser!(u64).range(1..))]
     pub(super) rate: Option<u64>,
     /// The cgroup below which ycsb and size make their own, with the memory controller [default: that of this task].
@@ -72,6 +73,12 @@ pub struct Options {
     /// For how long disk and memory must stay level in that part, after their rise.
     #[arg(long, value_name = "MINUTES", default_value_t = 30.0, value_parser = positive)]
     pub(super) level_minutes: f64,
+    /// For how long they may rise [default: 2 to 25, by the kind of keys]. With less, a short run shows growth.
+    #[arg(long, value_name = "MINUTES", value_parser = positive)]
+    pub(super) rise_minutes: Option<f64>,
+    /// How often a node is killed in the part `restarts`, and how often one is stopped.
+    #[arg(long, value_name = "COUNT", default_value_t = 100)]
+    pub(super) restarts: usize,
     #[command(flatten)]
     pub(super) counts: CountsOptions,
 }
@@ -88,6 +95,12 @@ pub(super) enum Part {
     Upkeep,
     /// Whether disk and memory of three nodes level off under short-lived keys.
     Level,
+    /// INCR and SADD in a merging bucket, against HSET in an lww bucket.
+    Merging,
+    /// The stored size of a counter whose nodes restart.
+    Restarts,
+    /// The latency of updates at local quorums, in two data centres 80 ms apart.
+    DataCentres,
     /// Three nodes against etcd.
     #[value(alias = "cluster")]
     Etcd,
@@ -159,6 +172,10 @@ pub enum Life {
     Hashes,
     /// Such hashes with a ttl.
     ExpiringHashes,
+    /// Counters that are deleted, in a merging bucket.
+    Counters,
+    /// Such counters with a ttl.
+    ExpiringCounters,
     /// Strings with a ttl, in a bucket with siblings.
     Siblings,
     /// Strings with a ttl, in a consistent bucket.
@@ -198,7 +215,8 @@ pub struct CountsOptions {
     pub ceilings: Option<CeilingsUse>,
 }
 
-/// An operation that is counted. `strong` is a consistent bucket, and `three` a cluster of three nodes.
+/// An operation that is counted. `merge` is a merging bucket, `strong` a consistent one, and `three` a cluster of
+/// three nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Case {
@@ -206,6 +224,9 @@ pub enum Case {
     Set,
     Hset,
     HsetMany,
+    MergeIncr,
+    MergeSadd,
+    MergeSaddMany,
     StrongGet,
     StrongSet,
     StrongIncr,

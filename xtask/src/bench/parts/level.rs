@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::bench::context::Bench;
 use crate::bench::measuring::connection::Connection;
@@ -35,12 +36,12 @@ const GROWTH_MAX: f64 = 1.15;
 
 impl Life {
     /// How long garbage may rightly grow. The fields of a hash wait before their head does, and ten minutes longer if
-    /// it has expired.
+    /// it has expired. An expired counter waits twice: it first becomes a tombstone.
     fn rising_time(self) -> Duration {
         Duration::from_secs(match self {
             Self::Consistent | Self::Split => 120,
-            Self::Strings | Self::Deletes | Self::Siblings => 420,
-            Self::Hashes => 900,
+            Self::Strings | Self::Deletes | Self::Counters | Self::Siblings => 420,
+            Self::Hashes | Self::ExpiringCounters => 900,
             Self::ExpiringHashes => 1_500,
         })
     }
@@ -56,6 +57,9 @@ impl Life {
             // Otherwise each key of a pipeline would wait for the one before it.
             server.order("bucket set redis --pipeline-order key")?;
         }
+        if matches!(self, Self::Counters | Self::ExpiringCounters) {
+            server.make_bucket_anew(&json!({"conflict": "merge"}))?;
+        }
         Ok(server)
     }
 
@@ -66,6 +70,8 @@ impl Life {
             Self::Deletes => (vec!["SET", key, value], Some(vec!["DEL", key])),
             Self::Hashes => (hash(), Some(vec!["DEL", key])),
             Self::ExpiringHashes => (hash(), Some(vec!["EXPIRE", key, TTL_SECONDS])),
+            Self::Counters => (vec!["INCR", key], Some(vec!["DEL", key])),
+            Self::ExpiringCounters => (vec!["INCR", key], Some(vec!["EXPIRE", key, TTL_SECONDS])),
             Self::Strings | Self::Siblings | Self::Consistent | Self::Split => {
                 (vec!["SET", key, value, "EX", TTL_SECONDS], None)
             }
@@ -81,7 +87,9 @@ pub struct Level {
 #[derive(Debug, Serialize)]
 struct Run {
     life: Life,
+    rising_seconds: f64,
     highest_keys_per_second: f64,
+    asked_keys_per_second: f64,
     keys_per_second: f64,
     samples: Vec<Sample>,
 }
@@ -101,13 +109,18 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Level>)
         let highest = write_beside(&life.start(bench)?, life, f64::INFINITY, || {
             std::thread::sleep(PROBE_TIME)
         })?;
-        let length = life.rising_time() + Duration::from_secs_f64(60.0 * bench.options.level_minutes);
-        println!("{life:?}: {:.0} keys a second for {length:?}", SHARE * highest);
+        let options = &bench.options;
+        let rising_seconds = (options.rise_minutes).map_or(life.rising_time().as_secs_f64(), |minutes| 60.0 * minutes);
+        let length = Duration::from_secs_f64(rising_seconds + 60.0 * options.level_minutes);
+        let asked = options.rate.map_or(SHARE * highest, |rate| rate as f64);
+        println!("{life:?}: {asked:.0} keys a second for {length:?}");
         let (server, mut samples) = (life.start(bench)?, Vec::new());
-        let keys_per_second = write_beside(&server, life, SHARE * highest, || samples = sample(&server, length))?;
+        let keys_per_second = write_beside(&server, life, asked, || samples = sample(&server, length))?;
         level.runs.push(Run {
             life,
+            rising_seconds,
             highest_keys_per_second: highest,
+            asked_keys_per_second: asked,
             keys_per_second,
             samples,
         });
@@ -218,7 +231,7 @@ fn noise(mut state: u64) -> String {
 impl Run {
     /// The peaks of a curve in the two halves of the time after its rise.
     fn peaks(&self, curve: fn(&Sample) -> f64) -> [f64; 2] {
-        let risen = (self.samples).partition_point(|sample| sample.second < self.life.rising_time().as_secs_f64());
+        let risen = (self.samples).partition_point(|sample| sample.second < self.rising_seconds);
         let judged = &self.samples[risen..];
         let halves: [&[Sample]; 2] = judged.split_at(judged.len() / 2).into();
         halves.map(|half| half.iter().map(curve).fold(0.0, f64::max))
@@ -226,7 +239,7 @@ impl Run {
 
     fn verdict(&self) -> &'static str {
         let is_level = |[first, second]: [f64; 2]| first > 0.0 && second <= GROWTH_MAX * first;
-        if self.keys_per_second < TAKEN_MIN * SHARE * self.highest_keys_per_second {
+        if self.keys_per_second < TAKEN_MIN * self.asked_keys_per_second {
             "writes fell behind"
         } else if !is_level(self.peaks(|sample| sample.disk_bytes)) {
             "the disk grows"
@@ -250,11 +263,11 @@ impl Level {
             let megabytes = |curve| run.peaks(curve).map(|bytes| grouped(bytes / 1e6)).join("; ");
             let _ = writeln!(
                 text,
-                "| {:?} | {} | {} | {}; {:.0} | {} | {} | **{}** |",
+                "| {:?} | {} | {} | {:.0}; {:.0} | {} | {} | **{}** |",
                 run.life,
                 grouped(run.highest_keys_per_second),
                 grouped(run.keys_per_second),
-                run.life.rising_time().as_secs() / 60,
+                run.rising_seconds / 60.0,
                 run.samples.last().map_or(0.0, |last| last.second / 60.0),
                 megabytes(|sample| sample.disk_bytes),
                 megabytes(|sample| sample.memory_bytes),
@@ -276,7 +289,9 @@ mod tests {
         });
         let run = Run {
             life: Life::Strings,
+            rising_seconds: 420.0,
             highest_keys_per_second: 400.0,
+            asked_keys_per_second: 100.0,
             keys_per_second,
             samples: samples.collect(),
         };

@@ -29,6 +29,10 @@ pub enum Data {
     OneHash,
     ManyHashes,
     OneSortedSet,
+    /// These three are in a merging bucket.
+    MergingCounters,
+    OneSet,
+    ManySets,
     /// A table in Torc, and strings in Valkey.
     Items,
 }
@@ -47,6 +51,9 @@ impl Setup {
             Case::Get | Case::Set => (1, Mode::Available, Data::Strings),
             Case::Hset => (1, Mode::Available, Data::OneHash),
             Case::HsetMany => (1, Mode::Available, Data::ManyHashes),
+            Case::MergeIncr => (1, Mode::Available, Data::MergingCounters),
+            Case::MergeSadd => (1, Mode::Available, Data::OneSet),
+            Case::MergeSaddMany => (1, Mode::Available, Data::ManySets),
             Case::StrongGet | Case::StrongSet => (1, Mode::Consistent, Data::Strings),
             Case::StrongIncr => (1, Mode::Consistent, Data::Counters),
             Case::StrongHset => (1, Mode::Consistent, Data::OneHash),
@@ -64,10 +71,18 @@ impl Data {
     pub fn keys(self) -> u64 {
         match self {
             Self::Items => items::COUNT,
-            // Each takes a command of its own to fill.
-            Self::ManyHashes => KEYS / 10,
+            _ if self.is_filled_key_by_key() => KEYS / 10,
             _ => KEYS,
         }
+    }
+
+    pub fn is_merging(self) -> bool {
+        matches!(self, Self::MergingCounters | Self::OneSet | Self::ManySets)
+    }
+
+    /// Each key takes a command of its own to fill.
+    fn is_filled_key_by_key(self) -> bool {
+        matches!(self, Self::ManyHashes | Self::MergingCounters | Self::ManySets)
     }
 
     /// The requests that a connection sends at once. DynamoDB's clients don't pipeline.
@@ -80,6 +95,7 @@ impl Data {
         match self {
             Self::Strings | Self::Counters => 10,
             Self::OneHash | Self::ManyHashes | Self::OneSortedSet => 5,
+            Self::MergingCounters | Self::OneSet | Self::ManySets => 5,
             Self::Items => 20,
         }
     }
@@ -135,7 +151,7 @@ impl Load {
         let mut batches = Vec::new();
         for numbers in numbers.chunks(if is_table { FILL_ITEMS } else { FILL_KEYS }) {
             let mut batch = Batch::default();
-            if is_table || self.data == Data::ManyHashes {
+            if is_table || self.data.is_filled_key_by_key() {
                 numbers.iter().for_each(|&number| self.write(number, &mut batch));
             } else {
                 self.write_many(numbers, &mut batch);
@@ -172,9 +188,10 @@ impl Load {
                 batch.add(&Series::new().put_item(number, &self.value()));
             }
             Data::Strings | Data::Items => batch.add_command(&["SET", &name, &self.value()]),
-            Data::Counters => batch.add_command(&["INCR", &name]),
+            Data::Counters | Data::MergingCounters => batch.add_command(&["INCR", &name]),
+            Data::ManySets => batch.add_command(&["SADD", &name, "m"]),
             Data::ManyHashes => batch.add_command(&["HSET", &name, "f", &self.value()]),
-            Data::OneHash | Data::OneSortedSet => self.write_many(&[number], batch),
+            Data::OneHash | Data::OneSortedSet | Data::OneSet => self.write_many(&[number], batch),
         }
     }
 
@@ -183,14 +200,16 @@ impl Load {
         let start: &[&str] = match self.data {
             Data::OneHash => &["HSET", "myhash"],
             Data::OneSortedSet => &["ZADD", "myzset"],
+            Data::OneSet => &["SADD", "myset"],
             _ => &["MSET"],
         };
         let mut words = Vec::from_iter(start.iter().map(|&word| word.to_owned()));
         for &number in numbers {
             words.extend(match self.data {
-                Data::OneSortedSet => [self.draw.below(SCORES).to_string(), self.name(number)],
-                Data::Counters => [self.name(number), "1".to_owned()],
-                _ => [self.name(number), self.value()],
+                Data::OneSortedSet => vec![self.draw.below(SCORES).to_string(), self.name(number)],
+                Data::OneSet => vec![self.name(number)],
+                Data::Counters => vec![self.name(number), "1".to_owned()],
+                _ => vec![self.name(number), self.value()],
             });
         }
         batch.add_command(&words);
@@ -199,8 +218,9 @@ impl Load {
     fn name(&self, number: u64) -> String {
         let prefix = match self.data {
             Data::Strings => "key",
-            Data::Counters => "counter",
-            Data::OneHash | Data::OneSortedSet => "element",
+            Data::Counters | Data::MergingCounters => "counter",
+            Data::OneHash | Data::OneSortedSet | Data::OneSet => "element",
+            Data::ManySets => "set",
             Data::ManyHashes => "hash",
             Data::Items => "item",
         };

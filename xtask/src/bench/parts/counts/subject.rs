@@ -127,6 +127,10 @@ impl<'a> Subject<'a> {
                 retry_for(WAIT_TIME_MAX, || client.json("POST", &url, Some(&order)))?;
             }
         }
+        if self.setup.data.is_merging() {
+            server::make_bucket_anew(&self.nodes[0].address(HTTP_PORT), &json!({"conflict": "merge"}))?;
+            self.nodes[0].await_answer(Mode::Available.database())?;
+        }
         if self.protocol == Protocol::Dynamodb {
             create_table(&client, &self.nodes[0].address(DYNAMODB_PORT))?;
         }
