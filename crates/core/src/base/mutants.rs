@@ -46,6 +46,8 @@ pub enum Mutant {
     CounterCollectedAtOnce,
     /// An increment of an expired counter erases all shares up to the present.
     ClearedAtPresent,
+    /// An increment of a deleted counter erases all shares up to a later `EXPIRE`.
+    ErasedUpToExpire,
     /// An increment that was outbid is computed again.
     IncrementRecomputed,
     /// A share that began after a reset's timestamp does not outbid the reset.

@@ -4,7 +4,7 @@ use super::Mutant;
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 182] = [
+    pub const ALL: [Self; 183] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -23,6 +23,7 @@ impl Mutant {
         Self::ShareExtendedAfterMove,
         Self::CounterCollectedAtOnce,
         Self::ClearedAtPresent,
+        Self::ErasedUpToExpire,
         Self::IncrementRecomputed,
         Self::ShareDefeatsReset,
         Self::ClosedShareExtended,

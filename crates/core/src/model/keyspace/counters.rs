@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crate::base::limits::SHARES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Expiry, LwwRecord, Share, Shares, parse_integer};
+use crate::model::causality::{Expiry, LwwRecord, Share, Shares, Timestamp, parse_integer};
 use crate::model::keyspace::collections::check_name;
 use crate::model::keyspace::gathered::field_sort_key;
 use crate::model::keyspace::update::Key;
@@ -22,7 +22,13 @@ impl Key<'_> {
             Some(_) => self.expiry_to_renew(),
             None => expires_at.map(|at| (at, Hlc::ZERO)),
         };
-        let registers = self.step(by, hidden_up_to, expires_at);
+        let mut registers = self.step(by, hidden_up_to, expires_at);
+        // An `EXPIRE` that had not heard of the key's deletion is not meant for a new counter.
+        let left_over = record.filter(|_| old.is_none()).map(|record| record.expiry);
+        if let Some(left_over) = left_over.filter(|expiry| expiry.at.is_some() && expiry.timestamp.hlc > hidden_up_to) {
+            let timestamp = Timestamp::end_of(left_over.timestamp.hlc);
+            registers.expiry = registers.expiry.max(Expiry { timestamp, at: None });
+        }
         self.write_head(registers);
         Ok(UpdateReply::Integer(total))
     }
@@ -48,11 +54,18 @@ impl Key<'_> {
         if is_shown {
             return record.hidden_up_to(cleared_at);
         }
-        let expired_at = record.expiry_clock().filter(|_| record.is_expired(self.wall));
+        let has_expired = record.is_expired(self.wall) && record.expiry.timestamp.hlc > cleared_at;
+        let expired_at = record.expiry_clock().filter(|_| has_expired);
         if expired_at.is_some() && active(Mutant::ClearedAtPresent) {
             return self.timestamps.stamp().hlc;
         }
-        cleared_at.max(record.highest()).max(expired_at.unwrap_or_default())
+        // An `EXPIRE` or a `PERSIST` may be later than the deletion, and than a share that this node has not heard of.
+        let written_at = if active(Mutant::ErasedUpToExpire) {
+            record.highest()
+        } else {
+            record.last_write().hlc
+        };
+        cleared_at.max(written_at).max(expired_at.unwrap_or_default())
     }
 
     /// The key's expiry, and the clock after which a new share would outlive it. A hybrid clock that is ahead gets
