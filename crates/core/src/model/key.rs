@@ -27,6 +27,13 @@ const END: [u8; 2] = [0x00, 0x01];
 /// The first byte of the sort key under which a field of a Redis hash lives.
 pub(crate) const FIELD_PREFIX: u8 = 0x01;
 
+/// How long a sort key like this one may be. The prefix of a field does not count, so that exports and backups can name
+/// the longest field.
+#[must_use]
+pub fn sort_key_bytes_max(sort: &[u8]) -> usize {
+    SORT_KEY_BYTES_MAX + usize::from(sort.first() == Some(&FIELD_PREFIX))
+}
+
 /// Names up to this length are stored inline: they are cloned, hashed and compared without following a pointer.
 const IN_PLACE_BYTES: usize = 40;
 

@@ -370,7 +370,9 @@ impl Node {
             found.push(record);
         }
         let wall = site.expiry_wall();
-        if bytes > GATHER_BYTES_MAX || keyspace::second_read(&command.update, &gathered, wall).is_some() {
+        if bytes > GATHER_BYTES_MAX
+            || keyspace::second_read(&command.update, &gathered, wall, bucket.conflict).is_some()
+        {
             return None;
         }
         let mut timestamps = Timestamps::above(gathered.highest(), site);

@@ -209,6 +209,26 @@ fn the_last_add_or_remove_of_each_member_wins() {
 }
 
 #[test]
+fn fields_that_have_outlived_a_delete_keep_their_type() {
+    let (hash, set) = (
+        Update::HashSet(vec![("f".into(), "v".into())]),
+        Update::SetAdd(vec!["m".into()]),
+    );
+    for (own, other) in [(&hash, &set), (&set, &hash), (&hash, &by(1))] {
+        let (mut cluster, [a, b, _]) = cluster();
+        update(&mut cluster, a, own.clone());
+        cluster.cut(b);
+        update(&mut cluster, a, Update::Del);
+        update(&mut cluster, b, own.clone());
+        cluster.repair();
+        cluster.run_until(Cluster::disks_agree);
+        let outcome = try_update(&mut cluster, a, "k", other.clone());
+        let is_refused = matches!(&outcome, Outcome::Failed(failure) if failure.cause == Cause::WrongType);
+        assert!(is_refused, "{outcome:?}");
+    }
+}
+
+#[test]
 fn a_hundred_crashes_leave_an_exact_total_in_a_short_record() {
     let (mut cluster, [a, ..]) = cluster();
     let mut bytes_max = 0;

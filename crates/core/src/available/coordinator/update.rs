@@ -269,7 +269,12 @@ impl Updating {
             RoundState::Ready => {
                 if let Some(gathering) = &mut self.gathered
                     && let seen = self.earlier.taken_back(&gathering.gathered)
-                    && let Some(want) = keyspace::second_read(&self.command.update, &seen, site.expiry_wall())
+                    && let Some(want) = keyspace::second_read(
+                        &self.command.update,
+                        &seen,
+                        site.expiry_wall(),
+                        self.plan.bucket.conflict,
+                    )
                     && self.want != want
                 {
                     let state = gathering.again(&want, site);

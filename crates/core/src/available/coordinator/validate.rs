@@ -6,11 +6,11 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::lifecycle::Meta;
 use crate::base::id::BucketId;
-use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
+use crate::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::model::bucket::{Bucket, Conflict, Mode};
 use crate::model::causality::Value;
 use crate::model::command::{Options, Target};
-use crate::model::key::RecordKey;
+use crate::model::key::{RecordKey, sort_key_bytes_max};
 use crate::model::keyspace::{Update, Want};
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::quorum::{Need, QuorumSize, QuorumTooLarge, Replica, Replicas, Tally, Verdict, take_fallbacks};
@@ -78,7 +78,7 @@ pub(crate) fn plan(target: &Target, site: &Site) -> Result<CheckedTarget, Failur
             "the key is empty; a key has 1 to 2,048 bytes".into(),
         )));
     }
-    key_fits(&target.sort, SORT_KEY_BYTES_MAX)?;
+    key_fits(&target.sort, sort_key_bytes_max(&target.sort))?;
     let key = site.record_key(&bucket, &target.key, &target.sort);
     let replicas = site.routing.replicas_of(&key);
     Ok(CheckedTarget { bucket, key, replicas })

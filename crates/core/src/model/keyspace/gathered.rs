@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 
 use crate::base::limits::{RECORD_BYTES_EXPECTED, SORT_KEY_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::time::{Hlc, Wall};
+use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record};
 use crate::model::key::{FIELD_PREFIX, RecordKey, after_prefix};
 use crate::model::keyspace::head::{Head, Kind};
@@ -224,7 +225,7 @@ pub(crate) fn want_of(update: &Update) -> Want {
 /// must not come back with a new field. Rare: nothing to read if the head suits the update and has no expiry, or if one
 /// of the named fields shows.
 #[must_use]
-pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall) -> Option<Want> {
+pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall, conflict: Conflict) -> Option<Want> {
     let (kind, adds) = match update {
         Update::HashSet(_) | Update::HashSetEach(_) | Update::HashIncr { .. } => (KeyKind::Hash, true),
         Update::HashDel(_) => (KeyKind::Hash, false),
@@ -241,13 +242,16 @@ pub(crate) fn second_read(update: &Update, gathered: &Gathered, wall: Wall) -> O
         | Update::Persist => return None,
     };
     // A counter needs no total for this.
-    let record = gathered.head.as_ref().filter(|head| head.shares.is_empty())?;
+    gathered.head.as_ref().filter(|head| head.shares.is_empty())?;
     let head = Head::of(gathered, wall);
-    let must_know = match head.kind {
-        Kind::Collection(own) => own != kind || (adds && head.expires_at.is_some()),
-        // Fields may have outlived a DEL, and a counter would hide them.
-        Kind::NoHead => kind == KeyKind::String && !record.has_content(),
-        Kind::Expired | Kind::String(_) => false,
+    let want = match head.kind {
+        Kind::Collection(own) if own != kind || (adds && head.expires_at.is_some()) => Want::Head,
+        // Fields of another type may have outlived a DEL. One page must do: the search of a large deleted key for them
+        // could keep it from being written again.
+        Kind::NoHead if adds && conflict == Conflict::Merge && gathered.next.is_none() => {
+            Want::AllFields(Position::default())
+        }
+        Kind::Collection(_) | Kind::NoHead | Kind::Expired | Kind::String(_) => return None,
     };
-    (must_know && !decides(gathered, &Want::Head, wall)).then_some(Want::Head)
+    (!decides(gathered, &Want::Head, wall)).then_some(want)
 }

@@ -336,3 +336,21 @@ fn full_and_incremental_backups_are_restored_and_count_on() {
     drop(old);
     assert_restores(&target.cluster(1, "partitions = 8"));
 }
+
+/// Their sort keys have one byte more.
+#[test]
+fn the_longest_field_and_member_are_imported_and_restored() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    cluster.make_bucket("votes", MERGE);
+    let (mut votes, name) = (using(&cluster[0], "votes"), "x".repeat(1_024));
+    say(&mut votes, &format!("HSET hash {name} v; SADD set {name}"));
+    let (file, backup) = (export(&cluster, "votes"), back_up(&cluster));
+    say(&mut votes, "FLUSHDB");
+    done(&torc(&cluster, &["import", "votes", &file]));
+    run(&cluster, &format!("restore {backup} --bucket votes --as beside --yes"));
+    let read = format!("HGET hash {name}; SISMEMBER set {name}");
+    for bucket in ["votes", "beside"] {
+        assert_eq!(say(&mut using(&cluster[0], bucket), &read), "v; 1");
+    }
+}

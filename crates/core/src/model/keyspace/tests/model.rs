@@ -8,6 +8,7 @@ use proptest::prelude::*;
 
 use crate::base::id::{ActorEpoch, ActorId, BucketId, NodeId};
 use crate::base::time::{Hlc, HlcClock, Wall};
+use crate::model::bucket::Conflict;
 use crate::model::causality::{Dot, LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::redis_key::RedisKey;
@@ -95,6 +96,7 @@ impl LocalReplica {
                         gathered.absorb(key, &Record::Lww((*record).clone()));
                     }
                     gathered.next = found.get(2 * at + 2).map(|(key, _)| key.to_bytes());
+                    gathered.whole |= gathered.next.is_none();
                     if decides(gathered, want, self.wall) {
                         return;
                     }
@@ -130,11 +132,11 @@ impl LocalReplica {
         let mut want = want_of(&updates[0]);
         updates[1..].iter().for_each(|update| add_want(&mut want, update));
         self.gather(&mut gathered, &want);
-        if let Some(want) = second_read(&updates[0], &gathered, self.wall) {
+        if let Some(want) = second_read(&updates[0], &gathered, self.wall, Conflict::Merge) {
             self.gather(&mut gathered, &want);
         }
         for update in updates {
-            let again = second_read(update, &gathered, self.wall);
+            let again = second_read(update, &gathered, self.wall, Conflict::Merge);
             assert_eq!(again, None, "a second look is enough, and for all");
         }
         let (floor, wall) = (gathered.highest(), self.wall);

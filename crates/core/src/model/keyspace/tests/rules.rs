@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::base::id::{ActorEpoch, ActorId, BucketId, NodeId};
 use crate::base::limits::SORT_KEY_BYTES_MAX;
 use crate::base::time::{Hlc, Wall};
+use crate::model::bucket::Conflict;
 use crate::model::causality::{Dot, Expiry, LwwRecord, Payload, Record, Timestamp, Value};
 use crate::model::key::RecordKey;
 use crate::model::keyspace::update::head_write;
@@ -391,13 +392,17 @@ fn a_hash_whose_last_field_is_gone_does_not_lend_its_expiry_to_the_next_one() {
     let hset = Update::HashSet(vec![(bytes("g"), bytes("1"))]);
     let mut gathered = key(&[hash_head(5), expiry(6, 5_000)], None);
     gathered.whole = false;
-    assert_eq!(second_read(&hset, &gathered, NOW), Some(Want::Head));
+    assert_eq!(second_read(&hset, &gathered, NOW, Conflict::Merge), Some(Want::Head));
     let gathered = key(&[hash_head(5), expiry(6, 5_000)], Some(gone));
-    assert_eq!(second_read(&hset, &gathered, NOW), None);
+    assert_eq!(second_read(&hset, &gathered, NOW, Conflict::Merge), None);
     assert_eq!(whole(&after(&gathered, &hset)), a_hash(&[("g", "1")], None));
     let mut lasting = key(&[hash_head(5)], None);
     lasting.whole = false;
-    assert_eq!(second_read(&hset, &lasting, NOW), None, "no expiry: no second read");
+    assert_eq!(
+        second_read(&hset, &lasting, NOW, Conflict::Merge),
+        None,
+        "no expiry: no second read"
+    );
 }
 
 #[test]
