@@ -65,6 +65,31 @@ pub enum Situation {
     SecuredAlone,
     /// Such a node's command is refused, because another node has joined first.
     JoinOvertakesSecuring,
+    Merging(MergingEvent),
+}
+
+/// What may happen to a counter or a set. A *share* is what one coordinator has added to a counter.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum MergingEvent {
+    /// A store holds the fold of several old shares.
+    Fold,
+    /// A node has begun another share, because one came back with a step that it had lost.
+    ShareReturned,
+    SharesOfTwoDataCentres,
+    /// An increment starts a counter again that had an expiry.
+    NextLife,
+    /// Tombstone GC turns an expired counter into a tombstone.
+    ExpiredCounterErased,
+    /// Tombstone GC removes such a tombstone.
+    ErasureCollected,
+    /// Tombstone GC removes a field or a member.
+    FieldCollected,
+    /// Increments are acknowledged by the only replica.
+    SingleReplica,
+    /// Two increments of one share are acknowledged at the same instant, as coalesced ones are.
+    AnsweredTogether,
+    /// Faults destroy the last copy of an acknowledged increment, or meet one that a reset has erased.
+    AllCopiesDestroyed,
 }
 
 /// What the survivors of a rescue lack.
@@ -175,6 +200,7 @@ impl Situation {
                 Self::RescueForgetsGroup,
             ],
             RunKind::Split => Self::of_split_buckets(),
+            RunKind::Merging => Self::of_merging_buckets(),
             RunKind::Moves | RunKind::Consistent => {
                 vec![Self::LeaveDecided, Self::RunningNodeRemoved, Self::RemovedNodeReached]
             }
@@ -187,6 +213,23 @@ impl Situation {
             }
             _ => Vec::new(),
         }
+    }
+
+    fn of_merging_buckets() -> Vec<Self> {
+        use MergingEvent as E;
+        let events = [
+            E::Fold,
+            E::ShareReturned,
+            E::SharesOfTwoDataCentres,
+            E::NextLife,
+            E::ExpiredCounterErased,
+            E::ErasureCollected,
+            E::FieldCollected,
+            E::SingleReplica,
+            E::AnsweredTogether,
+            E::AllCopiesDestroyed,
+        ];
+        events.map(Self::Merging).into()
     }
 
     fn of_split_buckets() -> Vec<Self> {

@@ -19,7 +19,7 @@ use crate::world::membership::Standing;
 
 /// How often a request is tried.
 const ASKED_MAX: usize = 12;
-const TIMEOUT_MS: u32 = 2_000;
+pub(super) const TIMEOUT_MS: u32 = 2_000;
 /// The keys in a page. Pages are small, because their boundaries are what is tested.
 const PAGE: u32 = 2;
 
@@ -157,7 +157,7 @@ impl AvailableRun {
     }
 
     /// Asks one host after another, the first chosen by `first`, until one does not fail.
-    fn ask(&mut self, first: usize, command: &Command) -> Result<Outcome, Violation> {
+    pub(super) fn ask(&mut self, first: usize, command: &Command) -> Result<Outcome, Violation> {
         let mut last = None;
         for round in 0..ASKED_MAX {
             let members: Vec<usize> = self.world.standing(Standing::Wanted).collect();

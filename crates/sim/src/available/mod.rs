@@ -4,6 +4,7 @@
 
 mod cluster_group;
 mod final_reads;
+mod merging;
 mod observations;
 mod tombstone_gc;
 
@@ -16,6 +17,7 @@ use torc_core::protocol::work::Work;
 use crate::checkers::dots::Dots;
 use crate::checkers::quorums::StrictRead;
 use crate::checkers::reading_first::Stamps;
+use crate::checkers::shares::ShareSteps;
 use crate::checkers::{
     Violation, bounds, clearing, convergence, durability, expiry, hints, liveness, moving, outcomes, request_ids,
     resurrection, scrubbing,
@@ -29,6 +31,7 @@ use crate::rng::Rng;
 use crate::workloads::abandoned_keys::AbandonedKeys;
 use crate::workloads::hot_key::HotKeyWorkload;
 use crate::workloads::key_value::KeyValueClients;
+use crate::workloads::merging::MergingClients;
 use crate::workloads::operator::Operator;
 use crate::workloads::redis::RedisClients;
 use crate::world::World;
@@ -53,8 +56,12 @@ const STEPS_MAX: u64 = 3_000_000;
 pub(crate) fn run(world: World, keeps_trace: bool) -> Report {
     let mut run = AvailableRun::new(world);
     let ended = catch_unwind(AssertUnwindSafe(|| run.play()));
-    let keys = if keeps_trace { run.history.keys.len() } else { 0 };
-    let traces = (0..keys).map(|key| run.history.trace_of(key)).collect();
+    let merged = &run.merging.history;
+    let traces = match merged.keys.len() {
+        _ if !keeps_trace => Vec::new(),
+        0 => Vec::from_iter((0..run.history.keys.len()).map(|key| run.history.trace_of(key))),
+        keys => Vec::from_iter((0..keys).map(|key| merged.trace_of(key))),
+    };
     Report::of(&run.world, ended, traces)
 }
 
@@ -66,8 +73,10 @@ struct AvailableRun {
     redis: RedisClients,
     hot_key: HotKeyWorkload,
     abandoned_keys: AbandonedKeys,
+    merging: MergingClients,
     faults: Faults,
     dots: Dots,
+    share_steps: ShareSteps,
     stamps: Stamps,
     operator: Operator,
     decisions_rng: Rng,
@@ -82,25 +91,29 @@ struct AvailableRun {
 
 impl AvailableRun {
     fn new(mut world: World) -> Self {
-        let history = History::new(&world);
+        let mut history = History::new(&world);
         let hostile_us = world.setup.hostile_us;
         let faulty_us = world.setup.tombstone_gc.as_ref().map_or(0, |plan| plan.faulty_us);
         if let Some(plan) = &world.setup.tombstone_gc {
             let at = plan.every_us;
             world.schedule(at, Event::Outside(Alarm::Gc));
         }
+        // A run about merging has no other clients.
+        let others_us = if world.setup.merging.is_some() { 0 } else { hostile_us };
         Self {
             operator: Operator::new(&mut world, hostile_us + faulty_us),
             decisions_rng: Rng::new(world.setup.seed, DECISIONS_STREAM),
             decisions_known: vec![0; world.hosts.len()],
-            clients: KeyValueClients::new(&mut world, &history, hostile_us),
-            redis: RedisClients::new(&mut world, hostile_us),
-            hot_key: HotKeyWorkload::new(&mut world, hostile_us),
-            abandoned_keys: AbandonedKeys::new(&mut world, hostile_us),
+            clients: KeyValueClients::new(&mut world, &history, others_us),
+            redis: RedisClients::new(&mut world, others_us),
+            hot_key: HotKeyWorkload::new(&mut world, others_us),
+            abandoned_keys: AbandonedKeys::new(&mut world, others_us),
+            merging: MergingClients::new(&mut history, &mut world, hostile_us + faulty_us),
             faults: Faults::new(&mut world, hostile_us + faulty_us),
             world,
             history,
             dots: Dots::default(),
+            share_steps: ShareSteps::default(),
             stamps: Stamps::default(),
             hostile_us,
             is_half_over: false,
@@ -126,6 +139,10 @@ impl AvailableRun {
         self.check_upgraded()?;
         self.scrub_everything()?;
         let shown = self.read_everything()?;
+        if self.world.setup.merging.is_some() {
+            self.judge_rest()?;
+            return self.judge_merging();
+        }
         self.judge(&shown)?;
         self.check_listings(shown)
     }
@@ -154,6 +171,7 @@ impl AvailableRun {
                     self.abandoned_keys
                         .on_alarm(client, wait, &mut self.history, &mut self.world)?
                 }
+                Some(Alarm::Merging) => self.merging.on_alarm(&self.history, &mut self.world),
                 Some(Alarm::Fault) => {
                     self.decide()?;
                     self.faults.strike(&self.history, &mut self.world);
@@ -249,6 +267,7 @@ impl AvailableRun {
             && self.redis.are_done()
             && self.hot_key.is_done()
             && self.abandoned_keys.are_done()
+            && self.merging.are_done()
             && moving::unrest(&self.world).is_none()
             && self.world.standing(Standing::Wanted).all(|host| {
                 self.world.hosts[host]
@@ -274,12 +293,17 @@ impl AvailableRun {
         words
     }
 
-    /// Runs the final checkers. `shown` is what the last read of each key has returned.
-    fn judge(&mut self, shown: &[Shown]) -> Result<(), Violation> {
+    /// Runs the final checkers of nodes and stores.
+    fn judge_rest(&self) -> Result<(), Violation> {
         bounds::check_rest(&self.world)?;
         liveness::check_rest(&self.world)?;
         hints::check_rest(&self.world)?;
-        convergence::check_repaired(&self.history, &self.world)?;
+        convergence::check_repaired(&self.history, &self.world)
+    }
+
+    /// Runs the final checkers. `shown` is what the last read of each key has returned.
+    fn judge(&mut self, shown: &[Shown]) -> Result<(), Violation> {
+        self.judge_rest()?;
         let n = self.world.setup.copies(&self.world.setup.buckets[1]);
         for (key, shown) in shown.iter().enumerate() {
             let read = StrictRead {

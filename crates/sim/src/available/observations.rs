@@ -44,6 +44,9 @@ impl AvailableRun {
                 {
                     return judged;
                 }
+                if let Some(judged) = self.merging.on_reply(request, &outcome, &self.history, &self.world) {
+                    return judged;
+                }
                 self.last_reply = Some((request, outcome.clone()));
                 self.clients
                     .on_reply(request, outcome, &mut self.history, &mut self.world)
@@ -53,6 +56,7 @@ impl AvailableRun {
                 self.hot_key.on_hung_up(request, &mut self.world);
                 self.abandoned_keys
                     .on_hung_up(request, &mut self.history, &mut self.world);
+                self.merging.on_hung_up(request, &self.history, &self.world);
                 self.clients.on_hung_up(request, &mut self.history, &mut self.world);
                 Ok(())
             }
@@ -60,6 +64,9 @@ impl AvailableRun {
             Observation::Applied(host, changed) | Observation::Kept(host, changed) => {
                 self.history.learn(&changed);
                 self.dots.check(&changed)?;
+                self.merging.history.learn(&changed);
+                self.share_steps.check(&changed)?;
+                self.note_counter(&changed);
                 self.hot_key.on_applied(&changed);
                 causality::check(&self.history, host, &changed, &self.world)?;
                 let forgot = forgetting::check(&self.history, host, &changed, &self.world)?;
@@ -70,6 +77,7 @@ impl AvailableRun {
             Observation::Delivered(host, hint) => {
                 hints::check_delivered(&self.history, host, &hint, &self.world)?;
                 self.history.on_hint_gone(&hint.key, &self.world);
+                self.merging.history.on_hint_gone(&hint.key, &self.history, &self.world);
                 if let Some(key) = self.history.key_of(&hint.key)
                     && self.world.is_removed(self.world.index_of(hint.replica))
                 {
@@ -92,6 +100,7 @@ impl AvailableRun {
                 }
                 self.history.on_lost(host, &before, loss, &self.world);
                 self.history.on_hints_lost(&hints, &self.world);
+                self.merging.history.follow_losses(&self.history, &self.world);
                 Ok(())
             }
             Observation::Moved => {
@@ -100,6 +109,7 @@ impl AvailableRun {
                         moving::check(&self.history, key, &self.world)?;
                     }
                 }
+                self.merging.history.follow_losses(&self.history, &self.world);
                 Ok(())
             }
             Observation::Noticed(host, notice) => {
@@ -124,6 +134,7 @@ impl AvailableRun {
             self.hot_key.on_lost(&name, &mut self.world);
             let before = Records::from([(name, record)]);
             self.history.on_lost(host, &before, LossKind::Known, &self.world);
+            self.merging.history.follow_losses(&self.history, &self.world);
             return Ok(());
         }
         // A node that reads don't ask may delete its copy: it has left the partition, or restarts its transfer.
@@ -142,6 +153,8 @@ impl AvailableRun {
             return Ok(());
         }
         self.history.on_collected(&name, &record);
+        self.merging.history.on_collected(&name, &record);
+        self.note_collected(&name, &record);
         tombstone_gc::check_removed(&self.history, host, &name, &record, &self.world)
     }
 

@@ -16,6 +16,7 @@ pub(crate) mod hints;
 pub(crate) mod listing;
 pub(crate) mod liveness;
 pub(crate) mod memory;
+pub(crate) mod merging;
 pub(crate) mod moving;
 pub(crate) mod outcomes;
 pub(crate) mod quorums;
@@ -23,6 +24,7 @@ pub(crate) mod reading_first;
 pub(crate) mod request_ids;
 pub(crate) mod resurrection;
 pub(crate) mod scrubbing;
+pub(crate) mod shares;
 pub(crate) mod tombstone_gc;
 
 use std::any::Any;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use torc_core::base::time::{Hlc, Wall};
-use torc_core::model::causality::{Payload, Record};
+use torc_core::model::causality::{LwwRecord, Payload, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
@@ -33,8 +33,8 @@ pub(crate) fn check_removed(
         .current(host, &partitions.head(partitions.place_of(name)))
         .and_then(|head| head.as_lww())
         .map_or(Hlc::ZERO, |head| head.cleared_at);
-    let is_cleared = record.as_lww().is_some_and(|lww| lww.timestamp.hlc <= cleared_at);
-    if is_shown(record, world.now_us) && !is_cleared {
+    let is_cleared = |lww: &LwwRecord| lww.last_write().hlc <= cleared_at || is_hidden_field(name, lww, world);
+    if is_shown(record, world.now_us) && !record.as_lww().is_some_and(is_cleared) {
         return Violation::new(
             "tombstone GC",
             format!("host {host} forgets {name:?}, which is not dead: {record:?}"),
@@ -67,15 +67,32 @@ pub(crate) fn check_removed(
     Ok(())
 }
 
+/// True for a field or a member whose key was deleted or has expired, by the head at some host.
+fn is_hidden_field(name: &RecordKey, field: &LwwRecord, world: &World) -> bool {
+    let head = name.with_sort_key(&[]);
+    let mut heads = (0..world.hosts.len()).filter_map(|host| world.current(host, &head)?.as_lww());
+    let hides = |head: &LwwRecord| field.last_write().hlc <= head.cleared_at || !lasts(head.expires_at(), world.now_us);
+    name.is_field() && heads.any(hides)
+}
+
+/// True if an expiry has come by no healthy clock.
+fn lasts(at: Option<Wall>, now_us: u64) -> bool {
+    at.is_none_or(|at| at.0 > EPOCH_MS + now_us / 1_000 + SKEW_MS_MAX)
+}
+
+fn has_value(record: &LwwRecord) -> bool {
+    matches!(record.payload, Payload::Value(_) | Payload::Member)
+}
+
 /// True if a version may be visible somewhere.
 fn is_shown(record: &Record, now_us: u64) -> bool {
-    let is_alive = |at: Option<Wall>| at.is_none_or(|at| at.0 > EPOCH_MS + now_us / 1_000 + SKEW_MS_MAX);
+    let is_alive = |at| lasts(at, now_us);
     match record {
         Record::Siblings(record) => record
             .siblings
             .iter()
             .any(|(_, version)| !matches!(version.payload, Payload::Tombstone) && is_alive(version.expires_at)),
-        Record::Lww(record) => matches!(record.payload, Payload::Value(_)) && is_alive(record.expires_at()),
+        Record::Lww(record) => (has_value(record) || !record.shares.is_empty()) && is_alive(record.expires_at()),
     }
 }
 
@@ -87,7 +104,9 @@ fn would_revive(old: &Record, forgotten: &Record) -> bool {
             is_replaced && matches!(version.payload, Payload::Value(_))
         }),
         (Record::Lww(old), Record::Lww(forgotten)) => {
-            old.timestamp < forgotten.timestamp && matches!(old.payload, Payload::Value(_))
+            let mut shares = old.shares.as_slice().iter();
+            (old.timestamp < forgotten.timestamp && has_value(old))
+                || shares.any(|share| share.began <= forgotten.timestamp)
         }
         (Record::Siblings(_), Record::Lww(_)) | (Record::Lww(_), Record::Siblings(_)) => false,
     }

@@ -9,6 +9,7 @@ pub(crate) mod contexts;
 pub(crate) mod keys;
 pub(crate) mod lookup;
 mod losses;
+pub(crate) mod merging;
 pub(crate) mod puts;
 pub(crate) mod reads;
 pub(crate) mod replicas;

@@ -9,12 +9,16 @@ use std::ops::Range;
 use bytes::Bytes;
 use torc_core::base::id::{BucketId, NodeId, PartitionId, RequestId};
 use torc_core::base::limits::TIMEOUT_MS_MAX;
+use torc_core::base::time::Wall;
 use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::{self, Cluster, Conditions, Copies, Part, PartId, PlacementId, RingPlan, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::{Record, Value};
-use torc_core::model::command::{Call, Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::model::command::{
+    Call, Command, Get, Import, Options, Put, PutAction, PutContext, Target, Ttl, UpdateKey,
+};
 use torc_core::model::key::RecordKey;
+use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
@@ -25,6 +29,7 @@ use torc_txn::Job;
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
 use crate::world::World;
+use crate::world::clock::EPOCH_MS;
 use crate::world::lifecycle::Death;
 use crate::world::membership::Standing;
 use crate::world::observations::Observation;
@@ -150,6 +155,11 @@ impl Fixture {
                 self.outcomes.insert(request, outcome);
             }
         }
+    }
+
+    /// What a correct wall clock will say in so many milliseconds.
+    pub(crate) fn wall_after_ms(&self, ms: u64) -> Wall {
+        Wall(EPOCH_MS + self.world.now_us / 1_000 + ms)
     }
 
     /// Lets time pass until the condition holds. Panics after 90 simulated seconds.
@@ -353,6 +363,24 @@ impl Fixture {
     pub(crate) fn put(&mut self, host: usize, value: &'static str, w: QuorumSize, unreached: &[usize]) {
         let outcome = self.ask(host, self.to_write(Some(value), w), unreached);
         assert!(matches!(outcome, Some(Outcome::Written(_))), "{outcome:?}");
+    }
+
+    /// Updates the key, which reads one replica. Fallbacks count for `w`.
+    #[track_caller]
+    pub(crate) fn update(&mut self, host: usize, update: Update, w: QuorumSize) {
+        let options = Options {
+            read: Some(QuorumSize::One),
+            write: Some(w),
+            ..Options::default()
+        };
+        let (target, _) = self.about(w);
+        let update = UpdateKey {
+            target,
+            update,
+            options,
+        };
+        let outcome = self.ask(host, Command::Update(update), &[]);
+        assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
     }
 
     /// Reads the key, and returns its values, sorted.

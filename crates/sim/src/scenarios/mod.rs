@@ -7,6 +7,7 @@ mod bulk;
 mod clock_steps;
 mod clock_ties;
 mod copies;
+mod counters;
 mod fences;
 mod fixture;
 mod full_disks;
@@ -103,6 +104,25 @@ const SCENARIOS: &[(Mutant, Scenario)] = &[
         Mutant::ClearedDotsForgotten,
         copies::a_former_replica_returns_and_stamps,
     ),
+    (
+        Mutant::CounterCollectedAtOnce,
+        tombstones::a_replica_keeps_an_expired_counter,
+    ),
+    (Mutant::ClearedAtPresent, counters::two_replicas_start_a_counter_again),
+    (Mutant::ErasedUpToExpire, counters::an_expire_comes_after_a_deletion),
+    (
+        Mutant::ClosedShareExtended,
+        counters::the_owner_of_a_share_misses_its_fold,
+    ),
+    (
+        Mutant::ShareDefeatsReset,
+        counters::a_reset_follows_the_share_of_a_fast_clock,
+    ),
+    (
+        Mutant::ShareExtendedAfterMove,
+        counters::a_share_comes_back_without_its_last_step,
+    ),
+    (Mutant::FoldMissesHints, counters::a_fold_meets_a_step_in_a_hint),
     (Mutant::FingerprintIgnored, copies::the_source_alone_has_a_sibling),
     (Mutant::FormerJoins, copies::the_source_is_wanted_back_at_once),
     (

@@ -10,7 +10,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::{self, Member, Stage};
 use torc_core::model::bucket::{Bucket, Conflict};
-use torc_core::model::command::{Command, Options, PutContext, Target, UpdateKey};
+use torc_core::model::command::{Command, PutContext};
 use torc_core::model::keyspace::{ExpireIf, Update};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One};
@@ -107,8 +107,8 @@ pub(crate) fn a_former_replica_cleans_up_late(seed: u64) {
 /// for another wait.
 pub(crate) fn a_hash_is_deleted(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
-    update(&mut fixture, A, set_a_field());
-    update(&mut fixture, A, Update::Del);
+    fixture.update(A, set_a_field(), One);
+    fixture.update(A, Update::Del, One);
     let field = fixture.name().with_sort_key(b"\x01f");
     collect_for(&mut fixture, TOO_SOON_S);
     assert!(fixture.world.current(B, &field).is_some());
@@ -120,11 +120,11 @@ pub(crate) fn a_hash_is_deleted(seed: u64) {
 /// must not be collected.
 pub(crate) fn the_primary_misses_a_persist(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
-    update(&mut fixture, A, set_a_field());
+    fixture.update(A, set_a_field(), One);
     let (at, condition) = (Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 30_000), ExpireIf::Always);
-    update(&mut fixture, A, Update::Expire { at, condition });
+    fixture.update(A, Update::Expire { at, condition }, One);
     fixture.kill(A);
-    update(&mut fixture, B, Update::Persist);
+    fixture.update(B, Update::Persist, One);
     fixture.start(A);
     // The fields of an expired hash die ten minutes after it.
     fixture.pass_ms(630_000);
@@ -151,12 +151,12 @@ pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
 /// field must not be collected.
 pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
-    update(&mut fixture, A, set_a_field());
+    fixture.update(A, set_a_field(), One);
     let (at, condition) = (
         Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 600_000),
         ExpireIf::Always,
     );
-    update(&mut fixture, A, Update::Expire { at, condition });
+    fixture.update(A, Update::Expire { at, condition }, One);
     fixture.pass_ms(250_000);
     for (offset_ms, seconds) in [(3_600_000, 60), (0, 10)] {
         (fixture.world.hosts.iter_mut()).for_each(|host| host.clock.offset_ms = offset_ms);
@@ -171,11 +171,11 @@ pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
 /// stay.
 pub(crate) fn the_primary_misses_a_field(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
-    update(&mut fixture, A, set_a_field());
+    fixture.update(A, set_a_field(), One);
     fixture.kill(A);
-    update(&mut fixture, B, Update::HashSet(vec![("g".into(), "v".into())]));
+    fixture.update(B, Update::HashSet(vec![("g".into(), "v".into())]), One);
     fixture.start(A);
-    update(&mut fixture, A, Update::Del);
+    fixture.update(A, Update::Del, One);
     collect_for(&mut fixture, 2 * (TOO_SOON_S + THEN_S));
     let holds = |field: &[u8]| fixture.world.current(B, &fixture.name().with_sort_key(field)).is_some();
     assert!(!holds(b"\x01f") && holds(b"\x01g"), "only the known field is collected");
@@ -209,12 +209,7 @@ pub(crate) fn a_replica_misses_the_agreement(seed: u64) {
     }
     fixture.put(A, "v", All, &[]);
     fixture.ask(A, fixture.to_write(None, All), &[]);
-    fixture.pass_ms(TOO_SOON_S * 1_000);
-    fixture.world.hosts[B].disk.mode = SyncMode::Slow(1_000_000);
-    let is_asking = |node: &Node| node.tombstone_gc().records > 0;
-    fixture.until(|fixture| fixture.world.hosts[A].node.as_ref().is_some_and(is_asking));
-    fixture.pass_ms(50);
-    fixture.world.network.cut(A, B);
+    cut_off_after_agreeing(&mut fixture);
     fixture.until(|fixture| !fixture.holds(A));
     fixture.pass_ms(4_500);
     fixture.world.network.repair(A, B);
@@ -226,6 +221,36 @@ pub(crate) fn a_replica_misses_the_agreement(seed: u64) {
         "brought back at once"
     );
     fixture.until(|fixture| fixture.holds(A));
+}
+
+/// The second replica misses the order to collect an expired counter. The key's next life gets an expiry of its own,
+/// which replaces the one that hid the old count.
+pub(crate) fn a_replica_keeps_an_expired_counter(seed: u64) {
+    let mut fixture = upgraded(seed, Conflict::Merge);
+    let expires_at = Some(fixture.wall_after_ms(100));
+    fixture.update(A, Update::Incr { by: 1, expires_at }, All);
+    cut_off_after_agreeing(&mut fixture);
+    let record_at = |fixture: &Fixture, host| fixture.world.current(host, &fixture.name()).cloned();
+    let old = record_at(&fixture, B);
+    fixture.until(|fixture| record_at(fixture, A) != old);
+    let expires_at = Some(fixture.wall_after_ms(600_000));
+    fixture.update(A, Update::Incr { by: 10, expires_at }, One);
+    fixture.pass_ms(4_500);
+    fixture.world.network.repair(A, B);
+    fixture.world.heal(B);
+    fixture.pass_ms(8_000);
+    assert_eq!(record_at(&fixture, B), old, "the order has come after all");
+    assert_eq!(fixture.get(A, All, &[]), ["10"], "the old count is back");
+}
+
+/// Waits until the primary asks to collect a record that has just died. The second replica agrees, and hears no more.
+fn cut_off_after_agreeing(fixture: &mut Fixture) {
+    fixture.pass_ms(TOO_SOON_S * 1_000);
+    fixture.world.hosts[B].disk.mode = SyncMode::Slow(1_000_000);
+    let is_asking = |node: &Node| node.tombstone_gc().records > 0;
+    fixture.until(|fixture| fixture.world.hosts[A].node.as_ref().is_some_and(is_asking));
+    fixture.pass_ms(50);
+    fixture.world.network.cut(A, B);
 }
 
 /// The replicas are `A` and `B`, and all members have all features.
@@ -260,31 +285,6 @@ fn delete_at_the_primary_alone(fixture: &mut Fixture, part: impl FnOnce(&mut Fix
 
 fn set_a_field() -> Update {
     Update::HashSet(vec![(Bytes::from_static(b"f"), Bytes::from_static(b"v"))])
-}
-
-/// Updates the key, for which one replica is enough.
-#[track_caller]
-fn update(fixture: &mut Fixture, host: usize, update: Update) {
-    let target = Target {
-        bucket: fixture.bucket,
-        key: fixture.name().partition_key().into_owned().into(),
-        sort: Bytes::new(),
-    };
-    let options = Options {
-        read: Some(One),
-        write: Some(One),
-        ..Options::default()
-    };
-    let outcome = fixture.ask(
-        host,
-        Command::Update(UpdateKey {
-            target,
-            update,
-            options,
-        }),
-        &[],
-    );
-    assert!(matches!(outcome, Some(Outcome::Updated(..))), "{outcome:?}");
 }
 
 fn collect_for(fixture: &mut Fixture, seconds: u64) {

@@ -261,6 +261,7 @@ fn judge_by_run(mutant: Mutant, seed: u64) -> Option<Violation> {
         Mutant::RemovedGetsSnapshot | Mutant::SecuredTooSoon | Mutant::SecuredUnasked | Mutant::BatchCheckedOnce => {
             run(RunKind::Access.seed(seed), 0).violation
         }
+        Mutant::IncrementRecomputed => run(RunKind::Merging.seed(seed), 0).violation,
         Mutant::SecretsOnAnyLink => run(RunKind::AccessWithDowngrades.seed(seed), 0).violation,
         _ => run(seed, 0).violation,
     }

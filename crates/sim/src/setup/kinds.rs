@@ -11,6 +11,7 @@ pub enum RunKind {
     Available,
     Upgraded,
     Upgrading,
+    Merging,
     Backlog,
     Moves,
     SharedMachines,
@@ -71,6 +72,14 @@ pub static KINDS: &[KindRow] = &[
         search_seeds: 1_000,
         plain_sweep_percent: 20,
         description: "members get UPKEEP and batches one by one, during faults and tombstone GC",
+    },
+    KindRow {
+        kind: RunKind::Merging,
+        name: "merging",
+        seeds: 800_000_000..900_000_000,
+        search_seeds: 20_000,
+        plain_sweep_percent: 50,
+        description: "counters and sets that merge, under all faults, moves and tombstone GC",
     },
     KindRow {
         kind: RunKind::Backlog,

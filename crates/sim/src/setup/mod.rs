@@ -7,6 +7,7 @@ pub(crate) mod access;
 pub(crate) mod consistent;
 mod delayed_writes;
 pub mod kinds;
+pub(crate) mod merging;
 pub mod ring_changes;
 
 use torc_core::base::id::BucketId;
@@ -19,6 +20,7 @@ use crate::rng::Rng;
 use crate::setup::access::AccessPlan;
 use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
+use crate::setup::merging::MergingPlan;
 use crate::setup::ring_changes::RingPlan;
 
 /// Runs in which one host restarts in quick succession, in percent.
@@ -203,6 +205,8 @@ pub struct Setup {
     pub group: Option<GroupPlan>,
     /// The run is about securing a cluster, and its users.
     pub access: Option<AccessPlan>,
+    /// The run is about counters and sets that merge.
+    pub merging: Option<MergingPlan>,
     /// Anti-entropy is paused while clients work.
     pub pauses_anti_entropy: bool,
     /// The limits of causal contexts. In some runs they are so low that nodes have to drop entries.
@@ -307,11 +311,16 @@ impl Setup {
             ring: None,
             group: None,
             access: None,
+            merging: None,
             pauses_anti_entropy: false,
             contexts,
         };
         if kind.is_about_access() {
             setup.make_access();
+            return setup;
+        }
+        if kind == RunKind::Merging {
+            setup.make_merging();
             return setup;
         }
         if kind.is_consistent() {

@@ -88,7 +88,7 @@ impl Setup {
         });
     }
 
-    fn move_beside_faults(&mut self, rng: &mut Rng) {
+    pub(super) fn move_beside_faults(&mut self, rng: &mut Rng) {
         use Action as D;
         let mut actions = vec![D::Move, D::Move];
         actions.extend(

@@ -7,6 +7,7 @@ pub(crate) mod hot_key;
 pub(crate) mod key_value;
 pub(crate) mod live_removal;
 mod member_orders;
+pub(crate) mod merging;
 pub(crate) mod operator;
 pub(crate) mod orders;
 pub(crate) mod redis;

@@ -66,6 +66,8 @@ pub(crate) enum Alarm {
     HotKeyWorkload(u64),
     /// The number of a client that abandons its keys, and that of its wait.
     AbandonedKeys(usize, u64),
+    /// The next turn of the clients of a merging bucket.
+    Merging,
     /// Operators trigger tombstone GC.
     Gc,
     /// The operator takes its next action.

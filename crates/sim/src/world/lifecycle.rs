@@ -96,6 +96,9 @@ impl World {
         node.set_backlog_bytes_max(self.setup.backlog_bytes_max);
         node.set_context_limits(self.setup.contexts);
         node.set_short_answer_bytes(self.setup.short_answer_bytes);
+        if let Some(plan) = &self.setup.merging {
+            node.set_share_limits(plan.shares);
+        }
         if let Some(plan) = &self.setup.group {
             node.set_group_budget(plan.budget);
             node.set_group_bytes_max(plan.group_bytes_max);

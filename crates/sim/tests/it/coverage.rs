@@ -1,7 +1,7 @@
-//! Runs meet the situations of operators' orders. Only long sweeps check the whole coverage; these tests show sooner
-//! that a change has made a situation impossible. Each ends at the first seed that meets its situation.
+//! Runs meet the situations of operators' orders, and of counters. Only long sweeps check the whole coverage; these
+//! tests show sooner that a change has made a situation impossible. Each ends at the first seed that meets its own.
 
-use torc_sim::coverage::Situation;
+use torc_sim::coverage::{MergingEvent, Situation};
 use torc_sim::run::run;
 use torc_sim::setup::Setup;
 use torc_sim::setup::kinds::RunKind;
@@ -28,6 +28,20 @@ fn a_node_that_stays_alone_secures_its_cluster() {
     is_met(Situation::SecuredAlone, RunKind::Access, |setup| {
         setup.nodes == 1 && setup.access.is_some_and(|plan| plan.spares == 0)
     });
+}
+
+#[test]
+fn the_shares_of_a_counter_are_folded() {
+    is_met(Situation::Merging(MergingEvent::Fold), RunKind::Merging, |_| true);
+}
+
+#[test]
+fn an_expired_counter_is_collected_in_two_steps() {
+    is_met(
+        Situation::Merging(MergingEvent::ErasureCollected),
+        RunKind::Merging,
+        |setup| setup.tombstone_gc.is_some(),
+    );
 }
 
 #[test]

@@ -22,6 +22,7 @@ fn properties_from(first: u64) -> BTreeSet<(&'static str, bool)> {
             ("ring only", setup.ring.is_some_and(|plan| plan.is_only_disturbance)),
             ("small backlog", setup.backlog_bytes_max < BACKLOG_BYTES_MAX),
             ("queued writes", setup.disk.queue_us_max > 0),
+            ("merging", setup.merging.is_some()),
             ("access", setup.access.is_some()),
             ("downgrades", setup.access.is_some_and(|plan| plan.has_late_downgrades)),
             ("consistent", setup.group.is_some()),

@@ -17,6 +17,13 @@ fn a_repeated_forward_is_run_once() {
     is_clean(9);
 }
 
+/// An increment took the clock of the last `SET` for that of a deletion, and erased the value.
+#[test]
+fn an_increment_adds_to_the_value_that_was_set() {
+    is_clean(800_000_071);
+    is_clean(800_000_079);
+}
+
 /// While a backup's mark held its lock, a split took a revision, and a watch turned the feed on after that one. The
 /// feed so began later than the mark, and the backup's cursor expired.
 #[test]

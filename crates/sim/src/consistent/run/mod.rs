@@ -145,7 +145,8 @@ impl<W: Workload> ConsistentRun<W> {
                 Some(Alarm::Repair(index)) => self.faults.repair(index, &mut self.world),
                 Some(Alarm::Ring) => self.change_ring(),
                 Some(Alarm::Tend) => self.tend(),
-                Some(Alarm::Redis(..) | Alarm::HotKeyWorkload(_) | Alarm::AbandonedKeys(..) | Alarm::Gc) | None => {}
+                Some(Alarm::Redis(..) | Alarm::HotKeyWorkload(_) | Alarm::AbandonedKeys(..)) => {}
+                Some(Alarm::Merging | Alarm::Gc) | None => {}
             }
             self.check_effects()?;
             if self.world.trace.steps() > STEPS_MAX {

@@ -1,0 +1,87 @@
+//! Learns from the stores which timestamps the writes to a merging bucket have got, since no reply tells.
+//!
+//! An *erasure* is a tombstone that a node writes of its own accord, for what a reset already hides. It is never taken
+//! for a reset here, so it excuses no loss.
+
+use torc_core::base::time::Hlc;
+use torc_core::model::causality::{LwwRecord, Payload, Timestamp};
+use torc_core::model::keyspace::KeyKind;
+
+use crate::history::merging::{Addition, Call, Cell, MergingHistory, has, number_in};
+use crate::history::puts::WriteFate;
+use crate::world::disk::Changed;
+
+impl MergingHistory {
+    /// Notes what a store or a hint holds now.
+    pub(crate) fn learn(&mut self, changed: &Changed) {
+        let Some(record) = changed.after.as_lww() else { return };
+        for key in self.keys.iter_mut().filter(|key| key.partition_head == changed.key) {
+            key.cleared_at = key.cleared_at.max(record.cleared_at);
+        }
+        let Some(&(key, cell)) = self.by_name.get(&changed.key) else {
+            return;
+        };
+        let key = &mut self.keys[key];
+        if let Some(at) = record.expiry.at {
+            let set_at = key.expiries.entry(at).or_insert(Hlc::ZERO);
+            *set_at = record.expiry.timestamp.hlc.max(*set_at);
+        }
+        match cell {
+            None if is_erased(record) => {}
+            None => {
+                key.cleared_at = key.cleared_at.max(record.cleared_at);
+                key.head_at = key.head_at.max(record.timestamp.hlc);
+            }
+            Some(cell) if key.kind == KeyKind::Set => key.cells[cell].learn_member(record, &self.calls),
+            Some(cell) => key.cells[cell].learn_counter(record),
+        }
+    }
+}
+
+impl Cell {
+    fn learn_counter(&mut self, record: &LwwRecord) {
+        if !is_erased(record) {
+            self.reset_at = self.reset_at.max(record.timestamp.hlc);
+        }
+        for (timestamp, sum) in numbers_of(record) {
+            let additions = self.additions.iter_mut().enumerate();
+            for (_, addition) in additions.filter(|(power, _)| has(sum, *power)) {
+                addition.note_stamp(timestamp);
+            }
+        }
+    }
+
+    /// A member has no value that names its `SADD`. A new timestamp may be that of any which can still be applied.
+    fn learn_member(&mut self, record: &LwwRecord, calls: &[Call]) {
+        if record.payload != Payload::Member {
+            self.reset_at = self.reset_at.max(record.timestamp.hlc);
+        } else if self.member_stamps.insert(record.timestamp) {
+            let is_open =
+                |addition: &&mut Addition| matches!(calls[addition.call].fate, WriteFate::Pending | WriteFate::Unknown);
+            (self.additions.iter_mut().filter(is_open)).for_each(|addition| addition.note_stamp(record.timestamp));
+        }
+    }
+}
+
+impl Addition {
+    fn note_stamp(&mut self, timestamp: Timestamp) {
+        let (lowest, highest) = self.stamped.unwrap_or((timestamp, timestamp));
+        self.stamped = Some((lowest.min(timestamp), highest.max(timestamp)));
+    }
+}
+
+/// True if the value of a record is an erasure.
+#[must_use]
+pub(crate) fn is_erased(record: &LwwRecord) -> bool {
+    record.timestamp == Timestamp::end_of(record.timestamp.hlc)
+}
+
+/// The value of a counter and the sum of each share, with their timestamps.
+pub(super) fn numbers_of(record: &LwwRecord) -> impl Iterator<Item = (Timestamp, i128)> {
+    let value = match &record.payload {
+        Payload::Value(value) => number_in(&value.data).map(|number| (record.timestamp, number)),
+        _ => None,
+    };
+    let shares = record.shares.as_slice().iter().map(|share| (share.began, share.sum));
+    value.into_iter().chain(shares)
+}
