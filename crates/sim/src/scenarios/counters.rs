@@ -110,8 +110,8 @@ pub(crate) fn a_share_comes_back_without_its_last_step(seed: u64) {
     fixture.pass_ms(3_000);
     let record_at = |host| fixture.world.current(host, &fixture.name());
     assert_ne!(record_at(B), record_at(TARGET), "the last step has reached both");
-    fixture.move_to(&[TARGET, A]);
     fixture.kill(TARGET);
+    fixture.move_to(&[A, TARGET]);
     fixture.is_strict = false;
     increment(&mut fixture, 100, One);
     assert_eq!(fixture.get(A, One, &[]), ["101"], "the last step has come back too");
