@@ -479,8 +479,8 @@ mod tests {
         flipped[20] ^= 1;
         assert_eq!(decode(&Bytes::from(flipped)), Err(CodecError::BadChecksum));
         let mut newer = good.clone();
-        newer[0] = 4;
-        assert_eq!(decode(&Bytes::from(newer)), Err(CodecError::BadVersion(4)));
+        newer[0] = 5;
+        assert_eq!(decode(&Bytes::from(newer)), Err(CodecError::BadVersion(5)));
         assert_eq!(decode(&Bytes::new()), Err(CodecError::Malformed));
         let mut longer = good[..good.len() - 4].to_vec();
         longer.push(0);

@@ -15,14 +15,14 @@ use crate::model::key::RecordKey;
 use crate::model::keyspace::update::head_write;
 use crate::model::keyspace::{
     Applied, ExpireIf, ExpiryChange, Gathered, KeyView, NextTimestamp, Position, Update, UpdateReply, Want, apply,
-    decides, records_wanted, second_read, view, want_of,
+    records_wanted, second_read, view,
 };
 use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
 
-const NOW: Wall = Wall(1_000);
+pub(super) const NOW: Wall = Wall(1_000);
 
-fn timestamp(hlc: u64) -> Timestamp {
+pub(super) fn timestamp(hlc: u64) -> Timestamp {
     Timestamp {
         hlc: Hlc(hlc),
         dot: Dot {
@@ -36,7 +36,7 @@ fn timestamp(hlc: u64) -> Timestamp {
     }
 }
 
-fn bytes(text: &'static str) -> Bytes {
+pub(super) fn bytes(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())
 }
 
@@ -44,7 +44,7 @@ fn value(text: &'static str) -> Payload {
     Payload::Value(Value::plain(bytes(text)))
 }
 
-fn string(hlc: u64, text: &'static str) -> LwwRecord {
+pub(super) fn string(hlc: u64, text: &'static str) -> LwwRecord {
     head_write(timestamp(hlc), value(text), None)
 }
 
@@ -52,7 +52,7 @@ fn deleted(hlc: u64) -> LwwRecord {
     head_write(timestamp(hlc), Payload::Tombstone, None)
 }
 
-fn hash_head(hlc: u64) -> LwwRecord {
+pub(super) fn hash_head(hlc: u64) -> LwwRecord {
     LwwRecord {
         timestamp: timestamp(hlc),
         payload: Payload::HashHead,
@@ -60,7 +60,7 @@ fn hash_head(hlc: u64) -> LwwRecord {
     }
 }
 
-fn expiry(hlc: u64, at: u64) -> LwwRecord {
+pub(super) fn expiry(hlc: u64, at: u64) -> LwwRecord {
     LwwRecord {
         expiry: Expiry {
             timestamp: timestamp(hlc),
@@ -70,7 +70,7 @@ fn expiry(hlc: u64, at: u64) -> LwwRecord {
     }
 }
 
-fn field(hlc: u64, text: &'static str) -> LwwRecord {
+pub(super) fn field(hlc: u64, text: &'static str) -> LwwRecord {
     LwwRecord {
         timestamp: timestamp(hlc),
         payload: value(text),
@@ -79,7 +79,7 @@ fn field(hlc: u64, text: &'static str) -> LwwRecord {
 }
 
 /// The key of these writes to its head, and one field `f`.
-fn key(head_writes: &[LwwRecord], f: Option<LwwRecord>) -> Gathered {
+pub(super) fn key(head_writes: &[LwwRecord], f: Option<LwwRecord>) -> Gathered {
     let mut gathered = Gathered::default();
     for record in head_writes {
         gathered.absorb(&head_key(), &Record::Lww(record.clone()));
@@ -89,7 +89,7 @@ fn key(head_writes: &[LwwRecord], f: Option<LwwRecord>) -> Gathered {
     gathered
 }
 
-fn head_key() -> RecordKey {
+pub(super) fn head_key() -> RecordKey {
     RecordKey::new(BucketId(2), 3, b"key", b"")
 }
 
@@ -392,17 +392,14 @@ fn a_hash_whose_last_field_is_gone_does_not_lend_its_expiry_to_the_next_one() {
     let hset = Update::HashSet(vec![(bytes("g"), bytes("1"))]);
     let mut gathered = key(&[hash_head(5), expiry(6, 5_000)], None);
     gathered.whole = false;
-    assert_eq!(second_read(&hset, &gathered, NOW, Conflict::Merge), Some(Want::Head));
+    let again = |gathered: &Gathered| second_read(&hset, gathered, NOW, Conflict::Lww);
+    assert_eq!(again(&gathered), Some(Want::Head));
     let gathered = key(&[hash_head(5), expiry(6, 5_000)], Some(gone));
-    assert_eq!(second_read(&hset, &gathered, NOW, Conflict::Merge), None);
+    assert_eq!(again(&gathered), None);
     assert_eq!(whole(&after(&gathered, &hset)), a_hash(&[("g", "1")], None));
     let mut lasting = key(&[hash_head(5)], None);
     lasting.whole = false;
-    assert_eq!(
-        second_read(&hset, &lasting, NOW, Conflict::Merge),
-        None,
-        "no expiry: no second read"
-    );
+    assert_eq!(again(&lasting), None, "no expiry: no second read");
 }
 
 #[test]
@@ -490,62 +487,4 @@ fn what_replicas_hold_is_merged_register_by_register() {
         assert_eq!(whole(&gathered), a_hash(&[("f", "new")], Some(Wall(5_000))));
         assert_eq!(gathered.highest(), Hlc(9));
     }
-}
-
-#[test]
-fn a_whole_key_is_read_from_its_head_to_the_end_of_its_fields() {
-    let ReadWant::Range { range, .. } = records_wanted(&head_key(), &Want::AllFields(Position::default())) else {
-        panic!("a whole key is a range");
-    };
-    let within = |sort_key: &[u8]| {
-        let key = head_key().with_sort_key(sort_key);
-        key.as_bytes() >= &range.start[..] && key.as_bytes() < &range.end.as_ref().expect("an end")[..]
-    };
-    assert!(within(b"") && within(b"\x01") && within(b"\x01\xff\xff\xff"));
-    assert!(!within(b"\x02"));
-    let next = RecordKey::new(BucketId(2), 3, b"key2", b"");
-    assert!(next.as_bytes() >= &range.end.expect("an end")[..]);
-}
-
-#[test]
-fn a_read_goes_on_until_the_key_is_decided() {
-    let unfinished = |head: &[LwwRecord], f| Gathered {
-        whole: false,
-        ..key(head, f)
-    };
-    let gone = LwwRecord {
-        timestamp: timestamp(8),
-        ..LwwRecord::default()
-    };
-    let head = |gathered: &Gathered| decides(gathered, &Want::Head, NOW);
-    assert!(head(&unfinished(&[string(5, "s")], None)));
-    assert!(head(&unfinished(&[hash_head(5)], Some(field(7, "v")))));
-    assert!(
-        head(&unfinished(&[hash_head(5), expiry(6, 999)], None)),
-        "an expired key is absent"
-    );
-    assert!(!head(&unfinished(&[hash_head(5)], Some(gone))));
-    assert!(!head(&unfinished(&[], None)));
-    assert!(head(&key(&[], None)));
-    // What was read is a part.
-    let all_fields = Want::AllFields(Position::default());
-    assert!(decides(&unfinished(&[hash_head(5)], None), &all_fields, NOW));
-}
-
-#[test]
-fn an_update_that_replaces_whatever_was_there_reads_the_head_alone() {
-    let set = |expiry, return_old| {
-        want_of(&Update::Set {
-            value: bytes("s"),
-            expiry,
-            return_old,
-        })
-    };
-    assert_eq!(set(ExpiryChange::Clear, false), Want::Fields(Vec::new()));
-    assert_eq!(set(ExpiryChange::Clear, true), Want::Head);
-    assert_eq!(
-        set(ExpiryChange::Keep, false),
-        Want::Head,
-        "a hash whose fields are gone has no expiry to keep"
-    );
 }
