@@ -17,6 +17,12 @@ fn a_repeated_forward_is_run_once() {
     is_clean(9);
 }
 
+/// The checker took an `SREM` for lasting that had ended unknown during a move, and had missed the incoming replica.
+#[test]
+fn a_removal_that_a_move_has_cut_short_need_not_last() {
+    is_clean(800_003_852);
+}
+
 /// An increment took the clock of the last `SET` for that of a deletion, and erased the value.
 #[test]
 fn an_increment_adds_to_the_value_that_was_set() {

@@ -22,7 +22,11 @@ impl MergingHistory {
         if self.keys[key].lost_at_us >= Some(call.sent_us) {
             self.review(key, history, world);
         }
-        self.keys[key].bury(history, world);
+        // During a move a write needs the incoming replica too, so one that was not acknowledged may be left behind.
+        let is_moving = history.keys[self.keys[key].head].changing_since_us.is_some();
+        if fate == WriteFate::Acknowledged || !is_moving {
+            self.keys[key].bury(history, world);
+        }
     }
 
     /// Takes over the losses that `history` has just noted.
