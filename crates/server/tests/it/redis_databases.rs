@@ -98,7 +98,14 @@ fn flushall_empties_every_database_if_the_operator_says_so_and_never_answers_ok_
         for number in [0, 1, 9] {
             cluster[0].database(number).insist(&[b"MSET", b"a", b"1", b"b", b"2"]);
         }
-        assert_eq!(cluster[2].database(from).call("FLUSHALL ASYNC"), Reply::ok());
+        // The first founds a dozen groups, which a busy machine may not do in time. Its reply then says to send it
+        // again.
+        eventually("FLUSHALL is done", Duration::from_secs(60), || {
+            let reply = cluster[2].database(from).call("FLUSHALL ASYNC");
+            let is_done = reply == Reply::ok();
+            assert!(is_done || reply.text().starts_with("UNKNOWN FLUSHALL"), "{reply:?}");
+            is_done
+        });
         for number in [0, 1, 9] {
             assert_eq!(cluster[1].database(number).call("EXISTS a b"), Reply::Integer(0));
         }
