@@ -17,10 +17,12 @@ fn a_repeated_forward_is_run_once() {
     is_clean(9);
 }
 
-/// The checker took an `SREM` for lasting that had ended unknown during a move, and had missed the incoming replica.
+/// The checker took a removal for lasting that ended unknown during a move, and had missed the incoming replica.
 #[test]
 fn a_removal_that_a_move_has_cut_short_need_not_last() {
-    is_clean(800_003_852);
+    for seed in [800_003_852, 800_006_453, 800_009_530, 800_010_618] {
+        is_clean(seed);
+    }
 }
 
 /// An increment took the clock of the last `SET` for that of a deletion, and erased the value.

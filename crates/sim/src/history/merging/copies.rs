@@ -22,11 +22,7 @@ impl MergingHistory {
         if self.keys[key].lost_at_us >= Some(call.sent_us) {
             self.review(key, history, world);
         }
-        // During a move a write needs the incoming replica too, so one that was not acknowledged may be left behind.
-        let is_moving = history.keys[self.keys[key].head].changing_since_us.is_some();
-        if fate == WriteFate::Acknowledged || !is_moving {
-            self.keys[key].bury(history, world);
-        }
+        self.keys[key].bury(history, world);
     }
 
     /// Takes over the losses that `history` has just noted.
@@ -89,22 +85,28 @@ impl MergingHistory {
 }
 
 impl MergedKey {
-    /// Buries what the replicas' resets have taken. A move keeps only what w replicas hold.
+    /// Buries what the replicas' resets have taken. A move keeps only what w of the old replicas hold, and w of the
+    /// new.
     fn bury(&mut self, history: &History, world: &World) {
         let head = &history.keys[self.head];
-        let needed = match world.setup.ring {
-            Some(_) => usize::from(answers_of(head.bucket.w, head.replicas.len() as u8)),
+        let needed = |replicas: usize| match world.setup.ring {
+            Some(_) => usize::from(answers_of(head.bucket.w, replicas as u8)),
             None => 1,
         };
+        let sets = old_and_new_replicas(head, world);
         for cell in 0..self.cells.len() {
             let at_replica = |&host: &usize| {
                 self.reset_in(cell, history, |name| {
                     Vec::from_iter(world.believed(host, name).and_then(|record| record.as_lww()))
                 })
             };
-            let mut resets = Vec::from_iter(head.replicas.iter().map(at_replica));
-            resets.sort_unstable();
-            self.cells[cell].bury_below(resets[resets.len() - needed]);
+            let kept_by = |replicas: &Vec<usize>| {
+                let mut resets = Vec::from_iter(replicas.iter().map(at_replica));
+                resets.sort_unstable();
+                resets[resets.len() - needed(resets.len())]
+            };
+            let kept = sets.iter().filter(|replicas| !replicas.is_empty()).map(kept_by).min();
+            self.cells[cell].bury_below(kept.unwrap_or(Timestamp::ZERO));
         }
     }
 
@@ -134,6 +136,16 @@ impl Cell {
             }
         }
     }
+}
+
+/// The hosts that hold a key before and after the move of its partition; the same twice if none is under way.
+fn old_and_new_replicas(key: &KeyHistory, world: &World) -> [Vec<usize>; 2] {
+    let part = world.ring.part(world.ring.partitions().place_of(&key.name));
+    let change = part.and_then(|part| part.change);
+    let ends = change.map_or([None, None], |change| [change.source, change.target]);
+    let [source, target] = ends.map(|node| node.map(|node| world.index_of(node)));
+    let staying = (key.replicas.iter().copied()).filter(|&host| Some(host) != source && Some(host) != target);
+    [source, target].map(|end| staying.clone().chain(end).collect())
 }
 
 /// The copies of a record at the replicas of `key`, and in the hints of its fallbacks.
