@@ -29,10 +29,15 @@ pub(crate) fn check_removed(
     };
     let key = &history.keys[key];
     let partitions = world.ring.partitions();
-    let cleared_at = world
-        .current(host, &partitions.head(partitions.place_of(name)))
-        .and_then(|head| head.as_lww())
-        .map_or(Hlc::ZERO, |head| head.cleared_at);
+    let head = partitions.head(partitions.place_of(name));
+    let clear_at = |host| Some(world.current(host, &head)?.as_lww()?.cleared_at);
+    // A node keeps the clear in memory, so it still knows it when the record on its disk is damaged.
+    let cleared_at = if world.hosts[host].disk.is_damaged(&head) {
+        key.replicas.iter().copied().filter_map(clear_at).max()
+    } else {
+        clear_at(host)
+    };
+    let cleared_at = cleared_at.unwrap_or(Hlc::ZERO);
     let is_cleared = |lww: &LwwRecord| lww.last_write().hlc <= cleared_at || is_hidden_field(name, lww, world);
     if is_shown(record, world.now_us) && !record.as_lww().is_some_and(is_cleared) {
         return Violation::new(

@@ -20,9 +20,15 @@ fn a_repeated_forward_is_run_once() {
 /// The checker took a removal for lasting that ended unknown during a move, and had missed the incoming replica.
 #[test]
 fn a_removal_that_a_move_has_cut_short_need_not_last() {
-    for seed in [800_003_852, 800_006_453, 800_009_530, 800_010_618] {
+    for seed in [800_003_852, 800_006_453, 800_009_530, 800_010_618, 800_019_366] {
         is_clean(seed);
     }
+}
+
+/// The checker took a flushed record for live at a node whose record of the flush was damaged.
+#[test]
+fn a_node_collects_what_a_damaged_clear_has_hidden() {
+    is_clean(800_015_001);
 }
 
 /// An increment took the clock of the last `SET` for that of a deletion, and erased the value.
