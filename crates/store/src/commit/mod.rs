@@ -2,6 +2,7 @@
 
 mod applying;
 pub(crate) mod raft_logs;
+mod stalls;
 #[cfg(test)]
 pub(crate) mod testing;
 pub(crate) mod writer;

@@ -14,6 +14,7 @@ use torc_core::model::storage::{StoreError, StoreReply};
 
 use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
+use crate::commit::stalls;
 use crate::disk::errors::is_out_of_resources;
 use crate::shared::state::Shared;
 use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Item, Position, read_items};
@@ -33,10 +34,6 @@ const RETRY_PERIOD: Duration = Duration::from_millis(100);
 const FORMAT_RETRY_PERIOD: Duration = Duration::from_secs(60);
 /// The attempts at a write that fails for another reason than lack of space.
 const TRIES_MAX: u32 = 30;
-/// With this many full segments waiting for their flush, the writer stalls: reads would have to search too many
-/// memtables.
-const SEALED_MAX: usize = 3;
-const STALL_STEP: Duration = Duration::from_millis(1);
 /// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
 /// block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
 const ZEROS_BYTES: u64 = 512 << 10;
@@ -131,7 +128,7 @@ impl Writer {
     fn commit(&mut self, batch: &mut Batch) {
         // For the health watchdog a stall counts as part of the batch, since nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
-        self.wait_for_flushes();
+        stalls::wait(&self.shared, batch.bytes.len());
         let begun = Instant::now();
         let written = self.try_to(|writer| writer.write(batch));
         let took = begun.elapsed();
@@ -312,21 +309,6 @@ impl Writer {
             }
             self.file_bytes += ZEROS_BYTES;
         }
-    }
-
-    /// Waits while flushes or merges are behind.
-    fn wait_for_flushes(&self) {
-        let is_behind = || lock(&self.shared.unflushed).segments.len() > SEALED_MAX || self.shared.tables.is_behind();
-        if !is_behind() {
-            return;
-        }
-        let begun = Instant::now();
-        while is_behind() && !self.shared.queue.is_closed() {
-            std::thread::sleep(STALL_STEP);
-        }
-        let mut stats = lock(&self.shared.stats);
-        stats.stalls += 1;
-        stats.stalled_us += begun.elapsed().as_micros() as u64;
     }
 }
 

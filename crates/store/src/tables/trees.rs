@@ -58,7 +58,7 @@ pub(crate) struct Tables {
     /// A file that merges need is damaged. Records are not merged until it is discarded.
     pub(super) is_damaged: AtomicBool,
     /// The last merge of records failed.
-    merges_fail: AtomicBool,
+    pub merges_fail: AtomicBool,
     /// The growth of the indexes at which [`Self::fit_indexes`] makes blocks longer.
     index_step_bytes: u64,
     /// Held during a flush. Flushes run one at a time, so that later data get higher sequence numbers.
@@ -223,8 +223,13 @@ impl Tables {
 
     /// True if commits must wait for merges, since each read may have to search every unmerged run.
     pub(crate) fn is_behind(&self) -> bool {
+        self.awaited_runs() >= RUNS_MAX
+    }
+
+    /// How many runs await their merge; 0 while merges fail, since waiting would not help.
+    pub(crate) fn awaited_runs(&self) -> usize {
         let are_merged = !self.is_damaged.load(Relaxed) && !self.merges_fail.load(Relaxed);
-        are_merged && self.records.read().unmerged >= RUNS_MAX
+        if are_merged { self.records.read().unmerged } else { 0 }
     }
 
     /// Sets whether flushes and merges that are not urgent may pause in favour of clients.
