@@ -18,6 +18,7 @@ SETTINGS = {"partitions": 16, "buckets": [{"name": "carts", "value_bytes_max": 2
 SCALING = {"grow_after_seconds": 2, "rest_seconds": 2, "shrink_after_seconds": 3, "disk_percent_max": 100}
 ISSUE = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
 SERVICE_LABEL = "kubernetes.io/service-name"
+ETCD = {"etcd": {"ports": ["2379=k8s"]}, "buckets": [{"name": "k8s", "api": "etcd"}]}
 
 
 def check_renderings() -> None:
@@ -28,6 +29,8 @@ def check_renderings() -> None:
         "--set=secrets.password=p,secrets.tls=t,secrets.peerTls=n,config.tls.peer_name=torc",
         "--set=secrets.backupKey=k,secrets.backupCredentials=c,secrets.backupCa=a,config.backup.to=s3://b/p",
         "--set=platformUid=true,config.memcached.bucket=strong,serviceAccount.annotations.a=b,rollout.image=other",
+        '--set-json=config.etcd.ports=["2379=k8s","2380=other"]',
+        "--set=secrets.etcdClientCa=e",
     ]
     for values in [[], everything]:
         run("helm", "lint", "--strict", CHART, IMAGE, *values)
@@ -168,7 +171,7 @@ def check_backups_with_a_uid_of_the_platform() -> None:
     api.ask("POST", f"{OBJECTS}/persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": claim})
     helm(
         "kept",
-        config=SETTINGS | {"backup": {"to": "/backups"}, "memcached": {"bucket": "strong"}},
+        config=SETTINGS | {"backup": {"to": "/backups"}, "memcached": {"bucket": "strong"}} | ETCD,
         secrets={"backupKey": "backup-key", "password": "password"},
         extraVolumes=[{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
         extraVolumeMounts=[{"name": "backups", "mountPath": "/backups"}],
@@ -195,6 +198,7 @@ def check_backups_with_a_uid_of_the_platform() -> None:
     run(*verify, env=os.environ | {"TORC_BACKUP_KEY_FILE": "key"})
     expect("it opens only with the Secret's key", keyless.returncode != 0, keyless)
     check_memcached("kept")
+    check_etcd("kept")
     releases.uninstall("kept")
 
 
@@ -202,13 +206,23 @@ def running(release: str) -> list[Container]:
     return [kubelet.container(pod) for pod in names("pods", release)]
 
 
-def check_memcached(release: str) -> None:
+def connect(release: str, port_name: str) -> ssl.SSLSocket:
     slices = f"/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector={SERVICE_LABEL}={release}"
-    [port] = (port["port"] for port in api.ask("GET", slices)["items"][0]["ports"] if port["name"] == "memcached")
+    [port] = (port["port"] for port in api.ask("GET", slices)["items"][0]["ports"] if port["name"] == port_name)
     tls = ssl.create_default_context(cadata=torc(f"{release}-0", "tls", "ca"))
     address = network.names[f"{release}.default.svc.cluster.local"]
+    return tls.wrap_socket(socket.create_connection((address, port), 60), server_hostname=release)
+
+
+def check_etcd(release: str) -> None:
+    with connect(release, "etcd-2379") as connection:
+        connection.sendall(f"GET /health HTTP/1.1\r\nhost: {release}\r\n\r\n".encode())
+        expect_equal("the Service has etcd's port", connection.makefile().readline(), "HTTP/1.1 200 OK\n")
+
+
+def check_memcached(release: str) -> None:
     login = "default " + (HERE / "password").read_text().strip()
-    with tls.wrap_socket(socket.create_connection((address, port), 60), server_hostname=release) as connection:
+    with connect(release, "memcached") as connection:
         connection.sendall(f"set login 0 0 {len(login)}\r\n{login}\r\nset colour 0 0 3\r\nred\r\n".encode())
         answers = connection.makefile()
         expect_equal("the Service has memcached's port", [answers.readline() for _ in range(2)], ["STORED\n"] * 2)

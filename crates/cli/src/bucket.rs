@@ -67,7 +67,7 @@ pub struct Settings {
     /// Time to live of writes that name none: seconds, or a time such as 1h [new buckets: none]
     #[arg(long, value_name = "TIME|none", value_parser = ttl)]
     ttl: Option<Ttl>,
-    /// Longest value [new buckets: 1MiB]
+    /// Longest value [new buckets: 1MiB, or 2MiB with --api etcd]
     #[arg(long, value_name = "SIZE", value_parser = values::bytes::<u32>)]
     value_bytes_max: Option<u32>,
     /// Most siblings that a put may leave [new buckets: 100]
@@ -90,6 +90,9 @@ pub struct Settings {
     /// Take writes whenever a node can, or only what a majority agrees on [new buckets: available]
     #[arg(long, value_parser = ["available", "consistent"])]
     mode: Option<String>,
+    /// Serve HTTP, Redis and memcached clients, or only etcd's; etcd makes the bucket consistent [new buckets: keys]
+    #[arg(long, value_parser = ["keys", "etcd"])]
+    api: Option<String>,
     /// Concurrent writes are all kept, or the last one wins; merge is lww with Redis counters and sets that merge [new
     /// buckets: siblings]
     #[arg(long, value_parser = ["siblings", "lww", "merge"])]
@@ -122,6 +125,7 @@ impl Settings {
             bytes_max: self.bytes_max.map(|size| size.0),
             eviction: self.eviction.clone(),
             groups: self.groups,
+            api: self.api.as_deref().map(Into::into),
             pipeline_order: self.pipeline_order.as_deref().map(Into::into),
             placement: self.placement.clone(),
         }
@@ -253,7 +257,9 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
 fn table(all: &BucketsView) -> String {
     let (mut table, is_for_person) = (Table::new(), std::io::stdout().is_terminal());
     let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
-    let header = columns.into_iter().chain(is_for_person.then_some("split"));
+    let header = columns
+        .into_iter()
+        .chain(["api", "split"].into_iter().filter(|_| is_for_person));
     table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
     for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
         let (name, mode, n) = (bucket.name.as_str(), bucket.mode.as_str(), bucket.n.to_string());
@@ -268,7 +274,8 @@ fn table(all: &BucketsView) -> String {
             durability,
             storage,
         ];
-        let cells = cells.into_iter().chain(is_for_person.then(|| split(bucket, all)));
+        let more = [bucket.api.as_ref().map_or("-", |api| api.as_str()), split(bucket, all)];
+        let cells = cells.into_iter().chain(more.into_iter().filter(|_| is_for_person));
         table.add_row(Vec::from_iter(cells.map(one_line)));
     }
     table.trim_fmt()

@@ -108,6 +108,7 @@
  * @property {string} storage
  * @property {number | null} ttl
  * @property {number} value_bytes_max
+ * @property {string} [api]
  * @property {number} [groups]
  * @property {string} [pipeline_order]
  * @property {string | Record<string, number>} placement

@@ -181,8 +181,18 @@ impl Verdict {
         }
     }
 
-    /// The worst verdict on any part of an outcome whose jobs are in this language (Redis's commands or DynamoDB's
-    /// operations). It decodes their replies.
+    pub fn of_etcd(error: Option<&torc_etcd::Error>) -> Self {
+        use torc_etcd::{Code, Error};
+        match error {
+            None => Self::Done,
+            Some(error) if *error == Error::TIMED_OUT => Self::Unknown,
+            Some(error) if [Error::NO_SPACE, Error::TOO_MANY_REQUESTS].contains(error) => Self::Failed,
+            Some(error) if matches!(error.code, Code::Unavailable | Code::Internal | Code::DataLoss) => Self::Failed,
+            Some(_) => Self::Refused,
+        }
+    }
+
+    /// The worst verdict on any part of an outcome whose jobs are in this language. It decodes their replies.
     pub fn of(outcome: &Outcome, language: LanguageId) -> Self {
         let worst = |all: &mut dyn Iterator<Item = Self>| all.max().unwrap_or(Self::Done);
         let failure = match outcome {
@@ -194,6 +204,9 @@ impl Verdict {
             }
             Outcome::Replies(replies, _) if language == DynamoDb::ID => {
                 return Self::of_dynamodb(&Response::of(replies));
+            }
+            Outcome::Replies(replies, _) if language == torc_etcd::Etcd::ID => {
+                return Self::of_etcd(torc_etcd::Reply::of(replies).err().as_ref());
             }
             _ => return Self::Done,
         };

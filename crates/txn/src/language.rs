@@ -32,6 +32,9 @@ pub trait Language: 'static {
     const ID: LanguageId;
     /// True if the language's jobs name no keys, and are routed by their [plan](Self::plan).
     const PLANS: bool = false;
+    /// What precedes a key in the name of its record, if the language keeps no heads. The leader then prefetches those
+    /// records for the keys that jobs declare.
+    const KEY_PREFIX: Option<&'static [u8]> = None;
 
     /// Validates a job from another node: returns it with its key declared, or `None` if its body is malformed.
     fn check(&self, job: Job) -> Option<Job>;

@@ -40,6 +40,8 @@ secrets:
   backupCredentials: ""
   # With `ca.crt`: the private CA of your S3 server.
   backupCa: ""
+  # With `ca.crt`: the CA of the client certificates that the ports of `config.etcd.ports` take.
+  etcdClientCa: ""
 
 # Any other setting of torc.toml. A change restarts the nodes one by one.
 config:

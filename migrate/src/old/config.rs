@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use serde::Deserialize;
 use torc_core::base::id::BucketId;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Mode, PipelineOrder, Size, StorageClass};
+use torc_core::model::bucket::{Api, Bucket, Conflict, Durability, Mode, PipelineOrder, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 use twox_hash::XxHash3_64;
 
@@ -163,6 +163,7 @@ impl BucketEntry {
 /// A bucket with the old release's defaults.
 fn usual(id: u32, name: &str, mode: Mode, conflict: Conflict) -> Bucket {
     Bucket {
+        api: Api::Keys,
         restore: 0,
         groups: 0,
         pipeline_order: PipelineOrder::Connection,

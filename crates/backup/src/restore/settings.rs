@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command};
-use torc_core::model::bucket::{Bucket, Databases, TABLES_BUCKET, TABLES_BUCKET_ID};
+use torc_core::model::bucket::{Api, Bucket, Databases, TABLES_BUCKET, TABLES_BUCKET_ID};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::format::manifest::Manifest;
@@ -124,7 +124,11 @@ impl RestorePlan {
             self.is_all && catalog.database((**number).into()).is_none_or(|now| **now != ***name)
         };
         let differing = manifest.databases.iter().filter(differs);
-        let is_there = |name: &str| catalog.named(name).is_some() || restored.iter().any(|(new, _)| *new.name == *name);
+        let is_there = |name: &str| {
+            let new = restored.iter().find(|(new, _)| *new.name == *name);
+            let api = new.map(|(new, _)| new.api).or(catalog.named(name).map(|old| old.api));
+            api == Some(Api::Keys)
+        };
         let (restorable, lost) = (differing.map(|(number, name)| (*number, name.as_str().into())))
             .partition(|(_, name): &(_, Arc<str>)| is_there(name));
         ChangedDatabases { restorable, lost }

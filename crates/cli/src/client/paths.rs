@@ -15,3 +15,8 @@ pub fn record_path(bucket: &str, key: &str) -> String {
 pub fn bucket_path(name: &str) -> String {
     format!("/v1/buckets/{}", percent::encode(name.as_bytes()))
 }
+
+/// The path that takes a copy of an etcd for a bucket.
+pub fn etcd_path(bucket: &str) -> String {
+    format!("/v1/etcd/{}", percent::encode(bucket.as_bytes()))
+}

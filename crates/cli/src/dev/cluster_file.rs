@@ -4,7 +4,7 @@ use std::path::Path;
 
 use comfy_table::{Table, TableStyle};
 use serde::{Deserialize, Serialize};
-use torc_host::config::{DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
+use torc_host::config::{DYNAMODB_PORT, ETCD_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
 use torc_host::http_client::Endpoint;
 
 use super::data_centres;
@@ -26,6 +26,9 @@ pub struct Entry {
     /// The address of the memcached port, if the node is to serve it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     memcached: Option<String>,
+    /// The address of etcd's port, if the node is to serve it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd: Option<String>,
     /// The path of the admin socket, which only a secured node has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     admin_socket: Option<String>,
@@ -51,6 +54,7 @@ impl Entry {
             resp: node.address(RESP_PORT),
             dynamodb: node.serves_dynamodb().then(|| node.address(DYNAMODB_PORT)),
             memcached: node.serves_memcached().then(|| node.address(MEMCACHED_PORT)),
+            etcd: node.serves_etcd().then(|| node.address(ETCD_PORT)),
             admin_socket: node.admin_socket().map(|path| path.display().to_string()),
             dc: node.dc(),
         }

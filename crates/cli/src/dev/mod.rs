@@ -5,6 +5,7 @@ mod cluster_file;
 mod control;
 mod data_centres;
 mod databases;
+mod etcd;
 mod lab;
 mod plan;
 mod process;
@@ -56,6 +57,10 @@ pub struct DevArgs {
     /// What Redis database 0 is in a new cluster [default: available]
     #[arg(long, value_enum, value_name = "MODE", conflicts_with = "add")]
     pub redis: Option<RedisMode>,
+
+    /// Create the bucket `etcd`, and serve etcd's API for it at each node's base port + 6
+    #[arg(long, conflicts_with = "add")]
+    pub etcd: bool,
 
     /// Other buckets for Redis databases
     #[arg(long, value_name = "NUMBER=BUCKET,...", value_delimiter = ',', value_parser = databases::parse,

@@ -13,7 +13,7 @@ use torc_host::data_dir::departure::Departure;
 
 use super::data_centres::DataCentres;
 use super::scale::{self, Scale};
-use super::{DevArgs, STOP_TIME_MAX, by_hand, cluster_file, secure};
+use super::{DevArgs, STOP_TIME_MAX, by_hand, cluster_file, etcd, secure};
 
 pub(super) const NODES_MAX: u16 = 64;
 pub(super) const LOOPBACK: &str = "127.0.0.1";
@@ -58,6 +58,7 @@ pub struct ClusterPlan {
     is_in_memory: bool,
     redis: Option<RedisMode>,
     allows_faults: bool,
+    serves_etcd: bool,
     scale: Option<Scale>,
     data_centres: DataCentres,
     /// Held while the cluster runs, so that no second one uses the directory.
@@ -94,6 +95,10 @@ impl NodePlan {
     pub fn serves_memcached(&self) -> bool {
         self.setting("memcached", "bucket")
             .is_some_and(|name| name.as_str() != Some(""))
+    }
+
+    pub fn serves_etcd(&self) -> bool {
+        self.file().is_some_and(|file| etcd::is_configured(&file))
     }
 
     /// The data centre that its file names.
@@ -156,6 +161,7 @@ impl ClusterPlan {
             is_in_memory: args.memory,
             redis: args.redis,
             allows_faults: args.allow_faults || args.lab,
+            serves_etcd: args.etcd,
             scale: args.scale,
             data_centres: DataCentres { count: 1 },
             _lock: lock,
@@ -179,6 +185,7 @@ impl ClusterPlan {
         }
         plan.keep_storage();
         plan.keep_redis();
+        plan.serves_etcd |= plan.nodes.iter().any(NodePlan::serves_etcd);
         plan.keep_data_centres(args.dcs);
         plan.end_what_still_runs();
         Self::check_ports(&plan.nodes)?;
@@ -374,6 +381,9 @@ impl ClusterPlan {
             let join = self.nodes.iter().map(|member| text(&member.address(PEER_PORT)));
             table.insert("join".into(), Value::Array(join.collect()));
             table.entry("dynamodb").or_insert_with(|| turned_on(&["lenient"]));
+        }
+        if self.serves_etcd {
+            etcd::configure(&mut table, node.base_port)?;
         }
         scale::configure(&mut table, self.scale, self.base_port)?;
         // By rename: the node may be reading the file right now.

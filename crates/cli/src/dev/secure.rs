@@ -111,6 +111,9 @@ impl Login {
             println!("  export AWS_ENDPOINT_URL_DYNAMODB=https://{address} AWS_CA_BUNDLE={ca}");
             println!("  export AWS_ACCESS_KEY_ID={id} AWS_SECRET_ACCESS_KEY=$(cat {key})");
         }
+        if node.etcd.is_some() {
+            println!("  export ETCDCTL_CACERT={ca} ETCDCTL_USER={USER}:$(cat {key})");
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use super::cluster_file::{self, Entry};
 use super::databases::{self, Database};
+use super::etcd;
 use super::lab::{Act, Lab, Order, Orders};
 use super::plan::ClusterPlan;
 use super::process::{Process, ended, first_death, last_words};
@@ -105,6 +106,7 @@ impl Supervisor {
         if let Some(first) = entries.first().filter(|_| !databases.is_empty()) {
             databases::set(databases, first).await?;
         }
+        etcd::wait_for_bucket(&entries).await?;
         let login = match entries.first().filter(|_| self.plan.token_file.is_some()) {
             Some(first) => Some(secure::Login::make(&self.plan.dir, first, &entries).await?),
             None => None,
@@ -124,6 +126,7 @@ impl Supervisor {
             if let Some(first) = entries.first() {
                 databases::print_modes(first).await;
             }
+            etcd::print_endpoints(&entries);
             if let Some(login) = &login {
                 login.print(&entries[0]);
             } else if let Some(first) = entries.first().filter(|first| first.http != DEV_ADDRESS) {

@@ -158,7 +158,11 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     }
     let records = progress.finish(session.json);
     if session.json {
-        let summary = json!({ "records": records }).to_string();
+        let mut summary = json!({ "records": records });
+        if let Some(directory) = directory.filter(|directory| !directory.left_out.is_empty()) {
+            summary["left_out"] = directory.left_out.into();
+        }
+        let summary = summary.to_string();
         // Without a file, standard output carries the export, so the summary goes to standard error.
         if has_files {
             print_line(&summary);
@@ -201,6 +205,8 @@ struct Directory<'a> {
     /// Why DynamoDB's tables could not be listed. The name of the bucket that holds them all then stands for them in
     /// the lists, and never gets a file.
     unlisted: Option<Failure>,
+    /// The buckets that serve etcd's API.
+    left_out: Vec<String>,
 }
 
 impl<'a> Directory<'a> {
@@ -211,6 +217,12 @@ impl<'a> Directory<'a> {
                 "note: this backup has only the buckets that the key may read; and without `monitor`, it does not say \
                  which bucket is which Redis database",
             );
+        }
+        let left_out = settings.remove_etcd_buckets();
+        for bucket in left_out.iter().filter(|_| !session.json) {
+            note(&format!(
+                "note: bucket '{bucket}' serves etcd's API, and is no part of this backup; `torc backup` saves it"
+            ));
         }
         let mut unlisted = None;
         if settings.may_have_tables {
@@ -238,6 +250,7 @@ impl<'a> Directory<'a> {
             path,
             settings,
             unlisted,
+            left_out,
         };
         directory.write_lists().map_err(unwritable)?;
         Ok(directory)

@@ -89,6 +89,12 @@ impl Settings {
         output.finish()
     }
 
+    /// Takes the buckets out that serve etcd's API, which have no export, and returns their names.
+    pub fn remove_etcd_buckets(&mut self) -> Vec<String> {
+        let removed = self.buckets.extract_if(.., |bucket| bucket["api"] == "etcd");
+        removed.map(|bucket| shown(&bucket["name"])).collect()
+    }
+
     pub fn has_databases(&self) -> bool {
         !self.databases.is_empty()
     }

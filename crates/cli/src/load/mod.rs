@@ -1,10 +1,12 @@
 //! `torc load`: a user's own CSV, TSV or JSON into a bucket. The file is read twice: first all of it is checked, then
-//! it is written. Data from Redis goes to [`redis`].
+//! it is written. Data from Redis goes to [`redis`], and that from an etcd to [`etcd`].
 
 mod duplicates;
+mod etcd;
 mod hashes;
 mod redis;
 mod rows;
+mod tls;
 mod values;
 
 use std::ffi::OsString;
@@ -15,7 +17,7 @@ use clap::Args;
 use encoding_rs::Encoding;
 use serde_json::json;
 use torc_core::base::limits::{PARTITION_KEY_BYTES_MAX, SORT_KEY_BYTES_MAX, VALUE_BYTES_MAX_MAX};
-use torc_frontends::http::api::{BucketMode, ConflictRule};
+use torc_frontends::http::api::{BucketApi, BucketMode, ConflictRule};
 use torc_host::config::home;
 use torc_txn::slots::slot_of;
 
@@ -89,7 +91,7 @@ pub struct LoadArgs {
     /// The file's encoding, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
-    /// Check the file, and load nothing
+    /// Check the data, and load nothing
     #[arg(long)]
     check: bool,
     /// Answers to wait for: a number or a name such as quorum
@@ -191,7 +193,7 @@ enum Opened<'a> {
     Redis(redis::Saved),
 }
 
-/// Runs `torc load` for rows, Redis's files or a running Redis, as the arguments say. Only rows need a bucket.
+/// Runs `torc load` for rows, Redis's files, a running Redis or an etcd, as the arguments say.
 pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
     let (bucket, path) = args.bucket_and_path();
     bucket.as_deref().map_or(Ok(()), namesakes::refuse_table)?;
@@ -212,6 +214,15 @@ pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
             "--database, --redis-addr and --keep-going are for data from Redis, and the file is no RDB file",
         )),
         Some(Opened::Rows(input)) => load_rows(&bucket.ok_or_else(needs_bucket)?, &input, session),
+        None if args.redis.from.as_deref().is_some_and(etcd::is_named) => match bucket {
+            _ if args.shapes_rows() || args.redis.is_given() || args.redis.needs_server() => Err(misused(
+                "an etcd is copied as it is at one revision; leave out the options for rows and for Redis",
+            )),
+            Some(bucket) => etcd::load(args, &bucket, session),
+            None => Err(misused(
+                "name the bucket that takes the copy: torc load BUCKET --from URL",
+            )),
+        },
         _ if args.shapes_rows() => Err(misused(
             "data from Redis is loaded as it is; leave out the options for rows",
         )),
@@ -274,6 +285,11 @@ impl Bucket {
             }
             failure.reworded(|_| format!("there is no bucket {}; `torc bucket create` makes it", quoted(name)))
         })?;
+        if settings.api == Some(BucketApi::Etcd) {
+            let text =
+                format!("bucket '{name}' serves etcd's API, and takes only a copy of an etcd: --from etcd://HOST");
+            return Err(Failure::local("wrong_mode", text));
+        }
         let is_consistent = settings.mode == BucketMode::Consistent;
         let has_siblings = !is_consistent && settings.conflict == ConflictRule::Siblings;
         if has_siblings && args.hash {
@@ -331,7 +347,7 @@ impl<'a> Opened<'a> {
     fn new(args: &'a LoadArgs, path: &Path) -> Result<Self, Failure> {
         // The error for a missing file would repeat the address, and with it a password.
         if !path.exists() && path.to_string_lossy().contains("://") {
-            let why = "an address is no file; give that of a Redis to --from";
+            let why = "an address is no file; give that of a Redis or an etcd to --from";
             return Err(Failure::local("unreadable", why));
         }
         if let Some(manifest) = redis::manifest_at(path)? {

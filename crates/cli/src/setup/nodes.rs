@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use toml::Table;
 use toml_edit::{DocumentMut, Item};
-use torc_host::config::{ADMIN_SOCKET, ByteSize, Config, join_host, memory, peer_address, shards_for, split_address};
+use torc_host::config::{
+    ADMIN_SOCKET, ByteSize, Config, EtcdPort, join_host, memory, peer_address, shards_for, split_address,
+};
 
 use super::backups;
 use super::layout::Layout;
@@ -95,6 +97,10 @@ fn derive(first: &Settings, layout: &Layout) -> anyhow::Result<Settings> {
         if let Some((host, port)) = split_address(address) {
             settings.insert(name.into(), join_host(host, port.saturating_add(offset)).into());
         }
+    }
+    if let Some(ports) = settings.get_mut("etcd").and_then(|etcd| etcd.get_mut("ports")) {
+        let moved = |it: &EtcdPort| format!("{}={}", u32::from(it.port) + u32::from(offset), it.bucket);
+        *ports = Vec::from_iter(config.etcd.ports.iter().map(moved)).into();
     }
     let mut join = config.join.clone();
     join.extend(peer_address(&config.hello(0).member).filter(|own| !config.join.contains(own)));

@@ -58,6 +58,11 @@ impl Settings {
                 .table
                 .insert("dir".into(), text(&layout.path(std::path::absolute(dir)?)));
         }
+        let etcd = flags.table.get_mut("etcd");
+        if let Some(Value::String(file)) = etcd.and_then(|etcd| etcd.get_mut("client_ca_file")) {
+            let path = home::resolve(file.as_str()).map_err(anyhow::Error::msg);
+            *file = (std::path::absolute(path.context("--etcd-client-ca-file")?)?.display()).to_string();
+        }
         let path = layout.config();
         let (config, text, file, backups) = match std::fs::read_to_string(&path) {
             Ok(held) => {
@@ -159,8 +164,7 @@ fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
     layers.file(&shown, held);
     let config = Config::from_layers(layers)?;
     let settings = Table::try_from(&config)?;
-    let differing = flags.iter().filter(|(name, value)| settings.get(*name) != Some(value));
-    let differing = Vec::from_iter(differing.map(|(name, value)| format!("`{name} = {value}`")));
+    let differing = differences("", flags, Some(&settings));
     ensure!(
         differing.is_empty(),
         "{shown} exists, and does not say {}; edit it and restart the node, or delete it if the node has never served",
@@ -171,6 +175,15 @@ fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
         "{shown} needs `dir = \"{STATE}\"`, or another whole path"
     );
     Ok(config)
+}
+
+/// The settings among `flags` that `held` does not have, as lines of a file.
+fn differences(section: &str, flags: &Table, held: Option<&Table>) -> Vec<String> {
+    let of_setting = |(name, value): (&String, &Value)| match (value, held.and_then(|held| held.get(name))) {
+        (Value::Table(inner), held) => differences(&format!("{name}."), inner, held.and_then(Value::as_table)),
+        (_, held) => Vec::from_iter((held != Some(value)).then(|| format!("`{section}{name} = {value}`"))),
+    };
+    flags.iter().flat_map(of_setting).collect()
 }
 
 /// Adds what no flag has said.

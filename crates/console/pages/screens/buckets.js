@@ -160,7 +160,9 @@ function one(name, { buckets, pool, tables = [] }) {
         "in a terminal",
         commands([
           ["Another number of replicas", `torc bucket set ${word} --n ${bucket.n_wanted}`],
-          ["Export it to a file", `torc export ${word} -o ${shellWord(`${name}.jsonl`)}`],
+          bucket.api === "etcd"
+            ? ["Copy an etcd into it", `torc load ${word} --from etcd://HOST:2379`]
+            : ["Export it to a file", `torc export ${word} -o ${shellWord(`${name}.jsonl`)}`],
           ["Delete it with all its keys", `torc bucket drop ${word}`],
         ]),
       ),
@@ -179,6 +181,7 @@ function settings(bucket) {
   /** @type {[string, string | false][]} */
   const rows = [
     ["Items", bucket.items !== undefined && `${count(bucket.items)}, ${size(bucket.bytes ?? 0)}`],
+    ["API", bucket.api ?? false],
     ["Replicas", `${replicas(bucket)}, ${places}`],
     ["Quorums", bucket.mode === "available" && `r = ${bucket.r}, w = ${bucket.w}`],
     ["Conflicts", bucket.mode === "available" && conflicts(bucket)],

@@ -148,8 +148,9 @@ function content(found) {
  * @param {Read} found
  * @param {Element | false} keep
  */
-function sibling(value, { revision, skewMs }, keep) {
+function sibling(value, { bucket, revision, skewMs }, keep) {
   const secondsLeft = Math.max(0, Date.parse(value.expires_at ?? "") - Date.now() - skewMs) / 1000;
+  const expiry = value.expires_at ? `expires in ${duration(secondsLeft)}, at ${clock(value.expires_at)}` : "no expiry";
   return h(
     "article.sibling",
     {},
@@ -166,9 +167,8 @@ function sibling(value, { revision, skewMs }, keep) {
       muted(
         "string · ",
         size(value.bytes.length),
-        " · ",
-        value.content_type.slice(0, 80),
-        value.expires_at ? ` · expires in ${duration(secondsLeft)}, at ${clock(value.expires_at)}` : " · no expiry",
+        // A value of etcd's has no type, and its lease is not shown.
+        bucket.api !== "etcd" && ` · ${value.content_type.slice(0, 80)} · ${expiry}`,
       ),
       keep,
     ),
@@ -178,6 +178,10 @@ function sibling(value, { revision, skewMs }, keep) {
 /** @param {Read} found */
 function tools(found) {
   const { values, bucket } = found;
+  if (bucket.api === "etcd") {
+    const switcher = values.length > 0 && panel.viewer.switcher(values[0].bytes);
+    return h("div.row.between.tools", {}, muted("Only etcd’s clients change the keys of this bucket."), switcher);
+  }
   const canEdit = values.every(({ bytes }) => Text.canHold(bytes));
   const label = values.length === 0 ? "Write a value" : !canEdit ? "Replace" : values.length > 1 ? "Merge" : "Edit";
   const edit = () => {

@@ -15,7 +15,7 @@ import { bytesOf, count, keyText, percentDecode, percentEncode, recordName, utf8
 
 /** @typedef {{key: string, sort: string}} Entry Both are percent-encoded. */
 
-const COLON = "%3A";
+const [COLON, SLASH] = ["%3A", "%2F"];
 const FOUND_AT_ONCE = 500;
 const PAGE_KEYS = 1000;
 const ROWS_AT_ONCE = 100;
@@ -39,6 +39,7 @@ class Tree {
    */
   constructor(bucket, match, query) {
     this.bucket = bucket;
+    this.separator = bucket.api === "etcd" ? SLASH : COLON;
     this.match = match;
     this.typed = match;
     const pattern = IS_PATTERN.test(match) ? match : `${match.replaceAll("\\", "\\\\")}*`;
@@ -113,7 +114,8 @@ export function keyTree(bucket, query, key, sort) {
   const entries = tree.entries();
   // The pages of a consistent bucket don't say how far they are, but its keys are counted.
   const size = async () => ({ json: (await run(bucket.name, [["DBSIZE"]]))[0], bytes: 0 });
-  const total = bucket.mode === "consistent" && search.next ? poll(`size ${bucket.name}`, ONCE, size).data : undefined;
+  const isCounted = bucket.mode === "consistent" && bucket.api !== "etcd";
+  const total = isCounted && search.next ? poll(`size ${bucket.name}`, ONCE, size).data : undefined;
   return [
     h(
       "form.row.opener",
@@ -140,13 +142,13 @@ function level(tree, entries, prefix, open) {
   /** @type {Map<string, Entry[]>} */
   const groups = new Map();
   for (const entry of entries) {
-    const group = groups.get(folderOf(entry.key, prefix));
+    const group = groups.get(folderOf(tree, entry.key, prefix));
     if (group) group.push(entry);
-    else groups.set(folderOf(entry.key, prefix), [entry]);
+    else groups.set(folderOf(tree, entry.key, prefix), [entry]);
   }
   const folders = [...groups].filter(([name, group]) => name !== "" && group.length > 1);
   const inFolders = new Set(folders.map(([name]) => name));
-  const leaves = entries.filter(({ key }) => !inFolders.has(folderOf(key, prefix)));
+  const leaves = entries.filter(({ key }) => !inFolders.has(folderOf(tree, key, prefix)));
   const [most, all] = [tree.rows.get(prefix) ?? ROWS_AT_ONCE, folders.length + leaves.length];
   const leaf = (/** @type {Entry} */ { key, sort }) => {
     const target = href("keys", { bucket: tree.bucket.name, match: tree.match, key, sort });
@@ -163,13 +165,14 @@ function level(tree, entries, prefix, open) {
 }
 
 /**
- * A key up to its next colon after the prefix; empty if it has none.
+ * A key up to its next separator after the prefix; empty if it has none.
+ * @param {Tree} tree
  * @param {string} key
  * @param {string} prefix
  */
-function folderOf(key, prefix) {
-  const at = key.indexOf(COLON, prefix.length);
-  return at < 0 ? "" : key.slice(0, at + COLON.length);
+function folderOf({ separator }, key, prefix) {
+  const at = key.indexOf(separator, prefix.length);
+  return at < 0 ? "" : key.slice(0, at + separator.length);
 }
 
 /**
@@ -182,7 +185,7 @@ function folderOf(key, prefix) {
  */
 function folder(tree, entries, parent, first, open, isAlone) {
   let name = first;
-  for (let deeper; (deeper = folderOf(entries[0].key, name)); name = deeper) {
+  for (let deeper; (deeper = folderOf(tree, entries[0].key, name)); name = deeper) {
     if (!entries.every(({ key }) => key.startsWith(deeper))) break;
   }
   const isOpen = tree.toggled.get(name) ?? (isAlone || open.key.startsWith(name) || tree.entries().length <= FEW_KEYS);

@@ -29,6 +29,8 @@ pub enum Credential {
     Password(KeyHash),
     /// The uid of a caller at the admin socket.
     Account(u32),
+    /// A TLS certificate whose common name is the user's.
+    Certificate,
 }
 
 impl Identity {
@@ -60,6 +62,8 @@ pub struct Keyring {
     keys: BTreeMap<KeyHash, Identity>,
     /// The keys that can sign, by access key id.
     signers: BTreeMap<String, Vec<(Secret, Identity)>>,
+    /// The grants of each user, also of one without a key.
+    users: BTreeMap<Arc<str>, Rights>,
 }
 
 impl Keyring {
@@ -67,7 +71,7 @@ impl Keyring {
     /// user's.
     #[must_use]
     pub fn new(access: Option<&Access>, passwords: &[KeyHash]) -> Self {
-        let (mut keys, mut signers) = (BTreeMap::new(), BTreeMap::new());
+        let (mut keys, mut signers, mut users) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let default = Rights::Granted(DEFAULT_GRANTS.iter().filter_map(|grant| grant.parse().ok()).collect());
         for &hash in passwords {
             let identity = Identity {
@@ -89,8 +93,9 @@ impl Keyring {
                 }
                 keys.insert(key.hash, identity);
             }
+            users.insert(Arc::clone(name), rights);
         }
-        Self { keys, signers }
+        Self { keys, signers, users }
     }
 
     /// Lets one of this node's passwords sign SigV4 requests, under the access key id `default`.
@@ -117,6 +122,17 @@ impl Keyring {
             })
         };
         self.keys.get(&key).filter(fits)
+    }
+
+    /// The user whom a verified certificate names.
+    #[must_use]
+    pub fn certified(&self, common_name: &str) -> Option<Identity> {
+        let (user, rights) = self.users.get_key_value(common_name)?;
+        Some(Identity {
+            user: Arc::clone(user),
+            credential: Credential::Certificate,
+            rights: rights.clone(),
+        })
     }
 
     /// What becomes of a connection that authenticated earlier. `None`: its key or one of its grants was revoked, and

@@ -56,6 +56,9 @@ pub const READ_BATCHES: u64 = 1 << 15;
 /// Buckets may merge counters and sets (`Conflict::Merge`), whose records have version 4.
 pub const MERGING: u64 = 1 << 16;
 
+/// Consistent buckets may serve etcd's API (`Api::Etcd`), and nodes run its jobs.
+pub const ETCD: u64 = 1 << 17;
+
 /// On once no member runs a release before 0.4.0. It guards additions to jobs that came without a bit of their own.
 pub const RELEASE_0_4: u64 = SPLIT_RECOVERY;
 
@@ -76,4 +79,5 @@ pub const ALL: u64 = DATABASES
     | APPLY_MARKERS
     | WRITE_BATCHES
     | READ_BATCHES
-    | MERGING;
+    | MERGING
+    | ETCD;

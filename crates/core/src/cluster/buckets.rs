@@ -16,7 +16,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Part, Placement, PlacementId, Refusal, tables_bucket};
 use crate::model::bucket::{
-    Bucket, Catalog, Conflict, Databases, Durability, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
+    Api, Bucket, Catalog, Conflict, Databases, Durability, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
     TABLES_BUCKET_ID,
 };
 use crate::model::quorum::{DcId, QuorumSize, Replica};
@@ -96,6 +96,21 @@ pub enum Flaw {
     /// A member of an older release could not read the setting.
     #[error("buckets can have the 'conflict' merge once all nodes are upgraded")]
     MergeNotUpgraded,
+    /// A member of an older release could not read the setting.
+    #[error("buckets can have the 'api' etcd once all nodes are upgraded")]
+    EtcdNotUpgraded,
+    /// A bucket with etcd's API was to be available.
+    #[error("only a consistent bucket can have the 'api' etcd; set 'mode' to consistent")]
+    EtcdOnlyConsistent,
+    /// A setting that a bucket with etcd's API does not have.
+    #[error(
+        "a bucket with the 'api' etcd is one Raft group, whose keys end only by a deletion or with their lease; leave \
+         '{0}' out"
+    )]
+    NotForEtcd(&'static str),
+    /// A bucket with etcd's API was to be a Redis database.
+    #[error("a bucket with the 'api' etcd can't have the name of a Redis database's bucket; choose another one")]
+    EtcdDatabase,
     /// A bucket was to get or lose its `groups`.
     #[error("a whole bucket can't become split, nor a split one whole; create another bucket and copy the records")]
     WholeOrSplit,
@@ -142,6 +157,9 @@ fn check(bucket: &Bucket, wanted: &Wanted) -> Result<(), Flaw> {
             return Err(Flaw::Range(name, max));
         }
     }
+    if bucket.api == Api::Etcd {
+        check_etcd(bucket)?;
+    }
     if bucket.groups > 0 && bucket.mode != Mode::Consistent {
         return Err(Flaw::OnlyWhole);
     } else if bucket.mode == Mode::Consistent {
@@ -170,6 +188,24 @@ fn check_consistent(bucket: &Bucket) -> Result<(), Flaw> {
     other.map_or(Ok(()), |(name, _)| Err(Flaw::OnlyAvailable(name)))
 }
 
+/// Checks the settings of a bucket with etcd's API.
+pub fn check_etcd(bucket: &Bucket) -> Result<(), Flaw> {
+    if bucket.mode != Mode::Consistent {
+        return Err(Flaw::EtcdOnlyConsistent);
+    } else if Bucket::database_in(&bucket.name).is_some() {
+        return Err(Flaw::EtcdDatabase);
+    }
+    let settings = [
+        ("groups", bucket.groups == 0),
+        ("ttl", bucket.ttl_seconds.is_none()),
+        ("bytes_max", bucket.size.bytes_max == 0),
+        ("eviction", bucket.size == Size::default()),
+        ("pipeline_order", bucket.pipeline_order == PipelineOrder::Connection),
+    ];
+    let other = settings.into_iter().find(|(_, is_default)| !is_default);
+    other.map_or(Ok(()), |(name, _)| Err(Flaw::NotForEtcd(name)))
+}
+
 fn check_quorums(bucket: &Bucket, copies: u8) -> Result<(), Flaw> {
     for (name, size) in [("r", bucket.r), ("w", bucket.w)] {
         if matches!(size, QuorumSize::Count(count) if count > copies) {
@@ -190,6 +226,7 @@ fn check_fixed(old: &Bucket, new: &Bucket) -> Result<(), Flaw> {
     let settings = [
         ("name", old.name == new.name),
         ("mode", old.mode == new.mode),
+        ("api", old.api == new.api),
         ("conflict", old.conflict == new.conflict),
         ("storage", old.storage == new.storage),
         ("durability", old.durability == new.durability),
@@ -299,6 +336,9 @@ impl Cluster {
         if bucket.conflict == Conflict::Merge && !self.has_feature(features::MERGING) {
             return Err(Flaw::MergeNotUpgraded);
         }
+        if bucket.api == Api::Etcd && !self.has_feature(features::ETCD) {
+            return Err(Flaw::EtcdNotUpgraded);
+        }
         Ok(())
     }
 
@@ -332,6 +372,10 @@ impl Cluster {
     ) -> Result<Answer, Refusal> {
         check(&bucket, &wanted)?;
         self.check_features(&bucket)?;
+        // A database keeps its bucket's name when that is dropped or replaced.
+        if bucket.api == Api::Etcd && self.catalog().databases().values().any(|name| *name == bucket.name) {
+            return Err(Flaw::EtcdDatabase.into());
+        }
         if Bucket::database_in(&bucket.name).is_some() && !self.has_feature(features::DATABASES) {
             return Err(Flaw::NotUpgraded.into());
         }
@@ -407,8 +451,8 @@ impl Cluster {
             if number >= DATABASES_MAX {
                 return Err(Refusal::Invalid);
             }
-            if self.bucket_named(&name).is_none() {
-                return Err(Refusal::Unknown);
+            if self.bucket_named(&name).ok_or(Refusal::Unknown)?.api == Api::Etcd {
+                return Err(Flaw::EtcdDatabase.into());
             }
             self.databases.insert(number, name);
         }

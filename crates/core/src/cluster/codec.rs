@@ -15,7 +15,7 @@ use crate::cluster::{
     Change, Cluster, Command, Copies, Course, GroupDescriptor, Member, Obstacle, Part, PartId, Phase, Placement,
     PlacementId, SlotGroup, Stage, Step,
 };
-use crate::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass};
+use crate::model::bucket::{Api, Bucket, Conflict, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass};
 use crate::model::quorum::QuorumSize;
 use crate::raft::MemberId;
 
@@ -31,6 +31,8 @@ const RESTORED: u64 = 1 << 33;
 const SPLIT: u64 = 1 << 34;
 /// Added to the id of a bucket with [`PipelineOrder::Key`].
 const ORDERED_BY_KEY: u64 = 1 << 35;
+/// Added to the id of a bucket with [`Api::Etcd`].
+const OF_ETCD: u64 = 1 << 36;
 /// A member's flag: it was removed. The flags share the byte that every release has for `is_gone`.
 const GONE: u8 = 1;
 /// A member's flag: the name of its machine follows.
@@ -101,7 +103,8 @@ impl Packed for Bucket {
         let flags = WITH_SIZE * u64::from(has_size)
             + RESTORED * u64::from(is_restored)
             + SPLIT * u64::from(self.groups > 0)
-            + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key);
+            + ORDERED_BY_KEY * u64::from(self.pipeline_order == PipelineOrder::Key)
+            + OF_ETCD * u64::from(self.api == Api::Etcd);
         (u64::from(self.id.0) + flags).pack(out);
         (self.name.clone(), self.mode, self.n).pack(out);
         (self.r, self.w, self.conflict).pack(out);
@@ -121,7 +124,7 @@ impl Packed for Bucket {
     fn unpack(from: &mut Cursor<'_>) -> Result<Self, Malformed> {
         let first = u64::unpack(from)?;
         let id = BucketId(
-            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY))
+            (first & !(WITH_SIZE | RESTORED | SPLIT | ORDERED_BY_KEY | OF_ETCD))
                 .try_into()
                 .map_err(|_| Malformed)?,
         );
@@ -150,6 +153,7 @@ impl Packed for Bucket {
             id,
             name,
             mode,
+            api: if first & OF_ETCD == 0 { Api::Keys } else { Api::Etcd },
             n,
             r,
             w,
@@ -344,6 +348,17 @@ mod tests {
             ..Bucket::consistent(BucketId(5), "c")
         };
         let bytes = b"\x01\x85\x80\x80\x80\x80\x01\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x40\x64";
+        assert_eq!(
+            (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
+            (&bytes[..], Some(bucket))
+        );
+    }
+
+    #[test]
+    fn an_etcd_bucket_has_these_bytes_for_ever() {
+        let bucket = Bucket::etcd(BucketId(5), "c");
+        let bytes =
+            b"\x01\x85\x80\x80\x80\x80\x02\x01c\x02\x03\x06quorum\x06quorum\x02\x01\x01\x00\x80\x80\x80\x01\x64";
         assert_eq!(
             (&to_bytes(1, &bucket)[..], from_bytes(1, bytes)),
             (&bytes[..], Some(bucket))

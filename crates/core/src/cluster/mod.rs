@@ -50,7 +50,7 @@ use crate::cluster::phase::Course;
 use crate::model::bucket::{Bucket, Databases};
 
 pub use crate::cluster::bucket_history::{BucketHistory, NameUse};
-pub use crate::cluster::buckets::Flaw;
+pub use crate::cluster::buckets::{Flaw, check_etcd};
 pub use crate::cluster::change_request::{ChangeRequest, Loss, Objection, Preview};
 pub use crate::cluster::command::{Answer, Command, Copies, Refusal, Step};
 pub(crate) use crate::cluster::descriptors::GroupDescriptor;

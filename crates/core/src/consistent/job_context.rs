@@ -18,7 +18,9 @@ use crate::site::background::page_at;
 /// records.
 pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site) -> Database {
     let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
-    Database::new(languages.only(language_of(bucket.unwrap_or(raft_log.bucket()))))
+    let id = bucket.unwrap_or(raft_log.bucket());
+    let language = site.catalog.bucket(id).map(|bucket| bucket.language());
+    Database::new(languages.only(language.unwrap_or(language_of(id))))
 }
 
 /// The context of a job that begins now in a group; `None` if the bucket is gone.

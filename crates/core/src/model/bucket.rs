@@ -30,7 +30,14 @@ pub const TABLES_BUCKET: &str = "ddb.";
 /// The id of the tables' bucket in every cluster, beyond those of the databases.
 pub const TABLES_BUCKET_ID: BucketId = BucketId(RESERVED_IDS + 256);
 
-/// The command language that a consistent bucket runs: DynamoDB's in the tables' bucket, and Redis's in all others.
+/// The command language of the buckets with [`Api::Etcd`].
+const ETCD_LANGUAGE: LanguageId = LanguageId(2);
+/// The longest value of a new bucket with [`Api::Etcd`]. Kubernetes's objects may have 1.5 MiB, and more once they are
+/// encrypted.
+const ETCD_VALUE_BYTES_MAX: u32 = 2 << 20;
+
+/// The command language of a bucket with [`Api::Keys`], as every split bucket has: DynamoDB's in the tables' bucket,
+/// and Redis's in all others.
 #[must_use]
 pub fn language_of(bucket: BucketId) -> LanguageId {
     LanguageId((bucket == TABLES_BUCKET_ID).into())
@@ -92,6 +99,16 @@ pub enum PipelineOrder {
     Key,
 }
 
+/// Which protocols reach a bucket's records. It is fixed at creation.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Api {
+    /// Torc's HTTP API, Redis's protocol and memcached's.
+    #[default]
+    Keys,
+    /// etcd's API; the HTTP API only shows the keys. The bucket is consistent and whole.
+    Etcd,
+}
+
 /// One bucket's definition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Bucket {
@@ -100,6 +117,7 @@ pub struct Bucket {
     /// `[a-z0-9_-]{1,64}`, or that of a database or the tables' bucket; placement hashes it.
     pub name: Arc<str>,
     pub mode: Mode,
+    pub api: Api,
     /// The replication factor wanted. The ring gives the effective one (`Ring::copies`): 1 on one node, 2 on two.
     pub n: u8,
     /// The default read quorum.
@@ -158,6 +176,7 @@ impl Bucket {
             id,
             name: name.into(),
             mode: Mode::Available,
+            api: Api::Keys,
             n: 3,
             r: QuorumSize::Quorum,
             w: QuorumSize::Quorum,
@@ -181,6 +200,25 @@ impl Bucket {
         Self {
             mode: Mode::Consistent,
             ..Self::available(id, name, Conflict::Lww)
+        }
+    }
+
+    /// A consistent bucket that serves etcd's API.
+    #[must_use]
+    pub fn etcd(id: BucketId, name: &str) -> Self {
+        Self {
+            api: Api::Etcd,
+            value_bytes_max: ETCD_VALUE_BYTES_MAX,
+            ..Self::consistent(id, name)
+        }
+    }
+
+    /// The command language that the bucket runs, if it is consistent.
+    #[must_use]
+    pub fn language(&self) -> LanguageId {
+        match self.api {
+            Api::Keys => language_of(self.id),
+            Api::Etcd => ETCD_LANGUAGE,
         }
     }
 

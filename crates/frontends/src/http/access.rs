@@ -81,7 +81,7 @@ pub fn admit(method: &Method, target: &str, rights: &Rights) -> Result<Admitted,
     Ok(match (endpoint, need(endpoint, "", query, rights)) {
         (_, Need::Nothing) => Admitted::Probe,
         // Imports are not audited, because one import is a request for every few records.
-        (Endpoint::ImportRecord | Endpoint::ImportRecords, _) => Admitted::Ordinary,
+        (Endpoint::ImportRecord | Endpoint::ImportRecords | Endpoint::LoadEtcd, _) => Admitted::Ordinary,
         (Endpoint::ExportRecords | Endpoint::ExportRecord, _) | (_, Need::Manage(_) | Need::Admin | Need::Security) => {
             Admitted::Audited
         }
@@ -104,6 +104,7 @@ pub fn is_about_data(method: &Method, path: &str) -> bool {
     let endpoint = find(path).and_then(|PathMatch { resource, .. }| Some(resource.operation(method)?.endpoint));
     endpoint.is_some_and(|endpoint| match endpoint {
         Endpoint::Batch | Endpoint::DynamoDb | Endpoint::ImportRecord | Endpoint::ImportRecords => true,
+        Endpoint::LoadEtcd => true,
         Endpoint::ShowBucket => false,
         _ => matches!(need(endpoint, "", "", &Rights::Open), Need::Read(_) | Need::Write(_)),
     })
@@ -141,7 +142,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         // Each command is checked too, as at the Redis port.
         E::Redis => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
-        E::ImportRecord | E::ImportRecords | E::PutBucket | E::DropBucket => Need::Manage(bucket),
+        E::ImportRecord | E::ImportRecords | E::LoadEtcd | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
         E::Cluster | E::MayStop | E::MachineMayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => {
             Need::Monitor

@@ -160,6 +160,7 @@ pub fn limits_of(method: &Method, target: &str, catalog: &Catalog) -> usize {
         }
         Some((Endpoint::Redis, _)) => redis::BYTES_MAX,
         Some((Endpoint::DynamoDb, _)) => torc_dynamodb::limits::REQUEST_BYTES_MAX,
+        Some((Endpoint::LoadEtcd, _)) => torc_etcd::limits::JSON_BYTES_MAX,
         Some((Endpoint::Batch | Endpoint::ImportRecords, _)) => BATCH_BYTES_MAX,
         Some((Endpoint::ImportRecord, bucket)) => match bucket_of(bucket, catalog).map(|bucket| bucket.mode) {
             // The request to the leader is limited in size, and holds the key and the command's name too.
@@ -283,6 +284,7 @@ fn dispatch(
         },
         Endpoint::Redis => Route::Redis(RedisCommands::parse(&*request.bucket(bucket)?, body)?),
         Endpoint::DynamoDb => Route::DynamoDb(bucket.to_owned(), request.body.clone()),
+        Endpoint::LoadEtcd => return Err(consistent::is_no_etcd_bucket(&*request.bucket(bucket)?)),
         Endpoint::Batch => Route::Command(batch::plan(&request)?),
         Endpoint::InspectContext => match query.context {
             Some(context) => Route::Node(NodeRequest::InspectContext(context)),

@@ -40,7 +40,8 @@ pub fn before_start(config: &Config) -> Vec<Finding> {
     let addresses = ports
         .iter()
         .filter(|(_, is_wanted)| *is_wanted)
-        .map(|(port, _)| config.address(*port));
+        .map(|(port, _)| config.address(*port))
+        .chain(config.etcd.ports.iter().map(|it| config.etcd_address(it)));
     let taken = addresses.filter_map(|address| {
         let error = TcpListener::bind(&address).err()?;
         Some(table::PORT_TAKEN.found(format!("cannot listen on {address}: {error}")))

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::BUCKETS_MAX;
-use torc_core::cluster::Member;
-use torc_core::model::bucket::{Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
+use torc_core::cluster::{Member, check_etcd};
+use torc_core::model::bucket::{Api, Bucket, Conflict, Durability, Eviction, Mode, Size, StorageClass};
 use torc_core::model::quorum::QuorumSize;
 
 use super::problem::Problem;
@@ -26,6 +26,7 @@ pub struct BucketConfig {
     pub name: String,
     pub id: Option<u32>,
     pub mode: Option<String>,
+    pub api: Option<String>,
     pub n: Option<u8>,
     pub r: Option<String>,
     pub w: Option<String>,
@@ -42,6 +43,9 @@ pub struct BucketConfig {
 impl BucketConfig {
     /// The bucket with this entry's settings applied. `layers.rs` has already refused invalid values.
     fn lay_over(&self, mut bucket: Bucket) -> Bucket {
+        if self.api.as_deref() == Some("etcd") {
+            bucket = Bucket::etcd(bucket.id, &bucket.name);
+        }
         match self.mode.as_deref() {
             Some("consistent") => bucket.mode = Mode::Consistent,
             Some(_) => bucket.mode = Mode::Available,
@@ -76,6 +80,7 @@ impl BucketConfig {
             Mode::Available => bucket,
             // A consistent bucket ignores the other settings: it gives more than any of them asks for.
             Mode::Consistent => Bucket {
+                api: bucket.api,
                 n: bucket.n,
                 ttl_seconds: bucket.ttl_seconds,
                 value_bytes_max: bucket.value_bytes_max,
@@ -101,9 +106,13 @@ impl Config {
     /// The buckets of a cluster that this node founds with these members. The rest of the list is created as soon as it
     /// serves, and all members can read the settings.
     pub fn first_buckets(&self, founders: &[Member]) -> Vec<Bucket> {
-        let may_merge = founders.iter().all(|member| member.features & features::MERGING != 0);
+        let all_have = |feature: u64| founders.iter().all(|member| member.features & feature != 0);
+        let is_known = |bucket: &Bucket| {
+            (bucket.conflict != Conflict::Merge || all_have(features::MERGING))
+                && (bucket.api != Api::Etcd || all_have(features::ETCD))
+        };
         let mut buckets = self.all_buckets();
-        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && (may_merge || bucket.conflict != Conflict::Merge));
+        buckets.retain(|bucket| bucket.id.0 <= FOUNDING_ID_MAX && is_known(bucket));
         buckets
     }
 
@@ -172,6 +181,19 @@ fn validate_bucket(bucket: &Bucket, problems: &mut Vec<Problem>) {
             format!("{name:?} is no bucket name"),
             "it stands in paths",
             "use 1 to 64 of a-z, 0-9, _ and -",
+        ));
+    }
+    if bucket.api == Api::Etcd && Bucket::initial().iter().any(|initial| initial.name == *name) {
+        problems.push(Problem::new(
+            format!("bucket {name} has `api = \"etcd\"`"),
+            "every cluster has that bucket for its other clients",
+            "choose another name",
+        ));
+    } else if bucket.api == Api::Etcd && check_etcd(bucket).is_err() {
+        problems.push(Problem::new(
+            format!("bucket {name} has `api = \"etcd\"`, and a setting that does not go with it"),
+            "such a bucket is consistent, and its keys end only by a deletion or with their lease",
+            "leave out `mode`, `ttl_seconds`, `bytes_max` and `eviction`",
         ));
     }
     if (bucket.storage, bucket.durability) == (StorageClass::Memory, Durability::Synced) {

@@ -27,6 +27,8 @@ pub enum Kind {
     Subjects,
     /// A list of the origins of web pages.
     Origins,
+    /// A list of `PORT=BUCKET`.
+    Ports,
 }
 
 /// One field.

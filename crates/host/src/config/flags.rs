@@ -73,6 +73,14 @@ pub struct ServeArgs {
     #[arg(long, value_enum, value_name = "MODE")]
     redis: Option<RedisMode>,
 
+    /// Ports that serve etcd's API, each for a bucket, such as 2379=k8s
+    #[arg(long, value_name = "PORT=BUCKET,...")]
+    etcd_ports: Option<String>,
+
+    /// The authorities, as PEM, whose client certificates those ports take
+    #[arg(long, value_name = "FILE")]
+    etcd_client_ca_file: Option<PathBuf>,
+
     /// If the data are damaged so that they can't be opened: set them aside in DIR and fetch this node's replicas from
     /// the other nodes. `always`: even if they can be opened. `salvage`: a single node keeps what it can read of
     /// damaged tables
@@ -113,6 +121,7 @@ impl ServeArgs {
             ("dir", path(&self.dir)),
             ("token_file", path(&self.token_file)),
             ("password_file", path(&self.password_file)),
+            ("etcd.client_ca_file", path(&self.etcd_client_ca_file)),
             ("host", self.host.clone()),
             ("advertise", self.advertise.clone()),
             ("dc", self.dc.clone()),
@@ -125,7 +134,11 @@ impl ServeArgs {
                 layers.flag(field, text);
             }
         }
-        for (field, items) in [("join", &self.join), ("allow", &self.allow)] {
+        for (field, items) in [
+            ("join", &self.join),
+            ("allow", &self.allow),
+            ("etcd.ports", &self.etcd_ports),
+        ] {
             if let Some(items) = items {
                 layers.flag(field, list(items));
             }

@@ -70,7 +70,10 @@ impl Layers {
         for (name, value) in table {
             match (name.as_str(), value) {
                 ("members" | "buckets", value) => self.set_list(&name, value, &origin),
-                ("backup" | "clock" | "dynamodb" | "limits" | "memcached" | "scaling" | "tls", Value::Table(inner)) => {
+                (
+                    "backup" | "clock" | "dynamodb" | "etcd" | "limits" | "memcached" | "scaling" | "tls",
+                    Value::Table(inner),
+                ) => {
                     for (inner_name, value) in inner {
                         self.set(&format!("{name}.{inner_name}"), value, &origin);
                     }
@@ -92,7 +95,7 @@ impl Layers {
 
     /// Applies a flag over what is there.
     pub fn flag(&mut self, name: &str, value: impl Into<Value>) {
-        let flag = format!("--{}", name.replace('_', "-"));
+        let flag = format!("--{}", name.replace(['_', '.'], "-"));
         self.set(name, value.into(), &Origin::Flag(flag));
     }
 
@@ -261,6 +264,11 @@ fn judge(field: &Field, value: &Value) -> Result<(), (String, String)> {
             "a list of origins, each with its scheme and without a path,",
             "[\"http://localhost:3000\"] in a file, and http://localhost:3000 elsewhere",
         )),
+        (Kind::Ports, Value::Array(items)) if items.iter().all(super::etcd::is_port) => Ok(()),
+        (Kind::Ports, _) => Err(kind(
+            "a list of ports, each with `=` and the name of a bucket,",
+            "[\"2379=k8s\"] in a file, and 2379=k8s elsewhere",
+        )),
         (Kind::Names, _) => Err(kind(
             "a list of names of letters, digits, dots, hyphens and underscores",
             "[\"mymaster\", \"jobs\"] in a file, and mymaster,jobs elsewhere",
@@ -307,7 +315,13 @@ fn from_text(field: &Field, text: &str) -> Value {
             _ => as_text(),
         },
         Kind::Text | Kind::Size(..) | Kind::Choice(_) | Kind::Quorum => as_text(),
-        Kind::Addresses | Kind::Hosts | Kind::Names | Kind::Choices(_) | Kind::Subjects | Kind::Origins => list(text),
+        Kind::Addresses
+        | Kind::Hosts
+        | Kind::Names
+        | Kind::Choices(_)
+        | Kind::Subjects
+        | Kind::Origins
+        | Kind::Ports => list(text),
     }
 }
 

@@ -33,6 +33,12 @@ pub const LISTED_FIELDS: &[Field] = &[
         "Or `consistent`, which ignores `r`, `w`, `conflict`, `durability`, `storage` and `siblings_max`",
     ),
     field(
+        "buckets.api",
+        Kind::Choice(&["keys", "etcd"]),
+        "keys",
+        "Or `etcd`, for a consistent bucket that serves only [etcd's API](etcd.md)",
+    ),
+    field(
         "buckets.n",
         Kind::Number(1, REPLICAS_MAX as i64),
         "3",

@@ -7,6 +7,7 @@ mod cluster;
 mod directory;
 pub mod duration;
 mod dynamodb;
+mod etcd;
 mod field;
 mod fields;
 pub mod flags;
@@ -48,6 +49,7 @@ use buckets::BucketConfig;
 pub use cluster::peer_address;
 pub use directory::why_not_opened;
 use dynamodb::DynamoDbConfig;
+pub use etcd::{EtcdConfig, EtcdPort};
 pub use layers::{Layers, list};
 use members::MemberConfig;
 use memcached::MemcachedConfig;
@@ -69,6 +71,8 @@ pub const RESP_PORT: u16 = 3;
 pub const DYNAMODB_PORT: u16 = 4;
 /// The memcached port's offset from the base port.
 pub const MEMCACHED_PORT: u16 = 5;
+/// The offset at which `torc dev` and the chart put etcd's port. `etcd.ports` may name any port.
+pub const ETCD_PORT: u16 = 6;
 
 /// The configuration of one node; `fields.rs` says what each field is for.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -122,6 +126,7 @@ pub struct Config {
     pub backup: BackupConfig,
     pub dynamodb: DynamoDbConfig,
     pub memcached: MemcachedConfig,
+    pub etcd: EtcdConfig,
     pub clock: ClockConfig,
     pub limits: LimitsConfig,
     pub scaling: ScalingConfig,
@@ -251,6 +256,7 @@ impl Default for Config {
             backup: BackupConfig::default(),
             dynamodb: DynamoDbConfig::default(),
             memcached: MemcachedConfig::default(),
+            etcd: EtcdConfig::default(),
             clock: ClockConfig::default(),
             limits: LimitsConfig::default(),
             scaling: ScalingConfig::default(),

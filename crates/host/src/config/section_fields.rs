@@ -118,6 +118,24 @@ pub(super) const SECTION_FIELDS: &[Field] = &[
         "The consistent bucket that the [memcached port](memcached.md) serves. Without one the port is closed",
     ),
     field(
+        "etcd.ports",
+        Kind::Ports,
+        "[]",
+        "The ports that serve [etcd's API](etcd.md), each as `PORT=BUCKET`",
+    ),
+    field(
+        "etcd.client_ca_file",
+        Kind::Text,
+        "",
+        "The authorities, in PEM, whose client certificates those ports take. A certificate's common name is a user",
+    ),
+    field(
+        "etcd.progress_seconds",
+        Kind::Number(1, 3_600),
+        "5",
+        "How often a watch without events is told the revision, if it has asked for progress notifications",
+    ),
+    field(
         "dynamodb.enabled",
         Kind::Flag,
         "true",

@@ -108,6 +108,7 @@ impl Config {
             ("tls.peer_ca_file", &mut self.tls.peer_ca_file),
             ("tls.peer_cert_file", &mut self.tls.peer_cert_file),
             ("tls.peer_key_file", &mut self.tls.peer_key_file),
+            ("etcd.client_ca_file", &mut self.etcd.client_ca_file),
         ] {
             // Later errors show the path, so a secret that was given in its place must be caught here.
             let text = path.as_os_str().as_encoded_bytes();

@@ -283,6 +283,22 @@ fn a_cluster_is_founded_with_a_merging_bucket_only_if_all_founders_know_those() 
 }
 
 #[test]
+fn a_listed_etcd_bucket_has_only_settings_that_the_cluster_would_take() {
+    let with = |settings: &str| read(&format!(r#"buckets = [{{ api = "etcd", {settings} }}]"#));
+    let config = with(r#"name = "k8s", mode = "consistent""#).expect("legal");
+    assert_eq!(config.listed_buckets(), [Bucket::etcd(BucketId(16), "k8s")]);
+    for settings in [
+        r#"name = "k8s", mode = "available""#,
+        r#"name = "k8s", ttl_seconds = 9"#,
+        r#"name = "k8s", bytes_max = "1GiB""#,
+        r#"name = "strong""#,
+    ] {
+        let problems = format!("{:?}", with(settings).expect_err(settings));
+        assert!(problems.contains("has `api = "), "{problems}");
+    }
+}
+
+#[test]
 fn shards_follow_the_processors_unless_they_are_set() {
     assert_eq!([1, 3, 4, 9, 16, 128].map(super::shards_for), [1, 1, 2, 4, 8, 8]);
     let processors = std::thread::available_parallelism().unwrap().get();

@@ -20,6 +20,7 @@ impl Config {
         self.validate_buckets(problems);
         self.scaling.validate(problems);
         self.memcached.validate(problems);
+        self.validate_etcd(problems);
         self.backup.validate(problems);
         self.validate_advertised(problems);
         if !self.client_advertise.is_empty() && !is_reachable(&self.advertised_to_clients()) {

@@ -17,6 +17,7 @@ use torc_frontends::http::api::Finding;
 use crate::config::{Allow, Config, given};
 use crate::files::secrets;
 use crate::security::certificate::{self, ClientCertificate};
+use crate::tls::client_certificates::ClientAuthorities;
 use crate::tls::peers::Realm;
 use crate::tls::token::Token;
 use crate::tls::{self, pem};
@@ -35,6 +36,8 @@ pub struct Files {
     pub peers: PeerTrust,
     pub passwords: Option<Vec<Secret>>,
     pub certificate: Option<ClientCertificate>,
+    /// The authorities of `etcd.client_ca_file`.
+    pub client_authorities: Option<ClientAuthorities>,
     pub names: Vec<String>,
     /// Why files could not be used. Each error names its setting and its file.
     pub errors: Vec<String>,
@@ -111,13 +114,21 @@ impl Files {
         let mut peers = before.clone();
         let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];
         let (passwords, certificate) = (read_passwords(config, &peers), read_certificate(config));
+        let authorities = given(&config.etcd.client_ca_file)
+            .map(ClientAuthorities::read)
+            .transpose();
         let errors = of_peers.iter().map(|read| read.as_ref().err());
-        let errors = errors.chain([passwords.as_ref().err(), certificate.as_ref().err()]);
+        let errors = errors.chain([
+            passwords.as_ref().err(),
+            certificate.as_ref().err(),
+            authorities.as_ref().err(),
+        ]);
         Self {
             errors: errors.flatten().map(|error| format!("{error:#}")).collect(),
             peers,
             passwords: passwords.ok(),
             certificate: certificate.ok().flatten(),
+            client_authorities: authorities.ok().flatten(),
             names: certificate::names(config),
         }
     }

@@ -69,6 +69,10 @@ pub fn why_client_failed(error: &std::io::Error) -> String {
         Some(Error::AlertReceived(alert)) => {
             format!("the client refuses this node's certificate ({alert:?}); {advice}")
         }
+        Some(Error::InvalidCertificate(why)) => format!(
+            "this node refuses the client's certificate ({why}); it must be X.509 version 3, valid today, not marked \
+             as a CA's, and signed by an authority of `etcd.client_ca_file`"
+        ),
         Some(_) | None => format!("{error}; if the client refuses this node's certificate, {advice}"),
     }
 }

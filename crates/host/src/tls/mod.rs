@@ -1,5 +1,6 @@
 //! TLS: certificates and rustls configurations for links between nodes, and for clients. Verification is rustls's own.
 
+pub mod client_certificates;
 pub mod clients;
 mod errors;
 mod inspection;

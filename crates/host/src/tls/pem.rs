@@ -62,12 +62,12 @@ pub fn certified_key(chain: (&str, &Path), key: (&str, &Path)) -> anyhow::Result
     let private = private_key(read(key.0, key.1)?.expose()).with_context(|| named(key))?;
     CertifiedKey::from_der(certificates, private, &provider()).map_err(|error| match error {
         rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => anyhow!(
-            "{} is not the key of the first certificate in {}; the node's own certificate must come first",
+            "{} is not the key of the first certificate in {}; the key's own certificate must come first",
             named(key),
             named(chain)
         ),
         rustls::Error::InvalidCertificate(why) => anyhow!(
-            "{}: its first certificate can't be used ({why}); it must be X.509 version 3, with subjectAltName",
+            "{}: its first certificate can't be used ({why}); it must be X.509 version 3, with extensions",
             named(chain)
         ),
         _ => anyhow!(

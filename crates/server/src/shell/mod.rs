@@ -11,6 +11,7 @@ mod backups;
 mod budget;
 mod clients;
 mod engine;
+mod etcd;
 mod health;
 mod http;
 mod lifecycle;

@@ -16,6 +16,7 @@ use torc_host::config::Config;
 
 use crate::shell::clients::Clients;
 use crate::shell::measures::dynamodb::DynamoDbMeasures;
+use crate::shell::measures::etcd::EtcdMeasures;
 use crate::shell::measures::slow_requests::SlowRequests;
 use crate::shell::security::Security;
 use crate::shell::system::clock::Clock;
@@ -57,6 +58,7 @@ pub struct SharedState {
     /// The key counts that INFO has reported.
     pub key_counts: KeyCounts,
     pub dynamodb: DynamoDbMeasures,
+    pub etcd: EtcdMeasures,
     pub slow: SlowRequests,
     /// The node's host names, if only its own machine can reach it. HTTP requests for other hosts are then refused.
     pub local_names: Option<Vec<String>>,
@@ -106,6 +108,7 @@ impl SharedState {
             ))),
             key_counts: KeyCounts::default(),
             dynamodb: DynamoDbMeasures::default(),
+            etcd: EtcdMeasures::default(),
             slow: SlowRequests::default(),
             hash_cursors: HashCursors::default(),
             local_names: facts.is_local.then(|| {

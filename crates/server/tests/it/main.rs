@@ -21,6 +21,7 @@ mod dev;
 mod directories;
 mod durability;
 mod dynamodb;
+mod etcd;
 mod exports;
 mod full_disks;
 mod greedy;

@@ -122,3 +122,22 @@ fn a_mistake_in_any_node_is_named_before_anything_is_made() {
         assert!(!dir.path().join("etc").exists(), "{flags}");
     }
 }
+
+#[test]
+fn each_node_of_a_machine_gets_etcd_ports_of_its_own() {
+    let dir = folder();
+    let (root, flags) = (dir.path(), "--name a --nodes 2 --etcd-ports 2379=k8s,2380=other");
+    for _ in 0..2 {
+        done(&setup(root, flags));
+    }
+    let ports = ["", "-2"].map(|suffix| settings(root, suffix)["etcd"]["ports"].to_string());
+    assert_eq!(
+        ports,
+        [r#"["2379=k8s", "2380=other"]"#, r#"["2389=k8s", "2390=other"]"#]
+    );
+    let refusal = err(&setup(root, "--etcd-ports 2379=k8s"));
+    assert!(
+        refusal.contains(r#"does not say `etcd.ports = ["2379=k8s"]`"#),
+        "{refusal}"
+    );
+}

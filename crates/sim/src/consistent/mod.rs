@@ -2,6 +2,7 @@
 //! ring changes. Then the faults stop, its Raft groups must converge and serve again, and the history is checked.
 
 mod checkers;
+mod etcd;
 mod history;
 mod record_names;
 mod run;
@@ -20,6 +21,7 @@ use crate::world::World;
 pub(crate) fn run(plan: &GroupPlan, world: World, keeps_trace: bool) -> Report {
     match world.setup.kind {
         RunKind::Consistent => run_with::<whole::WholeBucketClients>(plan, world, keeps_trace, ConsistentRun::play),
+        RunKind::Etcd => run_with::<etcd::EtcdClients>(plan, world, keeps_trace, ConsistentRun::play),
         RunKind::Tables => run_with::<tables::TableClients>(plan, world, keeps_trace, ConsistentRun::play),
         RunKind::Split | RunKind::Flushes => {
             run_with::<split::ListClients>(plan, world, keeps_trace, ConsistentRun::play)

@@ -9,6 +9,7 @@ use std::thread;
 
 use torc_core::base::mutants::{Mutant, plant};
 use torc_dynamodb::mutants as tables;
+use torc_etcd::mutants as etcd;
 use torc_txn::mutants as commands;
 
 use crate::checkers::Violation;
@@ -29,6 +30,8 @@ pub enum Bug {
     Command(commands::Mutant),
     /// In DynamoDB's operations.
     Table(tables::Mutant),
+    /// In etcd's API.
+    Etcd(etcd::Mutant),
 }
 
 impl Bug {
@@ -38,6 +41,7 @@ impl Bug {
             .into_iter()
             .map(Self::Available)
             .chain(consistent)
+            .chain(etcd::Mutant::ALL.iter().copied().map(Self::Etcd))
             .chain(commands::Mutant::ALL.map(Self::Command))
             .chain(commands::Mutant::OF_TRIMS.map(Self::Command))
             .chain(commands::Mutant::OF_SPLIT_BUCKETS.map(Self::Command))
@@ -60,6 +64,7 @@ impl Bug {
             Self::Available(mutant) | Self::Consistent(mutant) => format!("{mutant:?}"),
             Self::Command(mutant) => format!("{mutant:?}"),
             Self::Table(mutant) => format!("{mutant:?}"),
+            Self::Etcd(mutant) => format!("{mutant:?}"),
         }
     }
 
@@ -71,7 +76,12 @@ impl Bug {
             Self::Available(mutant) | Self::Consistent(mutant) => (Some(mutant), None, None),
             Self::Command(mutant) => (None, Some(mutant), None),
             Self::Table(mutant) => (None, None, Some(mutant)),
+            Self::Etcd(_) => (None, None, None),
         };
+        etcd::ACTIVE.set(match self {
+            Self::Etcd(mutant) if is_planted => Some(mutant),
+            _ => None,
+        });
         plant(in_core);
         commands::ACTIVE.set(in_commands);
         tables::ACTIVE.set(in_tables);
@@ -137,6 +147,7 @@ impl Bug {
             Self::Command(commands::Mutant::RescueDropsSlots | commands::Mutant::CopyDroppedEarly) => {
                 run(RunKind::SplitRescue.seed(seed), 0).violation
             }
+            Self::Etcd(_) => run(RunKind::Etcd.seed(seed), 0).violation,
             Self::Table(_) => run(RunKind::Tables.seed(seed), 0).violation,
             Self::Command(mutant) if commands::Mutant::OF_SPLIT_BUCKETS.contains(&mutant) => {
                 run(RunKind::Split.seed(seed), 0).violation

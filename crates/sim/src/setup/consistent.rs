@@ -4,7 +4,7 @@
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::GROUP_BYTES_MAX;
 use torc_core::consistent::Budget;
-use torc_core::model::bucket::{Bucket, TABLES_BUCKET_ID};
+use torc_core::model::bucket::{Api, Bucket, TABLES_BUCKET_ID};
 
 use crate::rng::Rng;
 use crate::setup::kinds::RunKind;
@@ -69,6 +69,9 @@ impl Setup {
             n,
             ..Bucket::consistent(BUCKET, "strong")
         }];
+        if self.kind == RunKind::Etcd {
+            self.buckets[0].api = Api::Etcd;
+        }
         (self.dcs, self.partitions, self.tombstone_gc, self.victim) = (1, rng.pick(&[1, 2]), None, None);
         self.network = draw_network(rng, is_calm);
         self.network.tail_us_max = self.network.tail_us_max.min(8_000_000);

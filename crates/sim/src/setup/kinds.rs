@@ -21,6 +21,7 @@ pub enum RunKind {
     OvertakenWrites,
     RingOnly,
     Consistent,
+    Etcd,
     Access,
     AccessWithDowngrades,
     Tables,
@@ -148,10 +149,18 @@ pub static KINDS: &[KindRow] = &[
     KindRow {
         kind: RunKind::Consistent,
         name: "consistent",
-        seeds: 3_000_000_000..4_000_000_000,
+        seeds: 3_000_000_000..3_900_000_000,
         search_seeds: 5_000,
         plain_sweep_percent: 0,
         description: "a consistent bucket with one Raft group",
+    },
+    KindRow {
+        kind: RunKind::Etcd,
+        name: "etcd",
+        seeds: 3_900_000_000..4_000_000_000,
+        search_seeds: 5_000,
+        plain_sweep_percent: 20,
+        description: "etcd's API in one Raft group: history, long ranges, watches, progress and leases",
     },
     KindRow {
         kind: RunKind::Access,
@@ -273,9 +282,9 @@ impl RunKind {
         matches!(self, Self::Access | Self::AccessWithDowngrades)
     }
 
-    /// True if clients call a consistent bucket, be it one of Redis or the one that holds DynamoDB's tables.
+    /// True if clients call a consistent bucket, whatever its language.
     pub(crate) fn is_consistent(self) -> bool {
-        matches!(self, Self::Consistent | Self::Tables) || self.is_split()
+        matches!(self, Self::Consistent | Self::Etcd | Self::Tables) || self.is_split()
     }
 
     /// True if clients call the bucket that holds DynamoDB's tables. That bucket begins with the replicas of the bucket

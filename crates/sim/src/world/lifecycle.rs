@@ -10,6 +10,7 @@ use torc_core::site::admission::AdmissionLimits;
 
 use crate::languages::journal::Journaling;
 use crate::languages::lists::Lists;
+use crate::setup::kinds::RunKind;
 use crate::world::World;
 use crate::world::disk::SyncMode;
 use crate::world::events::Event;
@@ -70,6 +71,8 @@ impl World {
             languages = languages.with(Journaling);
         } else if self.setup.kind.is_split() {
             languages = torc_txn::Languages::default().with(Lists::default());
+        } else if self.setup.kind == RunKind::Etcd {
+            languages = languages.with(torc_etcd::Etcd);
         }
         let mut node = Node::new(
             seed,

@@ -64,7 +64,7 @@ fn member(host: usize, setup: &Setup) -> Member {
 
 /// Tombstone GC, writes and collections work differently with and without a feature, and runs must cover both.
 fn features_of(setup: &Setup) -> u64 {
-    if setup.kind.has_tables() || setup.kind.is_split() || setup.merging.is_some() {
+    if setup.kind.has_tables() || setup.kind.is_split() || setup.merging.is_some() || setup.kind == RunKind::Etcd {
         return features::ALL;
     }
     if setup.kind == RunKind::Upgrading {

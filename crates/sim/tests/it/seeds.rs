@@ -533,3 +533,9 @@ fn a_put_that_a_removed_fallback_helped_to_acknowledge_survives() {
     is_clean(1_000_003_521);
     is_clean(1_000_004_151);
 }
+
+/// The checker of etcd's API knew only of the compactions that clients ask for.
+#[test]
+fn a_full_disk_compacts_an_etcd_bucket() {
+    is_clean(3_900_000_077);
+}

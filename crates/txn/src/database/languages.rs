@@ -27,6 +27,7 @@ pub struct Languages(Vec<Registered>);
 #[derive(Clone)]
 struct Registered {
     id: LanguageId,
+    key_prefix: Option<&'static [u8]>,
     language: Rc<dyn DynLanguage>,
 }
 
@@ -35,6 +36,7 @@ impl Languages {
         assert!(self.find(L::ID).is_none(), "each language has an id of its own");
         self.0.push(Registered {
             id: L::ID,
+            key_prefix: L::KEY_PREFIX,
             language: Rc::new(language),
         });
         self
@@ -66,6 +68,11 @@ impl Languages {
     /// Keeps only one language. A group gets just that one, because no other understands its records.
     pub fn only(&self, id: LanguageId) -> Self {
         Self(self.0.iter().filter(|known| known.id == id).cloned().collect())
+    }
+
+    /// The [`Language::KEY_PREFIX`] of a group's language, which is its first.
+    pub(crate) fn key_prefix(&self) -> Option<&'static [u8]> {
+        self.0.first()?.key_prefix
     }
 
     pub(crate) async fn sweep(&self, tx: &Rc<Tx>) -> bool {

@@ -201,9 +201,16 @@ impl Database {
     /// of those that the table lacks. Names depend on the root, so they are only guesses until the first job has run.
     pub fn prefetch(&self, keys: &[impl AsRef<[u8]>]) -> Vec<Name> {
         let state = self.tx.state();
-        let name_of = |key: &[u8]| state.root.head_name(&key[..key.len().min(KEY_BYTES_MAX)]);
         let Some(table) = state.table.as_ref().filter(|_| !keys.is_empty()) else {
             return Vec::new();
+        };
+        let key_prefix = self.languages.key_prefix();
+        let name_of = |key: &[u8]| {
+            let key = &key[..key.len().min(KEY_BYTES_MAX)];
+            match key_prefix {
+                None => state.root.head_name(key),
+                Some(prefix) => [prefix, key].concat().into(),
+            }
         };
         let lacking = table.prefetch(keys.iter().map(|key| name_of(key.as_ref())));
         (lacking

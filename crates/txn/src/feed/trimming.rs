@@ -6,7 +6,6 @@
 //! dropped record stays as a *stub*, without its payload, until its retention ends. The stub's wall-clock time says
 //! when it was dropped.
 
-use crate::model::context::JobContext;
 use crate::model::error::Result;
 use crate::model::feed::records::{Position, Record, TOPIC_KEPT_MS, Topic, TopicState, header};
 use crate::model::limits::PAGE_RECORDS_MAX;
@@ -29,7 +28,7 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         rested_from_ms,
     } = tx.state().trimming;
     let kept_ms = if feed.is_on() { feed.kept_ms } else { TOPIC_KEPT_MS };
-    let rest_ms = if must_free_space(&tx.context()) {
+    let rest_ms = if tx.context().must_free_space() {
         1_000
     } else {
         REST_MS_MAX.min(kept_ms / 8)
@@ -55,10 +54,6 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         rested_from_ms: if next.is_some() { 0 } else { now_ms },
     };
     next.is_some()
-}
-
-fn must_free_space(context: &JobContext) -> bool {
-    context.is_full && !context.majority_has_room
 }
 
 async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
@@ -97,7 +92,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
             let due_ms = record.as_ref().map(|record| record.time_ms.saturating_add(kept_ms));
             let young = record.filter(is_young);
             if revision > state.floor && young.is_some() {
-                if !must_free_space(&context) {
+                if !context.must_free_space() {
                     is_more = false;
                     break;
                 }

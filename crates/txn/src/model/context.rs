@@ -78,6 +78,11 @@ pub enum Blocking {
 }
 
 impl JobContext {
+    /// True if the group can take no writes until it frees space, so that history has to go early.
+    pub fn must_free_space(&self) -> bool {
+        self.is_full && !self.majority_has_room
+    }
+
     /// How many records a page of background work should have, at most `records_max`.
     pub(crate) fn background_page(&self, records_max: u32) -> u32 {
         self.background_records_max

@@ -157,6 +157,11 @@ impl Tx {
         self.state().root.revision
     }
 
+    /// No revision up to this is given out any more: a rescue or a restore may have lost them. It is 0 until then.
+    pub fn revision_min(&self) -> u64 {
+        self.state().revision_min()
+    }
+
     /// How many keys there are, including expired ones that are not deleted yet.
     pub fn key_count(&self) -> Result<u64> {
         self.need_all_groups()?;

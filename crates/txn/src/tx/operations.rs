@@ -8,6 +8,9 @@ use crate::model::limits::{PIPELINE_BYTES, PIPELINE_WORK};
 use crate::state::leader::State;
 use crate::tx::Tx;
 
+/// The signal whose meaning is up to the bucket's language.
+const OWN_SIGNAL: Bytes = Bytes::from_static(&[0xfc]);
+
 impl Tx {
     /// False if the job must not make a client's write: its answer is not stored, so it may run twice.
     #[inline]
@@ -98,6 +101,19 @@ impl Tx {
     /// harm twice. Its replies are used only if its time to wait is over.
     pub fn wait_for(&self, kind: Kind, key: &[u8]) {
         self.state().write_set.signals.waits.push(kind.signal(key));
+    }
+
+    /// Wakes all jobs that [wait for the language's own signal](Self::wait_for_own).
+    pub fn signal_own(&self) {
+        let signals = &mut self.state().write_set.signals.plain;
+        if !signals.contains(&OWN_SIGNAL) {
+            signals.push(OWN_SIGNAL);
+        }
+    }
+
+    /// Like [`Self::wait_for`], for a signal that belongs to no key.
+    pub fn wait_for_own(&self) {
+        self.state().write_set.signals.waits.push(OWN_SIGNAL);
     }
 
     /// Sends a message to a channel's subscribers, once the job's writes are committed.

@@ -26,6 +26,11 @@
 name advertise host base_port dir admin_socket join members insecure
 {{- end }}
 
+{{- /* The numbers of the ports that serve etcd's API, with spaces between them. */}}
+{{- define "torc.etcd.ports" -}}
+{{- range (.Values.config.etcd).ports }} {{ splitList "=" . | first | trim | int }}{{ end }}
+{{- end }}
+
 {{- /* torc.toml, the same for all nodes. */}}
 {{- define "torc.config" -}}
 {{- $name := .Release.Name }}
@@ -75,6 +80,11 @@ name advertise host base_port dir admin_socket join members insecure
     {{- $_ = required (printf "secrets.%s needs config.backup.to, the backups' target" $value) ($config.backup).to }}
     {{- $_ = set $config.backup (first $file) (printf "/etc/torc/%s/%s" (kebabcase $value) (last $file)) }}
   {{- end }}
+{{- end }}
+
+{{- if $secrets.etcdClientCa }}
+  {{- $_ = required "secrets.etcdClientCa needs config.etcd.ports, such as [2379=k8s]" ($config.etcd).ports }}
+  {{- $_ = set $config.etcd "client_ca_file" "/etc/torc/etcd-client-ca/ca.crt" }}
 {{- end }}
 
 {{- with .Values.autoscaling }}

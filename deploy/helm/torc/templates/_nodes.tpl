@@ -83,6 +83,9 @@ template:
           {{- if (.Values.config.memcached).bucket }}
           - {name: memcached, containerPort: 7005}
           {{- end }}
+          {{- range include "torc.etcd.ports" . | splitList " " | compact }}
+          - {name: etcd-{{ . }}, containerPort: {{ . }}}
+          {{- end }}
         # /healthz depends on no other node. A restart does not cure a slow disk, so both probes are patient.
         startupProbe:
           httpGet: {path: /healthz, port: http}

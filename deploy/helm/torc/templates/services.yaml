@@ -13,6 +13,9 @@ spec:
     {{- if (.Values.config.memcached).bucket }}
     - {name: memcached, port: 7005, targetPort: memcached}
     {{- end }}
+    {{- range include "torc.etcd.ports" . | splitList " " | compact }}
+    - {name: etcd-{{ . }}, port: {{ . }}, targetPort: etcd-{{ . }}}
+    {{- end }}
 ---
 # Gives each node its DNS name. No node is ready before it has found the others by theirs.
 apiVersion: v1
@@ -35,4 +38,7 @@ spec:
     - {name: dynamodb, port: 7004, targetPort: dynamodb}
     {{- if (.Values.config.memcached).bucket }}
     - {name: memcached, port: 7005, targetPort: memcached}
+    {{- end }}
+    {{- range include "torc.etcd.ports" . | splitList " " | compact }}
+    - {name: etcd-{{ . }}, port: {{ . }}, targetPort: etcd-{{ . }}}
     {{- end }}

@@ -14,13 +14,13 @@ mod snapshot;
 mod source;
 mod spool;
 mod target;
-mod tls;
 mod topology;
 mod translation;
 
 use clap::Args;
 use serde_json::json;
 
+use super::tls::{self, TlsArgs};
 use super::{LoadArgs, before_anything};
 use crate::failure::Failure;
 use crate::session::Session;
@@ -40,14 +40,15 @@ const INCOMPLETE: &str = "the copy is incomplete; begin again with empty buckets
 #[derive(Debug, Args)]
 pub struct RedisArgs {
     /// Copy a running server, or all primaries of its cluster: `redis://[USER:PASSWORD@]HOST[:PORT]`, or `rediss://`
-    /// for TLS. REDISCLI_AUTH may hold the password
+    /// for TLS. REDISCLI_AUTH may hold the password. `etcd://` and `etcds://` name an etcd, and ETCDCTL_PASSWORD may
+    /// hold its password
     #[arg(long, value_name = "URL")]
     pub from: Option<String>,
     /// Copy only the server of --from, and not the other primaries of its cluster
     #[arg(long, requires = "from")]
     one_shard: bool,
     #[command(flatten)]
-    tls: tls::TlsArgs,
+    pub tls: TlsArgs,
     /// After the copy, apply the server's writes until Ctrl-C
     #[arg(long, requires = "from", conflicts_with = "check")]
     follow: bool,
@@ -65,6 +66,11 @@ pub struct RedisArgs {
 impl RedisArgs {
     pub fn is_given(&self) -> bool {
         self.database.is_some() || self.redis_addr.is_some() || self.keep_going
+    }
+
+    /// True if some option is given that only a running Redis has a use for.
+    pub fn needs_server(&self) -> bool {
+        self.one_shard || self.follow
     }
 
     fn wants(&self, database: u64) -> bool {

@@ -76,7 +76,7 @@ pub struct Replica {
 impl Address {
     /// No error repeats the text, which may hold a password.
     fn parse(url: &str, usual_password: Option<String>) -> Result<Self, &'static str> {
-        const FORM: &str = "write redis://HOST:PORT, or rediss://USER:PASSWORD@HOST:PORT";
+        const FORM: &str = "write redis://HOST:PORT, or rediss://USER:PASSWORD@HOST:PORT; for an etcd, etcd://";
         let (scheme @ ("redis" | "rediss" | "valkey" | "valkeys"), rest) = url.trim().split_once("://").ok_or(FORM)?
         else {
             return Err(FORM);
@@ -120,7 +120,7 @@ impl Source {
         let url = args.from.as_deref().unwrap_or_default();
         let address = Address::parse(url, std::env::var("REDISCLI_AUTH").ok());
         let address = address.map_err(|why| Failure::local("bad_address", format!("--from: {why}")))?;
-        let tls = args.tls.config(address.is_tls)?;
+        let tls = args.tls.config(address.is_tls, "rediss")?;
         wrong_port::unless_redis("--from", &address.host_and_port, address.is_tls)?;
         Self::at(Origin { address, tls })
     }

@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::consistent::calls::{self, Request};
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::has_majority;
-use crate::model::bucket::{Bucket, Mode, TABLES_BUCKET_ID, language_of};
+use crate::model::bucket::{Api, Bucket, Mode, TABLES_BUCKET_ID};
 use crate::model::command::Call;
 use crate::model::outcome::Cause;
 use crate::site::Site;
@@ -188,12 +188,14 @@ impl Groups {
             let has_feed = site.routing.ring().cluster().has_feature(features::FEED);
             return (!has_feed).then(|| Cause::Unavailable(text.into()));
         }
-        if language == language_of(bucket.id) {
+        if language == bucket.language() {
             let lacks = || Cause::Unavailable(format!("this node can't run the commands of bucket '{name}'"));
             return (!self.settings.languages.has(language)).then(lacks);
         }
         Some(Cause::WrongMode(if bucket.id == TABLES_BUCKET_ID {
             format!("bucket '{name}' holds DynamoDB's tables; use the DynamoDB port, or another bucket")
+        } else if bucket.api == Api::Etcd {
+            format!("bucket '{name}' serves etcd's API; use its port of `etcd.ports`, or another bucket")
         } else {
             format!("bucket '{name}' holds keys, not tables")
         }))

@@ -5,12 +5,12 @@ use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::cluster::{self, Stage};
 use torc_core::consistent::places_of;
 use torc_core::model::bucket::{
-    Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, StorageClass, TABLES_BUCKET,
+    Api, Bucket, Catalog, Conflict, Durability, Mode, PipelineOrder, StorageClass, TABLES_BUCKET,
 };
 
 use crate::http::api::{
-    BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, OrderScope, PartitionRow,
-    PartitionsView, PlacementView, RingView, StorageKind,
+    BucketApi, BucketMode, BucketView, BucketsView, ConflictRule, DurabilityLevel, MoveStage, MoveView, OrderScope,
+    PartitionRow, PartitionsView, PlacementView, RingView, StorageKind,
 };
 use crate::http::encoding::names;
 
@@ -60,6 +60,7 @@ impl BucketView {
             ttl: bucket.ttl_seconds,
             value_bytes_max: bucket.value_bytes_max,
             siblings_max: bucket.siblings_max,
+            api: (bucket.api == Api::Etcd).then_some(BucketApi::Etcd),
             bytes_max: Some(bucket.size.bytes_max).filter(|bytes| *bytes > 0),
             eviction: (bucket.size != Default::default()).then(|| bucket.size.eviction.name().to_owned()),
             groups: Some(bucket.groups).filter(|groups| *groups > 0),

@@ -49,6 +49,9 @@ pub struct BucketView {
     pub value_bytes_max: u32,
     /// Most siblings that a put may leave.
     pub siblings_max: u32,
+    /// Which protocols reach the bucket. It is left out for `keys`, the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub api: Option<BucketApi>,
     /// The size of a consistent bucket that has a limit, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_max: Option<u64>,
@@ -109,6 +112,14 @@ words! {
 }
 
 words! {
+    /// Which protocols reach a bucket: HTTP, Redis's and memcached's, or etcd's alone.
+    BucketApi {
+        Keys = "keys",
+        Etcd = "etcd",
+    }
+}
+
+words! {
     /// Whether all commands of a connection take effect in order, or those of one slot.
     OrderScope {
         Connection = "connection",
@@ -141,6 +152,9 @@ pub struct BucketSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["available", "consistent", null]))]
     pub mode: Option<BucketMode>,
+    /// With `etcd`, a new consistent bucket serves etcd's API, and only that changes its keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api: Option<BucketApi>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub n: Option<u8>,
     #[serde(skip_serializing_if = "Option::is_none")]

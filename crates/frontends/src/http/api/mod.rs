@@ -21,8 +21,8 @@ pub use backups::{
     RestorePlan, Verification,
 };
 pub use buckets::{
-    BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel, MoveStage, MoveView,
-    OrderScope, PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,
+    BucketApi, BucketMode, BucketSettings, BucketView, BucketsView, ConflictRule, Databases, DurabilityLevel,
+    MoveStage, MoveView, OrderScope, PartitionRow, PartitionsView, PlacementView, RingView, StorageKind, Ttl,
 };
 pub use changes::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 pub use cluster::{

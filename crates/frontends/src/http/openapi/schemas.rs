@@ -73,6 +73,7 @@ pub(crate) fn all() -> Map<String, Value> {
             "ImportResult",
             object(&[("skipped", whole()), ("failed", list(&whole()))], &[]),
         ),
+        ("EtcdPart", etcd_part()),
         ("BatchRequest", batch_request()),
         ("BatchResults", object(&[("results", list(&batch_result()))], &[])),
         ("RedisRequest", redis_request()),
@@ -225,6 +226,22 @@ fn redis_reply() -> Value {
     ];
     let tagged = ["status", "error", "base64", "integer"].map(|name| object(&[(name, text())], &[]));
     json!({ "anyOf": Vec::from_iter(plain.into_iter().chain(tagged)) })
+}
+
+fn etcd_part() -> Value {
+    // etcd's gateway writes its numbers as strings, and reads both forms.
+    let number = || json!({ "type": ["integer", "string"] });
+    let lease = object(&[("ID", number()), ("TTL", number())], &[]);
+    let numbers = ["create_revision", "mod_revision", "version"].map(|name| (name, number()));
+    let kv = object(
+        &[&[("key", text())][..], &numbers].concat(),
+        &[("value", text()), ("lease", number())],
+    );
+    let is_last = json!({ "type": "boolean" });
+    object(
+        &[("revision", number())],
+        &[("leases", list(&lease)), ("kvs", list(&kv)), ("is_last", is_last)],
+    )
 }
 
 fn batch_request() -> Value {

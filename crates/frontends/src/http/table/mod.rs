@@ -6,6 +6,7 @@ mod backups;
 mod cluster;
 mod dynamodb;
 mod errors;
+mod etcd;
 mod locks;
 mod redis;
 mod resources;
@@ -47,6 +48,8 @@ pub(crate) enum Endpoint {
     Redis,
     /// An operation of DynamoDB's API.
     DynamoDb,
+    /// A part of a copy of an etcd.
+    LoadEtcd,
     /// What each replica holds for a key.
     Inspect,
     /// The whole records of a bucket.
@@ -174,6 +177,7 @@ impl Endpoint {
             Self::ReleaseLock => "releaseLock",
             Self::Redis => "redis",
             Self::DynamoDb => "dynamoDb",
+            Self::LoadEtcd => "loadEtcd",
             Self::Inspect => "inspect",
             Self::ExportRecords => "exportRecords",
             Self::ExportRecord => "exportRecord",

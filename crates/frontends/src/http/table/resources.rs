@@ -224,6 +224,7 @@ pub(crate) static RESOURCES: &[Resource] = &[
     watch::WATCH,
     super::redis::COMMANDS,
     super::dynamodb::OPERATION,
+    super::etcd::LOAD,
     Resource {
         prefix: "/v1/inspect/",
         tail: Tail::BucketAndKey,

@@ -46,7 +46,7 @@ fn buckets_are_shown_with_the_copies_there_are() {
         .iter()
         .filter_map(|b| b["name"].as_str())
         .collect();
-    assert_eq!(names, ["default", "redis", "strong", "small", "session"]);
+    assert_eq!(names, ["default", "redis", "strong", "small", "session", "k8s"]);
     let NodeRequest::Bucket(bucket) = server.node_request("GET", "/v1/buckets/default", b"") else {
         panic!("a bucket")
     };

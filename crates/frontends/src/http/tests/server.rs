@@ -27,7 +27,8 @@ use crate::http::reply::HttpReply;
 use crate::http::route::{NodeRequest, Route, route};
 use crate::http::tests::hold::hold;
 
-/// `default`, `redis`, `strong` as in every cluster, `small` (values to 64 bytes) and `session` (a ttl of a minute).
+/// `default`, `redis`, `strong` as in every cluster, `small` (values to 64 bytes), `session` (a ttl of a minute) and
+/// the etcd bucket `k8s`.
 pub(crate) fn catalog() -> Arc<Catalog> {
     let mut buckets = Bucket::initial();
     buckets.push(Bucket {
@@ -39,6 +40,7 @@ pub(crate) fn catalog() -> Arc<Catalog> {
         ttl_seconds: Some(60),
         ..Bucket::available(BucketId(5), "session", Conflict::Siblings)
     });
+    buckets.push(Bucket::etcd(BucketId(6), "k8s"));
     Arc::new(Catalog::new(buckets))
 }
 

@@ -44,6 +44,7 @@ fn path(resource: &Resource) -> String {
     match resource.tail {
         Tail::Nothing => resource.prefix.to_owned(),
         Tail::Bucket if resource.prefix == "/v1/watch/" => format!("{}strong", resource.prefix),
+        Tail::Bucket if resource.prefix == "/v1/etcd/" => format!("{}k8s", resource.prefix),
         Tail::Bucket => format!("{}default", resource.prefix),
         Tail::BucketAndKey if resource.prefix == "/v1/locks/" => format!("{}strong/some/key", resource.prefix),
         Tail::BucketAndKey => format!("{}default/some/key", resource.prefix),
@@ -109,7 +110,7 @@ fn body_of(operation: &Operation) -> Vec<u8> {
             b"{}".to_vec()
         }
         Endpoint::AddKey | Endpoint::ChangeGrants | Endpoint::Rotate | Endpoint::Secure => b"{}".to_vec(),
-        Endpoint::BeginBackup | Endpoint::VerifyBackup => b"{}".to_vec(),
+        Endpoint::BeginBackup | Endpoint::VerifyBackup | Endpoint::LoadEtcd => b"{}".to_vec(),
         Endpoint::PlanRestore | Endpoint::Restore => br#"{"backup":"latest","all":true}"#.to_vec(),
         Endpoint::ImportRecords => br#"{"items":[]}"#.to_vec(),
         Endpoint::Redis => br#"{"commands":[["PING"]]}"#.to_vec(),
@@ -178,7 +179,7 @@ fn every_row_is_routed_to_what_it_says() {
     let distinct: BTreeSet<&str> = endpoints.iter().copied().collect();
     assert_eq!(
         (distinct.len(), endpoints.len()),
-        (71, 71),
+        (72, 72),
         "each endpoint stands in the table once"
     );
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONNECTION, HeaderName, HeaderValue};
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::PARTITION_KEY_BYTES_MAX;
-use torc_core::model::bucket::{Mode, TABLES_BUCKET_ID};
+use torc_core::model::bucket::{Api, Mode, TABLES_BUCKET_ID};
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Certainty, Outcome};
 use torc_txn::feed::Refusal;
@@ -61,6 +61,9 @@ impl Watch {
                 Code::WrongMode,
                 "the changes of a table are read with DynamoDB Streams",
             ));
+        } else if bucket.api == Api::Etcd {
+            let text = "the changes of this bucket are read with etcd's watches";
+            return Err(Problem::new(Code::WrongMode, text));
         }
         let filter = match (query.key, query.prefix) {
             (key, prefix) if key.len().max(prefix.len()) > PARTITION_KEY_BYTES_MAX => {

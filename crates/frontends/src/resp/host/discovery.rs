@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::split_address;
 use torc_core::protocol::client_registry::{Endpoint, Topology};
 use torc_txn::slots::SlotRange;
@@ -27,6 +28,7 @@ pub struct Discovery {
     /// All slots in order, each range with the index of its node. It is empty while there is no primary.
     pub(crate) owners: Vec<(SlotRange, usize)>,
     has_primary: bool,
+    endpoints: Vec<Endpoint>,
 }
 
 /// A node under the address of its Redis port.
@@ -72,6 +74,7 @@ impl Discovery {
         let primary = topology.primary().and_then(node_of);
         self.has_primary = primary.is_some();
         self.waits_for.clone_from(&topology.waits_for);
+        self.endpoints.clone_from(&topology.endpoints);
         self.nodes = Vec::from_iter(primary);
         let mut indexes = BTreeMap::new();
         for endpoint in &topology.endpoints {
@@ -109,6 +112,13 @@ impl Discovery {
     #[must_use]
     pub fn waits_for(&self) -> Option<&str> {
         self.waits_for.as_deref()
+    }
+
+    /// The host and base port at which clients reach a node; `None` while this one does not hear from it.
+    #[must_use]
+    pub fn address_of(&self, node: NodeId) -> Option<&str> {
+        let endpoint = self.endpoints.iter().find(|endpoint| endpoint.id == node)?;
+        Some(&endpoint.address)
     }
 
     /// `None` while no node in reach is ready.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use torc_core::base::limits::DATABASES_MAX;
-use torc_core::model::bucket::{Bucket, Catalog, TABLES_BUCKET};
+use torc_core::model::bucket::{Api, Bucket, Catalog, TABLES_BUCKET};
 
 use crate::resp::access;
 use crate::resp::wire::args::Args;
@@ -68,7 +68,7 @@ impl BucketChoice {
     /// The chosen bucket in this catalog.
     ///
     /// # Errors
-    /// There is no such bucket, or it holds DynamoDB's tables.
+    /// There is no such bucket, or it is of another API.
     pub(crate) fn bucket<'a>(&self, catalog: &'a Catalog) -> Result<&'a Arc<Bucket>, Refused> {
         let name: &str = match self {
             Self::Database(number) => catalog.database(*number).ok_or_else(|| Self::no_database(*number))?,
@@ -80,6 +80,12 @@ impl BucketChoice {
             }
             Self::Named(name) => name,
         };
-        catalog.named(name).ok_or_else(|| Refused::no_bucket(name))
+        match catalog.named(name) {
+            Some(bucket) if bucket.api == Api::Etcd => Err(Refused::of(format!(
+                "WRONGMODE bucket '{name}' serves only etcd's API; use its port of `etcd.ports`, or another bucket"
+            ))),
+            Some(bucket) => Ok(bucket),
+            None => Err(Refused::no_bucket(name)),
+        }
     }
 }

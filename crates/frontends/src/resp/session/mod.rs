@@ -11,7 +11,7 @@ use std::sync::Arc;
 use torc_core::access::Need;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::TIMEOUT_MS_REDIS;
-use torc_core::model::bucket::{Bucket, Catalog, Mode, PipelineOrder, TABLES_BUCKET_ID};
+use torc_core::model::bucket::{Api, Bucket, Catalog, Mode, PipelineOrder, TABLES_BUCKET_ID};
 use torc_core::model::command::Options;
 
 use crate::resp::access;
@@ -223,7 +223,8 @@ impl Session {
             Err(refused) => return refused,
         };
         let is_consistent = |bucket: &&Arc<Bucket>| {
-            bucket.mode == Mode::Consistent && bucket.id != TABLES_BUCKET_ID && rights.may_see(&bucket.name)
+            let has_keys = bucket.id != TABLES_BUCKET_ID && bucket.api == Api::Keys;
+            bucket.mode == Mode::Consistent && has_keys && rights.may_see(&bucket.name)
         };
         let mut databases = catalog.databases().iter();
         let numbered = databases.find_map(|(number, name)| Some((number, catalog.named(name).filter(is_consistent)?)));

@@ -17,7 +17,7 @@ use crate::shell::security::Security;
 use crate::shell::security::audit::Refusal;
 use crate::shell::security::insecure_clients::{Connected, Kind};
 
-const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(10);
+pub const AUTHENTICATION_TIME_MAX: Duration = Duration::from_secs(10);
 /// The most connections that may wait to show a key. A further one closes an older one.
 const UNAUTHENTICATED_MAX: usize = 1_024;
 
@@ -54,6 +54,11 @@ impl Caller {
         if let Some(task) = self.authentication_timer.take() {
             task.abort();
         }
+    }
+
+    /// True while the connection has yet to show a key.
+    pub fn is_unauthenticated(&self) -> bool {
+        self.authentication_timer.borrow().is_some()
     }
 
     /// Updates the connection's identity after a change of users or keys.

@@ -1,7 +1,7 @@
 //! Client connections of all protocols: the connection limit, their assignment to shards (the threads that serve them),
 //! the client list, their memory budget and their timeouts. Nothing else bounds any of these.
 
-mod authentication;
+pub mod authentication;
 mod client;
 mod memory_budget;
 pub mod open_files;

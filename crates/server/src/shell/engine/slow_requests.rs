@@ -75,7 +75,9 @@ pub fn note_in_parts(shared: &SharedState, scope: &Scope, client: SocketAddr, to
 
 /// The distinct names of a job's commands. They come from the command table, so no word of the client is among them.
 fn command_of(job: &Job) -> Option<String> {
-    if job.language() != Redis::ID {
+    if job.language() == torc_etcd::Etcd::ID {
+        return torc_etcd::name_of(job).map(String::from);
+    } else if job.language() != Redis::ID {
         return torc_dynamodb::operation_of(job).map(String::from);
     }
     let mut names = Vec::new();

@@ -22,6 +22,8 @@ use crate::shell::engine::returns::Returns;
 pub enum Waiter {
     /// To a client's connection on this thread, which may have ended. The ticket tells it which command is answered.
     Client(Rc<Client>, Ticket),
+    /// To one of the many requests that a client's connection on this thread has under way, as HTTP/2 allows.
+    Request(oneshot::Sender<Outcome>, SocketAddr),
     /// To another thread that serves clients (a shard), which remembers the waiter under the number `slot`.
     Shard {
         returns: Rc<Returns>,
@@ -38,7 +40,7 @@ impl Waiter {
         match self {
             Self::Client(client, ticket) => client.put(ticket, outcome),
             Self::Shard { returns, slot, .. } => returns.put(slot, outcome),
-            Self::Task(sender) => drop(sender.send(outcome)),
+            Self::Request(sender, _) | Self::Task(sender) => drop(sender.send(outcome)),
         }
     }
 
@@ -47,7 +49,7 @@ impl Waiter {
         match self {
             Self::Client(client, _) => client.blocked.set(Some(number)),
             Self::Shard { returns, slot, .. } => returns.blocks_as(*slot, number),
-            Self::Task(_) => {}
+            Self::Request(..) | Self::Task(_) => {}
         }
     }
 
@@ -59,7 +61,7 @@ impl Waiter {
     pub fn client(&self) -> SocketAddr {
         match self {
             Self::Client(client, _) => client.address(),
-            Self::Shard { client, .. } => *client,
+            Self::Request(_, client) | Self::Shard { client, .. } => *client,
             Self::Task(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
         }
     }

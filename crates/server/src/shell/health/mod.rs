@@ -19,9 +19,10 @@ use std::rc::Rc;
 
 use torc_core::access::Rights;
 use torc_core::base::time::{Now, Wall};
-use torc_core::model::bucket::{Bucket, Mode};
+use torc_core::model::bucket::{Api, Bucket, Mode};
 use torc_frontends::findings::{SUBJECT_LABELS, Source, table};
 use torc_frontends::http::api::Finding;
+use torc_host::config::EtcdPort;
 use torc_host::security::certificate::now_seconds;
 use torc_host::security::files::exceptions;
 
@@ -85,10 +86,20 @@ fn check_ports(shell: &Shell, report: &mut Report) {
         report.add(table::PORT_CLOSED.found(why));
     }
     let (name, ring) = (&shell.shared.config.memcached.bucket, shell.shared.ring());
-    let is_consistent = |bucket: &Bucket| *bucket.name == **name && bucket.mode == Mode::Consistent;
+    let is_consistent =
+        |bucket: &Bucket| *bucket.name == **name && (bucket.mode, bucket.api) == (Mode::Consistent, Api::Keys);
     if !name.is_empty() && !ring.catalog().iter().any(|bucket| is_consistent(bucket)) {
         let cause = format!("memcached is not served: `memcached.bucket` is '{name}', which is no consistent bucket");
         let remedy = format!("Create it: `torc bucket create {name} --mode consistent`. Or name another one.");
+        report.add(table::PORT_CLOSED.found(cause).with_remedy(remedy));
+    }
+    for EtcdPort { port, bucket } in &shell.shared.config.etcd.ports {
+        let remedy = match ring.catalog().named(bucket).map(|bucket| bucket.api) {
+            Some(Api::Etcd) => continue,
+            Some(Api::Keys) => "That bucket was created without `--api etcd`. Name another one in `etcd.ports`.".into(),
+            None => format!("Create it: `torc bucket create {bucket} --api etcd`. Or change `etcd.ports`."),
+        };
+        let cause = format!("etcd's API is not served at port {port}: there is no etcd bucket '{bucket}'");
         report.add(table::PORT_CLOSED.found(cause).with_remedy(remedy));
     }
 }

@@ -102,7 +102,7 @@ pub async fn turn_away(mut stream: Stream, protocol: Protocol) {
             let error = torc_dynamodb::Error::from(Refused::TooManyConnections);
             dynamodb::reply(error.into(), random::seed)
         }
-        Protocol::Http | Protocol::Resp | Protocol::Memcached => busy.reply(),
+        Protocol::Http | Protocol::Resp | Protocol::Memcached | Protocol::Etcd(_) => busy.reply(),
     };
     let mut answer = BytesMut::new();
     let length = body.len();
@@ -132,7 +132,9 @@ async fn answer(
     let mut response = match protocol {
         // Boxed, or every connection of the HTTP port would keep the memory for it.
         Protocol::DynamoDb => Box::pin(dynamodb::answer(shard, client, &mut head, body)).await,
-        Protocol::Http | Protocol::Resp | Protocol::Memcached => answer_api(shard, client, &head, body).await,
+        Protocol::Http | Protocol::Resp | Protocol::Memcached | Protocol::Etcd(_) => {
+            answer_api(shard, client, &head, body).await
+        }
     };
     if let Some(wanted) = response.extensions_mut().remove::<Watch>() {
         match Box::pin(watch::open(shard, client, wanted)).await {

@@ -96,7 +96,9 @@ fn assemble(
     let redis = torc_redis::Redis {
         interpreter: Some(Rc::<Scripts>::clone(&scripts)),
     };
-    let languages = torc_txn::Languages::from(redis).with(torc_dynamodb::DynamoDb);
+    let languages = torc_txn::Languages::from(redis)
+        .with(torc_dynamodb::DynamoDb)
+        .with(torc_etcd::Etcd);
     let mut node = Node::new(seed(), boot, languages, clock.now(), &mut out);
     let ring = Arc::clone(node.ring());
     node.set_admission(config.admission());
@@ -145,7 +147,7 @@ fn assemble(
 async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) -> anyhow::Result<ExitCode> {
     let Ports { peers, mut clients } = ports;
     let config = &shell.shared.config;
-    let [dynamodb, memcached] = listeners::open_later_ports(shell, &mut clients);
+    let [dynamodb, memcached, etcd] = listeners::open_later_ports(shell, &mut clients);
     let shards = Rc::new(Shards::start(shell, Random::new(seed()))?);
     tokio::task::spawn_local(Rc::clone(&shell.engine.borrow().pubsub).deliver_queued());
     spawn(shell, async |shell| {
@@ -168,6 +170,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) ->
         redis = config.address(RESP_PORT),
         dynamodb,
         memcached,
+        etcd,
         shards = config.shards(),
         "the node serves"
     );

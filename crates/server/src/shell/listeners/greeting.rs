@@ -6,7 +6,7 @@ use std::rc::Rc;
 use torc_core::access::Identity;
 
 use crate::shell::clients::Client;
-use crate::shell::net::ports;
+use crate::shell::net::ports::{self, Protocol};
 use crate::shell::net::stream::Stream;
 use crate::shell::security::Security;
 use crate::shell::security::audit::Refusal;
@@ -15,7 +15,7 @@ use crate::shell::security::audit::Refusal;
 const HANDSHAKE: u8 = 0x16;
 
 /// The stream on which the client's protocol is spoken; `None` if the connection ends here.
-pub async fn greet(security: &Security, client: &Rc<Client>, stream: Stream) -> Option<Stream> {
+pub async fn greet(security: &Security, client: &Rc<Client>, stream: Stream, protocol: Protocol) -> Option<Stream> {
     let refuse = |refusal, why: &str| {
         (security.audit).refused(refusal, &security.keyless, client.address(), "connect", why);
     };
@@ -41,7 +41,7 @@ pub async fn greet(security: &Security, client: &Rc<Client>, stream: Stream) -> 
         return Some(Stream::Tcp(socket));
     }
     client.caller.is_tls.set(true);
-    let accepted = client.unless_ended(security.accept_tls(socket)).await?;
+    let accepted = client.unless_ended(security.accept_tls(socket, protocol)).await?;
     accepted
         .inspect_err(|error| refuse(Refusal::Tls, &format!("{error:#}")))
         .ok()

@@ -68,9 +68,9 @@ pub async fn accept_clients(shell: Rc<Shell>, shards: Rc<Shards>, mut listeners:
     }
 }
 
-/// Opens the DynamoDB and memcached ports, and returns their addresses. A port that stays closed is reported in the
-/// node's status.
-pub fn open_later_ports(shell: &Shell, listeners: &mut Listeners) -> [Option<String>; 2] {
+/// Opens the DynamoDB, memcached and etcd ports, and returns their addresses. A port that stays closed is reported in
+/// the node's status.
+pub fn open_later_ports(shell: &Shell, listeners: &mut Listeners) -> [Option<String>; 3] {
     let closed_ports = &mut shell.health.borrow_mut().closed_ports;
     listeners.open_later_ports(&shell.shared.config, shell.shared.ring().cluster(), closed_ports)
 }

@@ -23,7 +23,7 @@ use crate::shell::shards::channel::{self, Channel, ShardEnd};
 use crate::shell::shards::{CoreRoute, Shard};
 use crate::shell::shared::{SharedState, Stage};
 use crate::shell::state::Shell;
-use crate::shell::{http, resp};
+use crate::shell::{etcd, http, resp};
 
 /// An admitted connection on its way to its shard.
 struct HandedConnection {
@@ -204,9 +204,10 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
         let client = shard.add(admitted.id, address);
         let talk = async {
             // Boxed, or every connection would keep the memory of its handshake.
-            let stream = Box::pin(greeting::greet(&shard.shared.security, &client, stream)).await?;
+            let stream = Box::pin(greeting::greet(&shard.shared.security, &client, stream, protocol)).await?;
             match protocol {
                 Protocol::Http | Protocol::DynamoDb => http::serve(&shard, stream, &client, protocol).await,
+                Protocol::Etcd(port) => Box::pin(etcd::serve(&shard, stream, &client, port)).await,
                 Protocol::Resp | Protocol::Memcached => {
                     resp::serve(&shard, stream, admitted.id, &client, protocol).await
                 }
@@ -223,7 +224,7 @@ fn serve(shard: &Rc<Shard>, stream: Stream, address: SocketAddr, admitted: Admit
 
 async fn turn_away(stream: Stream, protocol: Protocol) {
     match protocol {
-        Protocol::Http | Protocol::DynamoDb => http::turn_away(stream, protocol).await,
+        Protocol::Http | Protocol::DynamoDb | Protocol::Etcd(_) => http::turn_away(stream, protocol).await,
         Protocol::Resp | Protocol::Memcached => resp::turn_away(stream, protocol).await,
     }
 }

@@ -2,6 +2,7 @@
 //! report on them.
 
 pub mod dynamodb;
+pub mod etcd;
 pub mod exposition;
 pub mod history;
 pub mod hot_keys;

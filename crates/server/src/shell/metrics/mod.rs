@@ -26,6 +26,7 @@ pub fn text(shell: &Shell) -> String {
     let engine = shell.engine.borrow();
     requests(shell.shared.requests(), &engine.measures, &mut exposition);
     shell.shared.dynamodb.expose(engine.now().time, &mut exposition);
+    shell.shared.etcd.expose(&mut exposition);
     coordination::coordination(engine.node(), &mut exposition);
     background::background(engine.node(), engine.now().time, &mut exposition);
     cluster::cluster(engine.node(), &mut exposition);

@@ -1,5 +1,5 @@
 //! Where a node listens: the peer port, the client ports, and the admin socket, a Unix socket at which root and the
-//! node's own account need no key. Each port lies at a fixed offset from the configured base port.
+//! node's own account need no key. Each port but etcd's lies at a fixed offset from the configured base port.
 
 use std::cell::Cell;
 use std::fs::Permissions;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use torc_core::cluster::Cluster;
-use torc_host::config::{Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT};
+use torc_host::config::{Config, DYNAMODB_PORT, HTTP_PORT, MEMCACHED_PORT, PEER_PORT, RESP_PORT, join_host};
 
 use crate::shell::net::neighbours;
 use crate::shell::net::stream::Stream;
@@ -34,6 +34,8 @@ pub enum Protocol {
     DynamoDb,
     /// memcached's text and meta protocols.
     Memcached,
+    /// etcd's API at this one of `etcd.ports`: gRPC over HTTP/2, and JSON over either version.
+    Etcd(u16),
 }
 
 /// The client ports without which a node does not start: each one's offset from the base port, and what is spoken
@@ -93,7 +95,7 @@ impl Listeners {
         Ok(())
     }
 
-    /// Opens the DynamoDB and memcached ports, and returns their addresses. One that is taken is noted in
+    /// Opens the DynamoDB, memcached and etcd ports, and returns their addresses. One that is taken is noted in
     /// `closed_ports` and is no error, since it must not keep an upgraded node from serving. They are opened last,
     /// because only the cluster state says which ports other members need.
     pub fn open_later_ports(
@@ -101,26 +103,18 @@ impl Listeners {
         config: &Config,
         cluster: &Cluster,
         closed_ports: &mut Vec<String>,
-    ) -> [Option<String>; 2] {
+    ) -> [Option<String>; 3] {
         closed_ports.clear();
-        let dynamodb = "DynamoDB is not served; `dynamodb.enabled = false` ends this warning";
-        let memcached = "memcached is not served; an empty `memcached.bucket` ends this warning";
-        let ports = [
-            (config.dynamodb.enabled, DYNAMODB_PORT, Protocol::DynamoDb, dynamodb),
-            (
-                !config.memcached.bucket.is_empty(),
-                MEMCACHED_PORT,
-                Protocol::Memcached,
-                memcached,
-            ),
-        ];
-        ports.map(|(is_wanted, offset, protocol, warning)| {
-            let address = is_wanted.then(|| config.address(offset))?;
-            let opened = match neighbours::owner_of(config.base_port + offset, config, cluster) {
+        let mut open = |port: u16, protocol, warning: &str| {
+            let address = join_host(&config.host, port);
+            let opened = match neighbours::owner_of(port, config, cluster) {
                 Some(other) => Err(anyhow::anyhow!(
                     "{address} belongs to the node {other}; choose base ports that are 10 apart"
                 )),
-                None => bind(config, offset),
+                None if matches!(protocol, Protocol::Etcd(_)) => {
+                    listen(&address).with_context(|| format!("cannot listen on {address}; free the port"))
+                }
+                None => bind(config, port - config.base_port),
             };
             let warn = |error: &anyhow::Error| {
                 tracing::warn!(why = format!("{error:#}"), "{warning}");
@@ -128,7 +122,17 @@ impl Listeners {
             };
             self.ports.push((opened.inspect_err(warn).ok()?, protocol));
             Some(address)
-        })
+        };
+        let warning = "DynamoDB is not served; `dynamodb.enabled = false` ends this warning";
+        let has_dynamodb = config.dynamodb.enabled;
+        let dynamodb = has_dynamodb.then(|| open(config.base_port + DYNAMODB_PORT, Protocol::DynamoDb, warning));
+        let warning = "memcached is not served; an empty `memcached.bucket` ends this warning";
+        let has_memcached = !config.memcached.bucket.is_empty();
+        let memcached = has_memcached.then(|| open(config.base_port + MEMCACHED_PORT, Protocol::Memcached, warning));
+        let warning = "a port of `etcd.ports` is not served";
+        let etcd = (config.etcd.ports.iter()).filter_map(|it| open(it.port, Protocol::Etcd(it.port), warning));
+        let etcd = etcd.reduce(|all, next| format!("{all} {next}"));
+        [dynamodb.flatten(), memcached.flatten(), etcd]
     }
 
     /// Closes the client ports. The admin socket stays open.
@@ -231,22 +235,24 @@ pub fn administrator(socket: &UnixStream) -> Option<u32> {
     (uid == 0 || uid == rustix::process::geteuid().as_raw()).then_some(uid)
 }
 
-fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
+fn listen(address: &str) -> anyhow::Result<TcpListener> {
     use socket2::{Domain, Socket, Type};
+    let address: SocketAddr = std::net::ToSocketAddrs::to_socket_addrs(address)?
+        .next()
+        .context("the host has no address")?;
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(socket2::Protocol::TCP))?;
+    // A node that was killed must not wait for the connections of its previous run to time out.
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(TcpListener::from_std(socket.into())?)
+}
+
+/// Listens at this offset from the base port.
+fn bind(config: &Config, port: u16) -> anyhow::Result<TcpListener> {
     let text = config.address(port);
-    let listen = || -> anyhow::Result<TcpListener> {
-        let address: SocketAddr = std::net::ToSocketAddrs::to_socket_addrs(&text)?
-            .next()
-            .context("the host has no address")?;
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(socket2::Protocol::TCP))?;
-        // A node that was killed must not wait for the connections of its previous run to time out.
-        socket.set_reuse_address(true)?;
-        socket.set_nonblocking(true)?;
-        socket.bind(&address.into())?;
-        socket.listen(BACKLOG)?;
-        Ok(TcpListener::from_std(socket.into())?)
-    };
-    listen().with_context(|| {
+    listen(&text).with_context(|| {
         let hint = match port {
             PEER_PORT => {
                 " (a node whose base port is 3 lower serves DynamoDB there, unless `dynamodb.enabled = false`)"

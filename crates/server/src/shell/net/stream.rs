@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncWrite, AsyncWriteExt, Interest, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsStream;
@@ -44,6 +45,16 @@ impl Stream {
             Self::Tcp(socket) => Some(socket),
             Self::Tls(tls) => Some(tls.get_ref().0),
             Self::Unix(_) => None,
+        }
+    }
+
+    /// Has TCP probe the other side once it has been silent for this time, so that a dead one is noticed.
+    pub fn keep_alive(&self, time: Duration) {
+        let keepalive = TcpKeepalive::new()
+            .with_time(time)
+            .with_interval(Duration::from_secs(10));
+        if let Some(Err(error)) = (self.socket()).map(|socket| SockRef::from(socket).set_tcp_keepalive(&keepalive)) {
+            tracing::debug!(%error, "cannot set SO_KEEPALIVE");
         }
     }
 

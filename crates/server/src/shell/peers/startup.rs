@@ -49,7 +49,7 @@ impl Startup {
             };
             let answer = async move {
                 match protocol {
-                    Protocol::Http | Protocol::DynamoDb => http(&mut stream, words).await,
+                    Protocol::Http | Protocol::DynamoDb | Protocol::Etcd(_) => http(&mut stream, words).await,
                     Protocol::Resp => line(&mut stream, format!("-LOADING {words}\r\n")).await,
                     Protocol::Memcached => line(&mut stream, format!("SERVER_ERROR {words}\r\n")).await,
                 }

@@ -17,7 +17,6 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut, BytesMut};
-use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use torc_frontends::resp::{Connection, SHORT_INBOX_BYTES, Total};
 
@@ -50,9 +49,6 @@ const LINGER_TIME_MAX: Duration = Duration::from_millis(500);
 /// How long a stopping node waits for the rest of a client's last pipeline. Some clients write it command by command,
 /// and resend none of it once they have a reply.
 const LAST_PIPELINE_TIME: Duration = Duration::from_millis(50);
-const KEEPALIVE: TcpKeepalive = TcpKeepalive::new()
-    .with_time(KEEPALIVE_TIME)
-    .with_interval(Duration::from_secs(10));
 
 /// Serves a Redis client until its connection ends.
 pub async fn serve(shard: &Rc<Shard>, mut stream: Stream, id: u64, client: &Rc<Client>, protocol: Protocol) {
@@ -70,12 +66,7 @@ pub async fn serve(shard: &Rc<Shard>, mut stream: Stream, id: u64, client: &Rc<C
     }
     client.is_of_redis.set(true);
     clients.add_redis(id, address.to_string(), String::new());
-    if let Some(Err(error)) = stream
-        .socket()
-        .map(|socket| SockRef::from(socket).set_tcp_keepalive(&KEEPALIVE))
-    {
-        tracing::debug!(%error, "cannot set SO_KEEPALIVE");
-    }
+    stream.keep_alive(KEEPALIVE_TIME);
     let mut connection = Connection::among(Arc::clone(&clients.resp), id, address.to_string());
     if protocol == Protocol::Memcached {
         connection = connection.speaking_memcached(&shard.shared.config.memcached.bucket);

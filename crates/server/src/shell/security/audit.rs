@@ -118,6 +118,7 @@ pub fn write(who: &Identity, address: SocketAddr, action: &str, outcome: &str) {
         Credential::None => (None, None, None),
         Credential::Key(id, _) => (Some(&*who.user), Some(id.to_string()), None),
         Credential::Password(_) => (Some(&*who.user), Some("password_file".into()), None),
+        Credential::Certificate => (Some(&*who.user), Some("certificate".into()), None),
         Credential::Account(uid) => (Some(&*who.user), None, Some(uid)),
     };
     let address = uid.is_none().then(|| address.to_string());

@@ -11,8 +11,9 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use torc_host::tls;
+use torc_host::tls::{self, client_certificates};
 
+use crate::shell::net::ports::Protocol;
 use crate::shell::net::stream::Stream;
 use crate::shell::security::Security;
 
@@ -39,16 +40,20 @@ impl Security {
     ///
     /// # Errors
     /// Why it has failed, and what to do.
-    pub async fn accept_tls(&self, socket: TcpStream) -> anyhow::Result<Stream> {
+    pub async fn accept_tls(&self, socket: TcpStream, protocol: Protocol) -> anyhow::Result<Stream> {
         let (Some(Handshakes(thread)), Some(certificate)) = (&self.handshakes, self.client_certificate()) else {
             bail!("this node has no certificate for clients yet; run `torc cluster secure`, or set `tls.cert_file`");
+        };
+        let config = match protocol {
+            Protocol::Etcd(_) => client_certificates::for_grpc(&certificate.config, self.client_authorities())?,
+            _ => certificate.config,
         };
         let (mut done, result) = oneshot::channel();
         thread.spawn(async move {
             tokio::select! {
                 biased;
                 () = done.closed() => {}
-                accepted = TlsAcceptor::from(certificate.config).accept(socket) => drop(done.send(accepted)),
+                accepted = TlsAcceptor::from(config).accept(socket) => drop(done.send(accepted)),
             }
         });
         match timeout(HANDSHAKE_TIME_MAX, result)

@@ -19,6 +19,7 @@ use torc_host::config::{Allow, Config};
 use torc_host::files::secrets;
 use torc_host::security::certificate::ClientCertificate;
 use torc_host::security::files::{Files, PeerTrust};
+use torc_host::tls::client_certificates::ClientAuthorities;
 
 use audit::Audit;
 use handshakes::Handshakes;
@@ -53,6 +54,7 @@ struct Sources {
     /// Host names and addresses of this machine.
     names: Vec<String>,
     certificate: Option<ClientCertificate>,
+    client_authorities: Option<ClientAuthorities>,
     /// Why files could not be used at the last reading.
     errors: Vec<String>,
 }
@@ -157,6 +159,11 @@ impl Security {
     /// one.
     pub fn client_certificate(&self) -> Option<ClientCertificate> {
         lock(&self.sources).certificate.clone()
+    }
+
+    /// The authorities whose client certificates etcd's ports take.
+    pub fn client_authorities(&self) -> Option<ClientAuthorities> {
+        lock(&self.sources).client_authorities.clone()
     }
 
     /// Applies the cluster's users and certificate authorities. They are in force when this returns, so once a node

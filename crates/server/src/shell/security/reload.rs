@@ -45,6 +45,11 @@ impl Security {
         if let Some(own) = files.certificate {
             sources.certificate = Some(own);
         }
+        if files.client_authorities.is_some() && files.client_authorities != sources.client_authorities {
+            sources.client_authorities = files.client_authorities;
+            // This has the open streams check their clients again.
+            self.publish_keys(&sources);
+        }
         sources.names = files.names;
         self.issue_if_due(&mut sources);
         files.errors

@@ -3,6 +3,7 @@
 //! run of a task between two waits, and the *ring* is the cluster's current state.
 
 pub mod channel;
+pub mod etcd_hub;
 pub mod watch_hub;
 mod watch_openings;
 
@@ -36,6 +37,7 @@ use crate::shell::shared::SharedState;
 use crate::shell::state::Shell;
 use crate::shell::system::process;
 use channel::ShardEnd;
+use etcd_hub::EtcdHub;
 use watch_hub::Hubs;
 
 /// How long a node that ceases to serve waits for a busy client's last command.
@@ -60,6 +62,8 @@ pub struct Shard {
     pub deliveries: Turns,
     /// The readers of change feeds that the shard's watchers share.
     pub hubs: Hubs,
+    /// The watch streams of etcd's API, by bucket.
+    pub etcd_hubs: RefCell<BTreeMap<BucketId, Rc<EtcdHub>>>,
     /// The shard's index. Shard 0 runs on the node's thread.
     pub number: usize,
     route: CoreRoute,
@@ -81,6 +85,7 @@ impl Shard {
             pipelines: Turns::default(),
             deliveries: Turns::default(),
             hubs: Hubs::default(),
+            etcd_hubs: RefCell::default(),
             number,
             route,
             random: RefCell::new(Random::new(seed)),

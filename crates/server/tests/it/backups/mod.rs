@@ -26,6 +26,8 @@ use crate::harness::{Cluster, Node, Reply, Settings, command, done, err, eventua
 
 const SOON: Duration = Duration::from_secs(60);
 
+pub use moments::moment;
+
 /// A folder for backups.
 pub struct Target(TempDir);
 

@@ -11,7 +11,7 @@ use super::*;
 const ACCOUNTS: u64 = 3_000;
 
 /// A moment between what was written and what will be.
-pub(super) fn moment() -> String {
+pub fn moment() -> String {
     std::thread::sleep(Duration::from_millis(20));
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a clock");
     std::thread::sleep(Duration::from_millis(20));

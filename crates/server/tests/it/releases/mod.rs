@@ -1,6 +1,7 @@
 //! The two promises, held against the files in `releases/`: what a release offered is still offered, and what it stored
 //! opens whole.
 
+mod etcd;
 mod fixtures;
 mod format_8;
 mod lists;

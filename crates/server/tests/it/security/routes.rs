@@ -32,7 +32,7 @@ const TABLE: [(&str, &str); 9] = [
         "getValue listSortKeys listKeys inspect exportRecords exportRecord watch redis",
     ),
     ("wba", "putValue deleteValue acquireLock renewLock releaseLock"),
-    ("ba", "importRecord importRecords putBucket dropBucket"),
+    ("ba", "importRecord importRecords loadEtcd putBucket dropBucket"),
     (
         "ma",
         "metrics status showSecurity cluster mayStop machineMayStop ring partitions stats slow showBackup \

@@ -12,12 +12,12 @@ use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Flaw};
 use torc_core::model::bucket::{
-    Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
+    Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
 };
 use torc_core::model::quorum::QuorumSize;
 
 use crate::http::api::{
-    BucketMode, BucketSettings, ConflictRule, DurabilityLevel, OrderScope, PlacementView, StorageKind,
+    BucketApi, BucketMode, BucketSettings, ConflictRule, DurabilityLevel, OrderScope, PlacementView, StorageKind,
 };
 use crate::http::encoding::names::is_of_table;
 use crate::http::encoding::percent;
@@ -97,6 +97,9 @@ impl BucketChange {
         if settings.conflict == Some(ConflictRule::Merge) && !cluster.has_feature(features::MERGING) {
             return Err(Problem::bad_request(Flaw::MergeNotUpgraded.to_string()));
         }
+        if settings.api == Some(BucketApi::Etcd) && !cluster.has_feature(features::ETCD) {
+            return Err(Problem::bad_request(Flaw::EtcdNotUpgraded.to_string()));
+        }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,
@@ -115,6 +118,7 @@ impl BucketChange {
             None if self.must_exist => Err(Problem::no_such_bucket(name)),
             None => {
                 let defaults = match self.settings.mode {
+                    _ if self.settings.api == Some(BucketApi::Etcd) => Bucket::etcd(BucketId(0), name),
                     Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
                     Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
                 };
@@ -133,6 +137,7 @@ impl BucketSettings {
             (BucketMode::Available, Mode::Available),
             (BucketMode::Consistent, Mode::Consistent),
         ];
+        let apis = [(BucketApi::Keys, Api::Keys), (BucketApi::Etcd, Api::Etcd)];
         let conflicts = [
             (ConflictRule::Siblings, Conflict::Siblings),
             (ConflictRule::Lww, Conflict::Lww),
@@ -163,6 +168,7 @@ impl BucketSettings {
             .ok_or_else(|| Problem::bad_request(format!("'eviction' can be {}", Eviction::NAMES.join(", "))))?;
         Ok(Bucket {
             mode: choice("mode", &self.mode, modes, old.mode)?,
+            api: choice("api", &self.api, apis, old.api)?,
             r: quorum("r", &self.r, old.r)?,
             w: quorum("w", &self.w, old.w)?,
             conflict: choice("conflict", &self.conflict, conflicts, old.conflict)?,

@@ -2,11 +2,12 @@
 //! for the bucket's leader, and an [`Awaited`] that says how to render its result.
 
 mod conditions;
+mod etcd;
 mod replies;
 
 use bytes::Bytes;
 use torc_core::base::limits::{CONTENT_TYPE_BYTES_MAX, PARTITION_KEY_BYTES_MAX};
-use torc_core::model::bucket::Bucket;
+use torc_core::model::bucket::{Api, Bucket};
 use torc_core::model::causality::Value;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Failure};
@@ -24,6 +25,7 @@ use crate::http::request::query::Query;
 use crate::http::request::{Request, target};
 use crate::http::table::Endpoint;
 pub(crate) use conditions::Conditions;
+pub(crate) use etcd::is_no_etcd_bucket;
 pub(crate) use replies::{Awaited, failed, push_result};
 
 /// These labels go into the seal (the keyed checksum) of a cursor, so that one listing refuses the other's cursors.
@@ -125,6 +127,11 @@ pub(crate) fn plan(
         })
     };
     let (job, awaited) = match endpoint {
+        _ if bucket.api == Api::Etcd
+            && let Some((job, awaited)) = etcd::plan(endpoint, bucket, &key, query, request)? =>
+        {
+            (job, Awaited::Etcd(awaited))
+        }
         Endpoint::GetValue => access()?.get(wants_json(request.headers)),
         Endpoint::PutValue => {
             let (data, content_type) = (request.body.clone(), content_type(request.headers)?);

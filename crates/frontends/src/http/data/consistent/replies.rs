@@ -17,7 +17,7 @@ use torc_txn::Replies;
 use torc_txn::kv::{Found, Listing, Written};
 
 use crate::http::data::batch;
-use crate::http::data::consistent::Conditions;
+use crate::http::data::consistent::{Conditions, etcd};
 use crate::http::data::search::Search;
 use crate::http::encoding::{dates, json, percent};
 use crate::http::reply::problem::{Code, Problem, result_too_large};
@@ -40,6 +40,7 @@ pub(crate) enum Awaited {
     /// A page of an export, with the seal of its cursor.
     Records(Seal),
     Import,
+    Etcd(etcd::Awaited),
 }
 
 impl Awaited {
@@ -67,12 +68,10 @@ impl Awaited {
     fn read(&self, replies: &Replies) -> Option<HttpReply> {
         let refusal = |code, text: &str| Problem::new(code, text).reply();
         match self {
-            Self::Value { wants_json, conditions } => {
-                render_read(replies, |found: Option<Found>, revision| match found {
-                    Some(found) => value(found, revision, *wants_json, conditions),
-                    None => refusal(Code::NotFound, "the key does not exist"),
-                })
-            }
+            Self::Etcd(awaited) => Some(awaited.reply(replies)),
+            Self::Value { wants_json, conditions } => render_read(replies, |found, revision| {
+                value(found, revision, *wants_json, conditions)
+            }),
             Self::Write => render(replies, |Written { is_done, revision }| {
                 if is_done {
                     tagged(HttpReply::empty(StatusCode::NO_CONTENT), revision)
@@ -150,7 +149,15 @@ pub(crate) fn push_result(awaited: &Awaited, outcome: Outcome, bytes_max: usize,
     Some(answered)
 }
 
-fn value(found: Found, bucket_revision: u64, wants_json: bool, conditions: &Conditions) -> HttpReply {
+pub(super) fn value(
+    found: Option<Found>,
+    bucket_revision: u64,
+    wants_json: bool,
+    conditions: &Conditions,
+) -> HttpReply {
+    let Some(found) = found else {
+        return Problem::new(Code::NotFound, "the key does not exist").reply();
+    };
     let revision = found.revision;
     let (if_match, if_none_match) = (conditions.if_match(), conditions.if_none_match());
     if !if_match.is_empty() && !if_match.contains(revision) {
@@ -201,7 +208,7 @@ fn unmet(revision: u64) -> HttpReply {
     }
 }
 
-fn keys_page(
+pub(super) fn keys_page(
     mut keys: Listing<Bytes>,
     revision: u64,
     seal: &Seal,

@@ -3,6 +3,7 @@
 mod administration;
 mod collections;
 mod commands;
+mod etcd;
 mod keys;
 mod lab;
 mod large;

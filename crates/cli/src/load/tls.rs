@@ -1,4 +1,4 @@
-//! TLS towards the server that `--from rediss://` names.
+//! TLS towards the server that `--from` names.
 
 use std::io;
 use std::path::PathBuf;
@@ -28,8 +28,8 @@ pub struct TlsArgs {
 }
 
 impl TlsArgs {
-    /// `None` for an address without TLS.
-    pub fn config(&self, is_tls: bool) -> Result<Option<Arc<ClientConfig>>, Failure> {
+    /// `None` for an address without TLS. One with TLS begins with `tls_scheme`.
+    pub fn config(&self, is_tls: bool, tls_scheme: &str) -> Result<Option<Arc<ClientConfig>>, Failure> {
         if is_tls {
             let config = self
                 .read()
@@ -37,7 +37,7 @@ impl TlsArgs {
             return config.map(|config| Some(Arc::new(config)));
         }
         if self.from_ca.is_some() || self.from_cert.is_some() {
-            let why = "--from-ca and --from-cert are for TLS; begin the address with rediss://";
+            let why = format!("--from-ca and --from-cert are for TLS; begin the address with {tls_scheme}://");
             return Err(Failure::local("bad_address", why));
         }
         Ok(None)

@@ -1,0 +1,117 @@
+//! Reads a page of events for watches.
+
+use bytes::Bytes;
+use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX, PIPELINE_BYTES};
+use torc_txn::{Range, Tx};
+
+use crate::job::{EventsPage, EventsRequest};
+use crate::mutants::{Mutant, active};
+use crate::protocol::error::Result;
+use crate::protocol::keys::KeyRange;
+use crate::protocol::messages::kv::KeyValue;
+use crate::protocol::messages::watch::{Event, event_kind};
+use crate::storage::history::History;
+use crate::storage::names::{self, Position};
+use crate::storage::records::EventRecord;
+use crate::storage::versions::decoded;
+
+/// A page is full once its job has asked the store for so many versions, one at a time.
+const LOADS_MAX: usize = 64;
+
+pub(crate) async fn read(history: &History<'_>, request: &EventsRequest) -> Result<EventsPage> {
+    let (tx, last) = (history.tx, history.state.revision);
+    let from = Position {
+        revision: request.revision,
+        index: request.index,
+    };
+    let mut page = Page::default();
+    if from.revision > last {
+        tx.wait_for_own();
+        return Ok(page.before(from));
+    } else if !history.is_stored(from.revision) && !active(Mutant::WatchIgnoresCompaction) {
+        let compact_revision = history.state.floor.max(1);
+        return Ok(EventsPage {
+            compact_revision,
+            ..page.before(from)
+        });
+    }
+    let (keys, end) = (
+        KeyRange::new(&request.key, &request.range_end),
+        Position::first_of(last + 1),
+    );
+    let range = Range::forwards(names::event(from), names::event(end), PAGE_RECORDS_MAX);
+    let stored = tx.scan(range).await;
+    let mut next = from;
+    for (name, record) in stored.records {
+        let decoded = names::event_in(&name).zip(EventRecord::decode(&record));
+        let (position, record) = decoded.ok_or(torc_txn::Error::Damaged)?;
+        // A page that is full ends between two revisions, unless one alone overfills it.
+        if page.is_full(if position.index == 0 { 1 } else { 2 }) {
+            return Ok(page.before(position));
+        } else if keys.contains(&record.key) {
+            page.add(tx, position, record, request.prev_kv).await?;
+        }
+        next = position.successor();
+    }
+    Ok(page.before(match stored.next {
+        Some(name) => names::event_in(&name).unwrap_or(next),
+        None => end,
+    }))
+}
+
+#[derive(Default)]
+struct Page {
+    events: Vec<Event>,
+    bytes: usize,
+    loads: usize,
+}
+
+impl Page {
+    fn is_full(&self, times: usize) -> bool {
+        self.bytes >= times * PIPELINE_BYTES || self.loads >= times * LOADS_MAX
+    }
+
+    fn before(self, next: Position) -> EventsPage {
+        EventsPage {
+            events: self.events,
+            next_revision: next.revision,
+            next_index: next.index,
+            compact_revision: 0,
+        }
+    }
+
+    async fn add(&mut self, tx: &Tx, position: Position, record: EventRecord, wants_previous: bool) -> Result<()> {
+        let prev_kv = match record.previous.filter(|_| wants_previous) {
+            Some(previous) => Some(self.version(tx, &record.key, previous).await?),
+            None => None,
+        };
+        let (kind, kv) = if record.is_deletion {
+            self.bytes += record.key.len() + ITEM_BYTES;
+            let deleted = KeyValue {
+                key: record.key,
+                mod_revision: position.revision,
+                ..KeyValue::default()
+            };
+            (event_kind::DELETE, deleted)
+        } else {
+            (event_kind::PUT, self.version(tx, &record.key, position).await?)
+        };
+        let kv = Some(kv);
+        self.events.push(Event { kind, kv, prev_kv });
+        Ok(())
+    }
+
+    async fn version(&mut self, tx: &Tx, key: &Bytes, position: Position) -> Result<KeyValue> {
+        let name = names::version(key, position);
+        let record = match tx.get_now(&name, 1) {
+            Some(record) => record,
+            None => {
+                self.loads += 1;
+                tx.get(&name).await
+            }
+        };
+        let version = decoded(record.as_ref())?;
+        self.bytes += key.len() + version.value.len() + ITEM_BYTES;
+        Ok((version.metadata).key_value(key.clone(), position.revision, version.value))
+    }
+}

@@ -1,0 +1,222 @@
+//! Leases. Their deadlines follow the group's time, so none ends early. A renewal is logged, and takes no revision.
+
+use std::cell::{Cell, RefCell};
+
+use bytes::Bytes;
+use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX};
+use torc_txn::names::end_of;
+use torc_txn::{Name, Range, Tx, Walk};
+
+use crate::limits::{LEASE_SECONDS_MAX, LEASE_SECONDS_MIN};
+use crate::mutants::{Mutant, active};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::messages::lease::{
+    LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+};
+use crate::storage::history::History;
+use crate::storage::leases::{NO_LEASE, find, store};
+use crate::storage::names;
+use crate::storage::records::Lease;
+
+/// One piece of the sweep looks at so many deadlines. Each may take a few reads of the disk, for which clients wait.
+const DEADLINES_PER_PIECE: u32 = 64;
+/// Sweeps are at most a second apart. After a longer gap than this, the leader has stalled.
+const STALL_MS: u64 = 1_500;
+/// After a stall no lease is revoked for so long, since its renewal may be waiting in the leader's queue.
+const AFTER_STALL_MS: u64 = 500;
+
+/// What a leader knows of the leases, for its term.
+struct Term {
+    /// The group's time at which the term's first job ran.
+    began_ms: Cell<Option<u64>>,
+    /// No deadline record has a lower name. The sweep begins there, and so skips the tombstones of earlier ones.
+    first_deadline: RefCell<Name>,
+    /// The group's time of the last sweep, and of the first one after a stall while that has yet to be got over.
+    swept_ms: Cell<Option<u64>>,
+    resumed_ms: Cell<Option<u64>>,
+}
+
+impl Term {
+    /// Notes a sweep, and returns whether it may revoke leases. A second stall does not prolong the wait.
+    fn may_revoke(&self, now_ms: u64) -> bool {
+        let has_stalled = (self.swept_ms.replace(Some(now_ms))).is_some_and(|last_ms| now_ms > last_ms + STALL_MS);
+        let resumed_ms = self.resumed_ms.get().or(has_stalled.then_some(now_ms));
+        (self.resumed_ms).set(resumed_ms.filter(|resumed_ms| now_ms < resumed_ms + AFTER_STALL_MS));
+        self.resumed_ms.get().is_none()
+    }
+}
+
+impl Default for Term {
+    fn default() -> Self {
+        Self {
+            began_ms: Cell::new(None),
+            first_deadline: RefCell::new(names::deadline(0, 0)),
+            swept_ms: Cell::new(None),
+            resumed_ms: Cell::new(None),
+        }
+    }
+}
+
+/// When a lease ends. Its client could not renew it while there was no leader, so a new leader lets a whole TTL pass.
+fn end_ms(tx: &Tx, lease: &Lease) -> u64 {
+    lease.deadline_ms.max(term_began_ms(tx).saturating_add(lease.ttl_ms()))
+}
+
+fn term_began_ms(tx: &Tx) -> u64 {
+    let term = tx.memo::<Term>();
+    let began_ms = term.began_ms.get().unwrap_or(tx.context().time_ms);
+    term.began_ms.set(Some(began_ms));
+    began_ms
+}
+
+/// The deadline of a lease that is granted or renewed now. The group's time is rounded down, hence the 1.
+fn deadline_ms(tx: &Tx, lease: &Lease) -> u64 {
+    tx.context().time_ms.saturating_add(lease.ttl_ms()).saturating_add(1)
+}
+
+/// Stores a lease with a deadline record at this time, and returns the name of that record.
+fn index(tx: &Tx, id: i64, lease: Lease, indexed_ms: u64) -> Name {
+    let name = names::deadline(indexed_ms, id);
+    store(tx, id, &Lease { indexed_ms, ..lease });
+    tx.put(name.clone(), Bytes::new());
+    name
+}
+
+pub(crate) async fn grant(tx: &Tx, request: &LeaseGrantRequest) -> Result<LeaseResponse> {
+    if tx.context().is_full {
+        return Err(Error::NO_SPACE);
+    } else if request.ttl > LEASE_SECONDS_MAX {
+        return Err(Error::TTL_TOO_LARGE);
+    }
+    let mut id = request.id;
+    while id == NO_LEASE || find(tx, id).await?.is_some() {
+        if request.id != NO_LEASE {
+            return Err(Error::LEASE_EXISTS);
+        }
+        id = (tx.random() >> 1) as i64;
+    }
+    let mut lease = Lease {
+        ttl_seconds: request.ttl.max(LEASE_SECONDS_MIN),
+        deadline_ms: 0,
+        indexed_ms: 0,
+        writes_bytes: 0,
+    };
+    lease.deadline_ms = deadline_ms(tx, &lease);
+    let name = index(tx, id, lease, lease.deadline_ms);
+    (tx.memo::<Term>().first_deadline).replace_with(|first| name.min(first.clone()));
+    let ttl = lease.ttl_seconds;
+    Ok(LeaseResponse { header: None, id, ttl })
+}
+
+pub(crate) async fn keep_alive(tx: &Tx, id: i64) -> Result<LeaseResponse> {
+    let lease = find(tx, id).await?;
+    if let Some(lease) = lease.filter(|_| !active(Mutant::RenewalIgnored)) {
+        let deadline_ms = deadline_ms(tx, &lease).max(lease.deadline_ms);
+        store(tx, id, &Lease { deadline_ms, ..lease });
+    }
+    let ttl = lease.map_or(0, |lease| lease.ttl_seconds);
+    Ok(LeaseResponse { header: None, id, ttl })
+}
+
+/// Deletes a lease, and all its keys in one revision.
+pub(crate) async fn revoke(history: &mut History<'_>, id: i64) -> Result<()> {
+    let tx = history.tx;
+    let lease = find(tx, id).await?.ok_or(Error::LEASE_NOT_FOUND)?;
+    tx.delete(names::lease(id));
+    tx.delete(names::deadline(lease.indexed_ms, id));
+    if lease.writes_bytes == 0 {
+        return Ok(());
+    }
+    let mut attached = Walk::under(names::attached(id, &[]), PAGE_RECORDS_MAX);
+    while let Some((name, _)) = attached.next(tx).await {
+        let key = names::attached_key_in(&name);
+        let record = history.key_record(&key).await?;
+        if let Some(record) = record.filter(|record| !record.metadata.is_deleted()) {
+            history.delete(&key, record).await?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) async fn time_to_live(tx: &Tx, request: &LeaseTimeToLiveRequest) -> Result<LeaseTimeToLiveResponse> {
+    let mut response = LeaseTimeToLiveResponse {
+        id: request.id,
+        ttl: -1,
+        ..LeaseTimeToLiveResponse::default()
+    };
+    let Some(lease) = find(tx, request.id).await? else {
+        return Ok(response);
+    };
+    response.ttl = (end_ms(tx, &lease).saturating_sub(tx.context().time_ms) / 1_000) as i64;
+    response.granted_ttl = lease.ttl_seconds;
+    let mut attached = Walk::under(names::attached(request.id, &[]), PAGE_RECORDS_MAX);
+    while request.keys
+        && let Some((name, _)) = attached.next(tx).await
+    {
+        response.keys.push(names::attached_key_in(&name));
+    }
+    Ok(response)
+}
+
+pub(crate) async fn list(tx: &Tx) -> Result<LeaseLeasesResponse> {
+    let (mut records, mut leases) = (Walk::under(names::LEASES, PAGE_RECORDS_MAX), Vec::new());
+    while let Some((name, _)) = records.next(tx).await {
+        tx.hold(ITEM_BYTES)?;
+        leases.extend(names::lease_in(&name).map(|id| LeaseId { id }));
+    }
+    Ok(LeaseLeasesResponse { header: None, leases })
+}
+
+/// What a piece of the sweep has done.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Swept {
+    pub records: u64,
+    /// For how long the oldest work that is left has been due; `None` if none is.
+    pub lag_ms: Option<u64>,
+}
+
+/// Revokes some of the leases that have ended, each in a revision of its own.
+pub(crate) async fn sweep(tx: &Tx) -> Swept {
+    term_began_ms(tx);
+    let (term, now_ms) = (tx.memo::<Term>(), tx.context().time_ms);
+    let lag_ms = |name: &Name| names::time_in(name).and_then(|at_ms| now_ms.checked_sub(at_ms));
+    let (start, end) = (term.first_deadline.borrow().clone(), end_of(names::DEADLINES));
+    if !term.may_revoke(now_ms) || lag_ms(&start).is_none() {
+        return Swept::default();
+    }
+    let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_PIECE)).await;
+    let (mut first, mut records) = (page.next.unwrap_or(end), 0);
+    for (name, _) in page.records {
+        if lag_ms(&name).is_none() || (records > 0 && tx.should_yield()) {
+            first = first.min(name);
+            break;
+        }
+        // A lease whose records can't be decoded must not hold up the others. The next leader tries it again.
+        if let Ok(Some(moved)) = tx.operation(on_due(tx, name)).await {
+            first = first.min(moved);
+        }
+        tx.settle();
+        records += 1;
+    }
+    // An abort rolls deletions back, so the cursor is saved only now.
+    let lag_ms = lag_ms(&first);
+    term.first_deadline.replace(first);
+    Swept { records, lag_ms }
+}
+
+/// Revokes the lease of a deadline record that is due. If it was renewed, moves that record and returns its new name.
+async fn on_due(tx: &Tx, deadline: Name) -> Result<Option<Name>> {
+    let id = names::lease_in(&deadline).ok_or(torc_txn::Error::Damaged)?;
+    tx.delete(deadline);
+    let Some(lease) = find(tx, id).await? else {
+        return Ok(None);
+    };
+    let end_ms = end_ms(tx, &lease);
+    if end_ms > tx.context().time_ms {
+        return Ok(Some(index(tx, id, lease, end_ms)));
+    }
+    let mut history = History::open(tx).await?;
+    revoke(&mut history, id).await?;
+    history.save();
+    Ok(None)
+}

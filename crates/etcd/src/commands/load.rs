@@ -1,0 +1,74 @@
+//! Fills a new bucket with a copy of another store. Keys keep their revisions and versions, so what clients remember of
+//! them stays true, and locks keep their order. The copy has no history: it counts as compacted.
+//!
+//! Until the last part has come, the bucket refuses all other requests. Kubernetes would take a missing key for a
+//! deleted object, and delete all that it owns.
+
+use crate::commands::leases;
+use crate::limits::LOADED_REVISION_MAX;
+use crate::protocol::error::{Code, Error, Result};
+use crate::protocol::messages::kv::KeyValue;
+use crate::protocol::messages::load::LoadRequest;
+use crate::storage::history::History;
+use crate::storage::leases::NO_LEASE;
+use crate::storage::names::Position;
+
+pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result<()> {
+    check(part)?;
+    // A new bucket begins above this, which is 0 unless the cluster was rescued.
+    let (tx, state, lost) = (history.tx, &mut history.state, history.tx.revision_min() as i64);
+    let first = part.revision.max(lost) + 1;
+    let is_this_copy = state.revision == first && state.swept == Position::first_of(first);
+    if tx.context().is_full {
+        return Err(Error::NO_SPACE);
+    } else if state.revision == lost + 1 && state.bytes == 0 && !state.is_loading {
+        if part.is_empty() {
+            return Ok(());
+        }
+        (state.revision, state.floor, state.swept) = (first, first, Position::first_of(first));
+        state.is_loading = true;
+    } else if is_this_copy && !state.is_loading && part.is_last && part.kvs.is_empty() {
+        return Ok(());
+    } else if !is_this_copy || !state.is_loading {
+        let text = "the bucket has been written to, and only a new one takes a copy; drop it and create it again";
+        return Err(Error::new(Code::FailedPrecondition, text));
+    }
+    for lease in &part.leases {
+        if leases::keep_alive(tx, lease.id).await?.ttl == 0 {
+            leases::grant(tx, lease).await?;
+        }
+    }
+    for kv in &part.kvs {
+        history.insert(kv).await?;
+    }
+    if part.is_last {
+        history.state.is_loading = false;
+    }
+    // Backups follow the bucket's own revisions, and watches that wait must learn that they are compacted.
+    tx.revision();
+    tx.signal_own();
+    Ok(())
+}
+
+fn check(part: &LoadRequest) -> Result<()> {
+    let is_possible = |kv: &KeyValue| {
+        let is_in_order = 0 < kv.create_revision && kv.create_revision <= kv.mod_revision;
+        is_in_order && kv.mod_revision <= part.revision && (1..=LOADED_REVISION_MAX).contains(&kv.version)
+    };
+    if !(1..=LOADED_REVISION_MAX).contains(&part.revision) {
+        Err(Error::invalid(format!(
+            "the source is at revision {}, and may be at 1 to {LOADED_REVISION_MAX}",
+            part.revision
+        )))
+    } else if part.kvs.iter().any(|kv| kv.key.is_empty()) {
+        Err(Error::EMPTY_KEY)
+    } else if !part.kvs.iter().all(is_possible) {
+        Err(Error::invalid(
+            "a key has a version or revisions that the source can't have given it",
+        ))
+    } else if part.leases.iter().any(|lease| lease.id == NO_LEASE) {
+        Err(Error::invalid("a lease has no ID"))
+    } else {
+        Ok(())
+    }
+}

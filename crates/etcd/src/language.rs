@@ -1,0 +1,124 @@
+//! The entry points by which the database runs etcd's jobs and its sweep. A job is one request, or a part of a long
+//! range. The sweep is the leader's background work: it revokes leases and removes compacted history.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use prost::Message;
+use torc_txn::{Job, Language, LanguageId, TimeIndex, Tx};
+
+use crate::commands::{compaction, events, leases, load, range, txn, writes};
+use crate::job::{self, Kind, LANGUAGE, Summary, put_failure, put_success};
+use crate::protocol::error::{Error, Result};
+use crate::protocol::messages::kv::CompactionRequest;
+use crate::protocol::messages::lease::LeaseId;
+use crate::protocol::txn_size;
+use crate::storage::history::History;
+use crate::storage::names;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Etcd;
+
+impl Language for Etcd {
+    const ID: LanguageId = LANGUAGE;
+    const KEY_PREFIX: Option<&'static [u8]> = Some(names::KEYS);
+
+    /// Accepts every job without decoding its request: `run` refuses a malformed one.
+    fn check(&self, job: Job) -> Option<Job> {
+        Some(job::declared(job))
+    }
+
+    async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
+        let (kind, request) = job::parts_of(job).ok_or(torc_txn::Error::Malformed)?;
+        let mut reply = Vec::new();
+        if let Err(error) = tx.operation(perform(&tx, kind, request, &mut reply)).await {
+            put_failure(&mut reply, &error);
+        }
+        tx.reply(|out, _| {
+            if out.is_empty() && reply.len() > out.capacity() {
+                *out = reply;
+            } else {
+                out.extend_from_slice(&reply);
+            }
+            true
+        })
+    }
+
+    fn refuse(&self, error: torc_txn::Error, replies: &mut Vec<u8>) {
+        put_failure(replies, &error.into());
+    }
+
+    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
+        // If the state can't be decoded, every request says so.
+        if History::open(&tx).await.is_ok_and(|history| history.state.is_loading) {
+            return false;
+        }
+        let of_leases = leases::sweep(&tx).await;
+        let of_history = tx.operation(compaction::sweep(&tx)).await.unwrap_or_default();
+        let lag_ms = of_leases.lag_ms.max(of_history.lag_ms);
+        tx.note_swept(TimeIndex::OfLanguage, of_leases.records + of_history.records, lag_ms);
+        lag_ms.is_some()
+    }
+}
+
+/// Runs a request, and writes its reply only if it has succeeded.
+async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Result<()> {
+    let history = &mut History::open(tx).await?;
+    match kind {
+        _ if history.state.is_loading && kind != Kind::Load => Err(Error::LOADING),
+        Kind::Summary => {
+            let state = history.state;
+            let summary = Summary {
+                revision: state.revision,
+                floor: state.floor,
+                bytes: state.bytes,
+            };
+            finish(&summary, history, out)
+        }
+        Kind::Scan => finish(&range::part(history, decode(request)?).await?, history, out),
+        Kind::Events => finish(&events::read(history, &decode(request)?).await?, history, out),
+        Kind::LeaseTimeToLive => finish(&leases::time_to_live(tx, &decode(request)?).await?, history, out),
+        Kind::LeaseLeases => finish(&leases::list(tx).await?, history, out),
+        Kind::Txn => {
+            txn_size::check(&request)?;
+            finish(&txn::run(history, &decode(request)?).await?, history, out)
+        }
+        // Only a job whose answer is stored may write, since any other may run twice.
+        _ if !tx.may_write() => Err(torc_txn::Error::Malformed.into()),
+        Kind::Put => {
+            let put = decode(request)?;
+            writes::check_put(history, &put).await?;
+            finish(&writes::put(history, &put).await?, history, out)
+        }
+        Kind::DeleteRange => finish(&writes::delete_range(history, &decode(request)?).await?, history, out),
+        Kind::Compact => {
+            compaction::compact(history, decode::<CompactionRequest>(request)?.revision)?;
+            finish(&(), history, out)
+        }
+        Kind::Load => {
+            txn_size::check_fields(&request)?;
+            load::run(history, &decode(request)?).await?;
+            finish(&(), history, out)
+        }
+        Kind::LeaseGrant => finish(&leases::grant(tx, &decode(request)?).await?, history, out),
+        Kind::LeaseRevoke => {
+            leases::revoke(history, decode::<LeaseId>(request)?.id).await?;
+            finish(&(), history, out)
+        }
+        Kind::LeaseKeepAlive => {
+            let renewed = leases::keep_alive(tx, decode::<LeaseId>(request)?.id).await?;
+            finish(&renewed, history, out)
+        }
+    }
+}
+
+fn decode<T: Message + Default>(request: Bytes) -> Result<T> {
+    T::decode(request).map_err(Error::from)
+}
+
+fn finish(response: &impl Message, history: &History<'_>, out: &mut Vec<u8>) -> Result<()> {
+    history.save();
+    out.reserve(response.encoded_len() + 11);
+    put_success(out, history.state.revision, response);
+    Ok(())
+}

@@ -1,0 +1,9 @@
+//! What etcd's clients send and get: messages, their encodings, methods and errors.
+
+pub mod error;
+pub mod grpc;
+mod json;
+pub mod keys;
+pub mod messages;
+pub mod methods;
+pub(crate) mod txn_size;

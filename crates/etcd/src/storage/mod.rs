@@ -1,0 +1,7 @@
+//! The stored form of an etcd bucket, and the reads and writes of its history.
+
+pub(crate) mod history;
+pub(crate) mod leases;
+pub(crate) mod names;
+pub(crate) mod records;
+pub(crate) mod versions;

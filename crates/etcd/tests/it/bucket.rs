@@ -1,0 +1,107 @@
+//! Short forms of the requests that many tests send.
+
+use bytes::Bytes;
+use torc_etcd::protocol::keys::{NO_END, end_of_prefix};
+use torc_etcd::protocol::messages::kv::{
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest, PutResponse, RangeRequest,
+    RangeResponse,
+};
+use torc_etcd::protocol::methods::Method;
+use torc_etcd::{InMemory, Result};
+
+pub fn bytes(text: &str) -> Bytes {
+    Bytes::copy_from_slice(text.as_bytes())
+}
+
+pub fn putting(key: &str, value: &str) -> PutRequest {
+    PutRequest {
+        key: bytes(key),
+        value: bytes(value),
+        ..PutRequest::default()
+    }
+}
+
+pub fn prefix(prefix: &str) -> RangeRequest {
+    RangeRequest {
+        key: bytes(prefix),
+        range_end: end_of_prefix(prefix.as_bytes()),
+        ..RangeRequest::default()
+    }
+}
+
+/// The keys and values of a response, as `key=value`, with spaces between them.
+pub fn shown(response: &RangeResponse) -> String {
+    let pairs = response.kvs.iter().map(|kv| [&kv.key[..], b"=", &kv.value].concat());
+    String::from_utf8(Vec::from_iter(pairs).join(&b' ')).unwrap()
+}
+
+pub trait Requests {
+    /// Returns the revision.
+    fn put(&mut self, key: &str, value: &str) -> i64;
+    fn delete_prefix(&mut self, prefix: &str) -> Result<DeleteRangeResponse>;
+    fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse>;
+    /// All keys with a prefix at a revision, as [`shown`].
+    fn at(&mut self, prefix: &str, revision: i64) -> Result<String>;
+    /// How many keys there are.
+    fn count(&mut self) -> i64;
+    fn compact(&mut self, revision: i64) -> Result<()>;
+    /// Lets time pass, with a sweep every half second.
+    fn pass(&mut self, ms: u64);
+    /// How many records a space of the bucket has.
+    fn records_in(&self, space: u8) -> usize;
+}
+
+impl Requests for InMemory {
+    fn put(&mut self, key: &str, value: &str) -> i64 {
+        let response: PutResponse = self.ask(Method::Put, &putting(key, value)).unwrap();
+        response.header.unwrap().revision
+    }
+
+    fn delete_prefix(&mut self, prefix: &str) -> Result<DeleteRangeResponse> {
+        let request = DeleteRangeRequest {
+            key: bytes(prefix),
+            range_end: end_of_prefix(prefix.as_bytes()),
+            prev_kv: false,
+        };
+        self.ask(Method::DeleteRange, &request)
+    }
+
+    fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse> {
+        self.ask(Method::Range, request)
+    }
+
+    fn at(&mut self, start: &str, revision: i64) -> Result<String> {
+        let request = RangeRequest {
+            revision,
+            ..prefix(start)
+        };
+        Ok(shown(&self.range(&request)?))
+    }
+
+    fn count(&mut self) -> i64 {
+        let request = RangeRequest {
+            key: NO_END.into(),
+            range_end: NO_END.into(),
+            count_only: true,
+            ..RangeRequest::default()
+        };
+        self.range(&request).unwrap().count
+    }
+
+    fn compact(&mut self, revision: i64) -> Result<()> {
+        let physical = false;
+        (self.ask::<HeaderResponse>(Method::Compact, &CompactionRequest { revision, physical })).map(drop)
+    }
+
+    fn pass(&mut self, ms: u64) {
+        self.0.sweep();
+        for _ in 0..ms / 500 {
+            self.0.pass(500);
+            self.0.sweep();
+        }
+    }
+
+    fn records_in(&self, space: u8) -> usize {
+        (self.0.records.keys().filter(|name| name.starts_with(&[0, 1, space]))).count()
+    }
+}

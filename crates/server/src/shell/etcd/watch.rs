@@ -1,0 +1,259 @@
+//! Drives the [watches](torc_etcd::client::Hub) of a bucket. One task of each thread reads the events for all streams.
+//! Each stream has a task that serves its requests and catches its watches up, while hyper's task sends its responses.
+
+use std::collections::btree_map::Entry;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt};
+use http::HeaderMap;
+use prost::Message;
+use tokio::task::{AbortHandle, spawn_local};
+use tokio::time::{Instant, sleep};
+use torc_etcd::client::{Hub, StreamId};
+use torc_etcd::protocol::messages::watch::WatchRequest;
+use torc_etcd::{Code, Error, Result, Summary};
+
+use super::bucket::{Bucket, REPLACED};
+use super::connection::{Connection, Held};
+use super::guard::Guard;
+use super::requests::Requests;
+use super::responses::{Answer, Encoded};
+use crate::shell::shards::etcd_hub::{EtcdHub, Signals};
+use crate::shell::shared::Stage;
+
+/// How long the shared job waits for events. A node that stops waits for it, and progress is notified between two.
+const WAIT_MS: u64 = 500;
+/// How long the bucket may have no leader before the streams that require one end: longer than a few elections.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+const AGAIN_AFTER: Duration = Duration::from_millis(100);
+
+/// One stream, as both of its tasks see it.
+struct Watching {
+    bucket: Bucket,
+    hub: Rc<EtcdHub>,
+    id: StreamId,
+    signals: Rc<Signals>,
+    held: Held,
+}
+
+/// The responses of a stream. Dropping them closes it.
+struct Sent {
+    watching: Rc<Watching>,
+    task: AbortHandle,
+}
+
+pub async fn open(
+    connection: &Rc<Connection>,
+    bucket: Bucket,
+    guard: Guard,
+    headers: &HeaderMap,
+    requests: Requests,
+) -> Result<Answer> {
+    let mut names = ["hasleader", "grpc-metadata-hasleader"].into_iter();
+    let requires_leader = names.any(|name| headers.get(name).is_some_and(|value| value == "true"));
+    let hub = hub_of(&bucket, requires_leader).await?;
+    let signals = Rc::new(Signals {
+        requires_leader,
+        ..Signals::default()
+    });
+    let id = hub.with(Hub::open);
+    hub.streams.borrow_mut().insert(id, Rc::clone(&signals));
+    bucket.shard.shared.etcd.watch_streams.fetch_add(1, Ordering::Relaxed);
+    let watching = Rc::new(Watching {
+        bucket,
+        hub,
+        id,
+        signals,
+        held: Held::new(connection),
+    });
+    let task = spawn_local(Rc::clone(&watching).run(guard, requests)).abort_handle();
+    Ok(Answer::Stream(Sent { watching, task }.boxed_local()))
+}
+
+async fn hub_of(bucket: &Bucket, requires_leader: bool) -> Result<Rc<EtcdHub>> {
+    let hubs = &bucket.shard.etcd_hubs;
+    if let Some(hub) = hubs.borrow().get(&bucket.id) {
+        return Ok(Rc::clone(hub));
+    }
+    let revision = summary(bucket, requires_leader).await?.revision;
+    Ok(Rc::clone(match hubs.borrow_mut().entry(bucket.id) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(vacant) => {
+            let hub = vacant.insert(Rc::new(EtcdHub::after(revision)));
+            spawn_local(follow(bucket.for_node(), Rc::clone(hub)));
+            hub
+        }
+    }))
+}
+
+/// True for a failure that a new leader, or less load, mends.
+fn is_passing(error: &Error) -> bool {
+    (error.code == Code::Unavailable && *error != REPLACED) || *error == Error::TOO_MANY_REQUESTS
+}
+
+/// The bucket's counters, also across an election. etcd's client gives its watches up at the error "no leader", and
+/// resumes them at another node after any other. So only a stream that requires a leader gets that one.
+async fn summary(bucket: &Bucket, requires_leader: bool) -> Result<Summary> {
+    let give_up_at = Instant::now() + SILENCE_MAX;
+    loop {
+        match bucket.summary().await {
+            Err(error) if is_passing(&error) && Instant::now() < give_up_at => sleep(AGAIN_AFTER).await,
+            Err(error) if is_passing(&error) && requires_leader => return Err(Error::NO_LEADER),
+            Err(error) if is_passing(&error) => return Err(Error::TIMED_OUT),
+            other => return other,
+        }
+    }
+}
+
+/// Reads the events for all streams of a hub, until the last is closed.
+async fn follow(bucket: Bucket, hub: Rc<EtcdHub>) {
+    let shared = &bucket.shard.shared;
+    let progress_every = Duration::from_secs(shared.config.etcd.progress_seconds);
+    let (mut heard_at, mut progress_at) = (Instant::now(), Instant::now() + progress_every);
+    while !hub.with(|hub| hub.is_empty()) {
+        let reply = bucket.read(hub.with(Hub::shared_job), WAIT_MS).await;
+        match reply.and_then(|reply| hub.with(|hub| hub.on_shared(&reply, shared.clients.memory_budget.left()))) {
+            Ok(()) => heard_at = Instant::now(),
+            Err(error) => {
+                for signals in hub.streams.borrow().values() {
+                    if !is_passing(&error) {
+                        signals.end(error.clone());
+                    } else if signals.requires_leader && heard_at.elapsed() >= SILENCE_MAX {
+                        signals.end(Error::NO_LEADER);
+                    }
+                }
+                sleep(AGAIN_AFTER).await;
+            }
+        }
+        if heard_at >= progress_at {
+            progress_at = heard_at + progress_every;
+            hub.with(Hub::notify_progress);
+        }
+        // A stream whose client reads nothing may outlast the node's last request.
+        while !shared.is_serving() && !hub.with(|hub| hub.is_empty()) {
+            sleep(AGAIN_AFTER).await;
+        }
+    }
+    bucket.shard.etcd_hubs.borrow_mut().remove(&bucket.id);
+}
+
+impl Watching {
+    async fn run(self: Rc<Self>, guard: Guard, requests: Requests) {
+        let Err(error) = tokio::select! {
+            biased;
+            ended = self.follow_keys(&guard) => ended,
+            () = self.bucket.shard.shared.reached(Stage::Closed) => Err(Error::STOPPED),
+            ended = self.serve(requests) => ended,
+            ended = self.catch_up() => ended,
+        };
+        self.signals.end(error);
+    }
+
+    /// Fails once the client's key or grant is revoked.
+    async fn follow_keys(&self, guard: &Guard) -> Result<Infallible> {
+        let mut keyrings = self.bucket.shard.shared.security.keyrings();
+        loop {
+            guard.may_read()?;
+            keyrings.changed().await.map_err(|_| Error::STOPPED)?;
+        }
+    }
+
+    /// Serves the client's requests. Its watches go on after the last one.
+    async fn serve(&self, mut requests: Requests) -> Result<Infallible> {
+        while let Some(request) = requests.next().await? {
+            let request = WatchRequest::decode(request)?;
+            self.when(|hub| hub.has_room(self.id).then_some(())).await;
+            if let Some(cancel) = request.cancel_request {
+                self.hub.with(|hub| hub.cancel(self.id, cancel.watch_id));
+            } else if let Some(create) = request.create_request {
+                let bucket = summary(&self.bucket, self.signals.requires_leader).await?;
+                self.hub.with(|hub| hub.create(self.id, &create, &bucket));
+                self.held.try_hold(self.hub.with(|hub| hub.held_bytes(self.id)))?;
+            } else if request.progress_request.is_some() {
+                let bucket = summary(&self.bucket, self.signals.requires_leader).await?;
+                self.hub.with(|hub| hub.ask_progress(self.id, &bucket));
+            }
+        }
+        std::future::pending().await
+    }
+
+    async fn catch_up(&self) -> Result<Infallible> {
+        let readers = self.bucket.shard.hubs.readers(self.bucket.id);
+        loop {
+            let mut next = Some(self.when(|hub| hub.next_catch_up(self.id)).await);
+            while let Some(mut catch_up) = next.take() {
+                let turn = readers.acquire().await;
+                while self.bucket.shard.shared.clients.memory_budget.left() == 0 {
+                    sleep(AGAIN_AFTER).await;
+                }
+                let reply = self.bucket.read(catch_up.job(), 0).await;
+                drop(turn);
+                match reply {
+                    Ok(reply) => next = self.hub.with(|hub| hub.on_catch_up(catch_up, &reply))?,
+                    Err(error) if is_passing(&error) => sleep(AGAIN_AFTER).await,
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+    }
+
+    /// Waits until the hub has something for this stream. Meanwhile it counts the stream's memory.
+    async fn when<T>(&self, mut find: impl FnMut(&mut Hub) -> Option<T>) -> T {
+        loop {
+            let change = self.signals.change.notified();
+            self.held.hold(self.hub.with(|hub| hub.held_bytes(self.id)));
+            match self.hub.with(&mut find) {
+                Some(found) => return found,
+                None => change.await,
+            }
+        }
+    }
+}
+
+impl Stream for Sent {
+    type Item = Result<Encoded>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Watching {
+            bucket,
+            hub,
+            id,
+            signals,
+            held,
+        } = &*self.watching;
+        if *signals.ending.borrow() == Some(REPLACED) {
+            hub.with(|hub| hub.end_all(*id));
+        } else if let Some(error) = signals.ending.take() {
+            // What is still queued is dropped: the client may no longer see it, or resumes after its last event.
+            return Poll::Ready(Some(Err(error)));
+        }
+        let (had_room, reply) = hub.with(|hub| (hub.has_room(*id), hub.pop(*id)));
+        let Some(reply) = reply else {
+            signals.sender.set(Some(context.waker().clone()));
+            return signals
+                .ending
+                .take()
+                .map_or(Poll::Pending, |error| Poll::Ready(Some(Err(error))));
+        };
+        held.hold(hub.with(|hub| hub.held_bytes(*id)));
+        if !had_room {
+            signals.change.notify_waiters();
+        }
+        Poll::Ready(Some(Ok(bucket.encoded(reply))))
+    }
+}
+
+impl Drop for Sent {
+    fn drop(&mut self) {
+        let Watching { bucket, hub, id, .. } = &*self.watching;
+        self.task.abort();
+        hub.streams.borrow_mut().remove(id);
+        hub.with(|hub| hub.close(*id));
+        bucket.shard.shared.etcd.watch_streams.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,83 @@
+//! Etcd buckets in backups, exports and loads.
+
+use serde_json::json;
+
+use super::{ETCD, Gateway, address, all_at, encoded, number, of_nodes, with_ports};
+use crate::backups::{Target, assert_has, back_up, moment, refused, run};
+
+#[test]
+fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_again() {
+    let target = Target::new();
+    let cluster = with_ports(target.cluster(3, ""));
+    let mut client = Gateway::at(&cluster[0], "k8s");
+    client.put("a", "1");
+    client.ask("lease/grant", &json!({"ID": 7, "TTL": 9_000}));
+    back_up(&cluster);
+    client.ask(
+        "kv/put",
+        &json!({"key": encoded("b"), "value": encoded("2"), "lease": 7}),
+    );
+    let (then, until) = (client.kvs(0), moment());
+    client.ask("kv/deleterange", &all_at(0));
+    let last = client.put("c", "3");
+    let mut watcher = Gateway::at(&cluster[1], "k8s").watch(last + 1);
+
+    run(
+        &cluster,
+        &format!("restore latest --bucket k8s --replace --until {until} --yes"),
+    );
+    assert_eq!(client.kvs(0), then);
+    assert!(number(&watcher.next()["result"]["compact_revision"]) > last);
+    assert_has(&watcher.next().to_string(), "replaced by a restore");
+    let resumed = Gateway::at(&cluster[1], "k8s").watch(last + 1).next();
+    assert!(number(&resumed["result"]["compact_revision"]) > last, "{resumed}");
+    assert!(client.put("d", "4") > last);
+    client.ask("lease/revoke", &json!({"ID": 7}));
+    assert_eq!(client.pairs(0), "a=1 d=4");
+}
+
+#[test]
+fn a_load_copies_keys_with_their_revisions_and_leases() {
+    let cluster = of_nodes(1);
+    let (node, mut source) = (&cluster[0], Gateway::at(&cluster[0], "k8s"));
+    for lease in [7, 8] {
+        source.ask("lease/grant", &json!({"ID": lease, "TTL": 9_000}));
+    }
+    let put = |number: u32| json!({"request_put": {"key": encoded(&format!("k{number}")), "lease": number % 2 * 7}});
+    source.ask("kv/txn", &json!({"success": Vec::from_iter((0..2_500).map(put))}));
+    source.put("long", &"x".repeat(1_500_000));
+    let last = source.put("k0", "again");
+    cluster.make_bucket("copy", ETCD);
+    let line = format!("load copy --from etcd://{}", address(node, "k8s"));
+    let mut copy = Gateway::at(node, "copy");
+
+    assert_eq!(run(&cluster, &format!("{line} --check"))["records"], 2_501);
+    assert_eq!(copy.pairs(0), "");
+    let summary = json!({"records": 2_501, "leases": 2, "revision": last, "later_revisions": 0});
+    assert_eq!(run(&cluster, &line), summary);
+    assert_eq!(copy.kvs(0), source.kvs(0));
+    assert_eq!(copy.ask("lease/timetolive", &json!({"ID": 8}))["grantedTTL"], "9000");
+    assert!(copy.put("new", "1") > last);
+    copy.ask("lease/revoke", &json!({"ID": 7}));
+    assert_eq!(copy.kvs(0).len(), 1_252);
+
+    for line in [&line, &format!("{line} --check")] {
+        assert_has(
+            &refused(&cluster, line),
+            "nothing was loaded: the bucket has been written to",
+        );
+    }
+    assert_has(&refused(&cluster, &line.replace("copy", "strong")), "--api etcd");
+    let at_http_port = format!("load copy --from etcd://{}", node.http_address());
+    assert_has(&refused(&cluster, &at_http_port), "name its port for clients");
+}
+
+#[test]
+fn an_export_of_all_buckets_names_the_etcd_buckets_that_it_leaves_out() {
+    let cluster = of_nodes(1);
+    let folder = cluster.dir.path().join("export");
+    let summary = run(&cluster, &format!("export --all {}", folder.display()));
+    assert_eq!(summary["left_out"], json!(["k8s"]));
+    run(&cluster, &format!("import --all {}", folder.display()));
+    assert_has(&refused(&cluster, "export k8s"), "etcd's API");
+}
