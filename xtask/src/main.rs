@@ -8,8 +8,10 @@ mod ci;
 mod client;
 mod dist;
 mod dynamodb;
+mod etcd;
 mod frameworks;
 mod fuzz;
+mod go;
 mod hosts;
 mod leader;
 mod packages;
@@ -60,6 +62,8 @@ enum Task {
     Frameworks(frameworks::Options),
     /// Check the DynamoDB port with real clients, with moto's tests, and against dynalite and moto.
     Dynamodb(dynamodb::Options),
+    /// Check etcd's API with Kubernetes, Patroni, etcdctl and etcd's robustness model, and against etcd.
+    Etcd(etcd::Options),
     /// Fuzz every parser that reads bytes from outside.
     Fuzz(fuzz::Options),
     /// Run units of Redis's own test suite against a cluster, and write docs/reference/redis-suite.md.
@@ -94,6 +98,7 @@ fn main() -> ExitCode {
         Task::Bench(options) => bench::run(&root, &options),
         Task::Frameworks(options) => frameworks::run(&root, &options),
         Task::Dynamodb(options) => dynamodb::run(&root, &options),
+        Task::Etcd(options) => etcd::run(&root, &options),
         Task::Fuzz(options) => fuzz::run(&root, &options),
         Task::Chaos(options) => chaos::run(&root, &options),
         Task::Hosts(options) => hosts::run(&root, &options),

@@ -74,6 +74,8 @@ pub enum Kind {
     TorcDevAsRedisCluster,
     /// Like `TorcDevAsRedis`, with `redis_cluster` and `--secure`.
     TorcDevSecured,
+    /// Three nodes with `--etcd`.
+    TorcDevWithEtcd,
     /// A cluster of three nodes of etcd, with its default settings.
     ThreeEtcd,
 }
@@ -208,9 +210,14 @@ impl Server {
 
     /// Where the nodes of `torc dev` speak DynamoDB's protocol.
     pub fn dynamodb(&self) -> Vec<String> {
+        self.at_offset(4)
+    }
+
+    /// The port of each node of `torc dev` that lies so far above its base port.
+    pub fn at_offset(&self, offset: u16) -> Vec<String> {
         let nodes = (1..).take(self.http.len());
         nodes
-            .map(|node| format!("127.0.0.1:{}", self.base_port + 10 * node + 4))
+            .map(|node| format!("127.0.0.1:{}", self.base_port + 10 * node + offset))
             .collect()
     }
 
@@ -274,6 +281,7 @@ impl Server {
             | Kind::TorcDevThatFails
             | Kind::TorcDevAsRedis
             | Kind::TorcDevAsRedisCluster
+            | Kind::TorcDevWithEtcd
             | Kind::TorcDevSecured => self.launch_torc_dev()?,
         }
         for index in 0..self.addresses.len() {
@@ -328,6 +336,7 @@ impl Server {
             .arg(&self.folder)
             .args((self.kind == Kind::TorcDevThatFails).then_some("--allow-faults"))
             .args((self.kind == Kind::TorcDevSecured).then_some("--secure"))
+            .args((self.kind == Kind::TorcDevWithEtcd).then_some("--etcd"))
             .envs(self.kind.variables());
         // These clusters get a target for backups, but make them only on request.
         if matches!(self.kind, Kind::TorcDevThatFails | Kind::TorcDevAsRedis) {

@@ -25,6 +25,7 @@ use self::context::{Bench, KEYS};
 use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
+pub use self::parts::etcd::build as build_etcd;
 use self::parts::{counts, data_centres, etcd, level, merging, restarts, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;

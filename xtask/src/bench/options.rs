@@ -108,7 +108,8 @@ pub(super) enum Part {
     Watches,
     /// What keys and TLS cost one node, and Valkey.
     Security,
-    /// One node with a hundred million keys, and a cluster with twenty million. Only `--only` runs it.
+    /// One node with a hundred million keys, a cluster with twenty million, and an etcd bucket of 10 GB. Only `--only`
+    /// runs it.
     Size,
     /// Instructions, cache misses, allocations and logged bytes, under callgrind. Only `--only` runs it.
     Counts,
@@ -193,6 +194,9 @@ pub struct SizeOptions {
     /// Keys of the cluster in the part `size`, which need 1,300 bytes of disk each; 0 leaves it out.
     #[arg(long, default_value_t = 20_000_000)]
     pub cluster_keys: u64,
+    /// Megabytes in the etcd bucket of the part `size`, which needs four times as much disk; 0 leaves it out.
+    #[arg(long, default_value_t = 10_000)]
+    pub etcd_megabytes: u64,
     /// The memory of each node in the part `size`, with its page cache.
     #[arg(long, value_name = "MIB", default_value_t = 1_024, value_parser = value_parser!(u64).range(128..1 << 30))]
     pub node_memory: u64,

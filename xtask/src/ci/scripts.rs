@@ -37,7 +37,7 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
             STEP_TIME_MAX,
         )
     };
-    for place in ["xtask/frameworks", "xtask/dynamodb", "deploy/checks"] {
+    for place in ["xtask/frameworks", "xtask/dynamodb", "xtask/etcd", "deploy/checks"] {
         run(
             place,
             Command::new(folder.join("python/bin/ruff")).args(["check", "--no-cache"]),

@@ -12,7 +12,7 @@ use super::test_steps::{self, build, built};
 use super::{clients, simulation};
 use crate::children::cargo;
 use crate::packages::tools::{self, Tool};
-use crate::{children, dynamodb, packages, previous_release, site, tidy};
+use crate::{children, dynamodb, etcd, packages, previous_release, site, tidy};
 
 /// Seeds of the sweep that every run has.
 const SWEEP_SEEDS: u32 = 100;
@@ -75,6 +75,12 @@ pub const PLAN: &[Round] = &[
                 product_step("dynamodb-differential", &[], |root| {
                     dynamodb::step(root, "differential")
                 }),
+                product_step("etcd-storage", &[], |root| etcd::step(root, "storage")),
+                product_step("etcd-differential", &[], |root| etcd::step(root, "differential")),
+                product_step("etcd-etcdctl", &[], |root| etcd::step(root, "etcdctl")),
+                product_step("etcd-patroni", &[], |root| etcd::step(root, "patroni")),
+                product_step("etcd-kubernetes", &[], |root| etcd::step(root, "kubernetes")),
+                product_step("etcd-robustness", &[], |root| etcd::step(root, "robustness")),
                 product_step("dist", &[], crate::dist::step),
                 product_step("failing-calls", &[], failing_calls),
                 product_step("judge", &[], judge),

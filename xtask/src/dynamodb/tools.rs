@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 
 use crate::packages::{self, ensure_all};
-use crate::{children, server};
+use crate::{children, go, server};
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 /// Variables that could name an account, another endpoint or a proxy begin like this.
@@ -93,15 +93,8 @@ impl Tools {
 
     /// Lints and builds the program in Go, and runs it.
     pub fn go(&self) -> anyhow::Result<Command> {
-        ensure_all(&[("go", "golang-go")])?;
-        let (sources, built) = (self.sources.join("clients/go"), self.folder.join("with_go"));
-        let unformatted = children::said(Command::new("gofmt").arg("-l").arg(&sources))?;
-        ensure!(unformatted.is_empty(), "run gofmt on {unformatted}");
-        self.build_in(
-            &sources,
-            Command::new("go").args(["build", "-buildvcs=false", "-o"]).arg(&built),
-        )?;
-        self.build_in(&sources, Command::new("go").arg("vet"))?;
+        let built = self.folder.join("with_go");
+        go::build(&self.sources.join("clients/go"), ".", &built)?;
         Ok(Command::new(built))
     }
 

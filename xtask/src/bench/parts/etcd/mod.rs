@@ -1,5 +1,5 @@
 //! Three nodes of Torc against three of etcd, each through its usual Go client: synced writes and linearizable reads
-//! as fast as they go, and the latency of writes at one rate that all sustain.
+//! as fast as they go, a paged list, and the latency of writes at one rate that all sustain.
 //!
 //! The program in `load/` makes the load. Its module also pins the etcd that is built for the comparison.
 
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use serde::Serialize;
 
 use crate::bench::context::{Bench, KEYS};
@@ -21,19 +21,25 @@ use crate::bench::measuring::numbers::grouped;
 use crate::bench::measuring::run::{Pace, Run, Runs};
 use crate::bench::valkey_benchmark::VALUE_BYTES;
 use crate::server::{Durability, Kind, Server};
-use crate::{children, packages};
+use crate::{children, go};
 
 const PACE: Pace = Pace {
     rounds: 3,
     seconds: 2.0,
 };
-const SIDES: [&str; 3] = ["etcd", "Torc, consistent", "Torc, available at quorum"];
+const SIDES: [&str; 4] = [
+    "etcd",
+    "Torc, etcd's API",
+    "Torc, consistent",
+    "Torc, available at quorum",
+];
+/// The first sides speak etcd's API.
+const OF_ETCD: usize = 2;
 const CLIENTS: [usize; 2] = [64, 256];
 /// The fixed rate is this share of what the slowest side reaches with the fewer clients.
 const FIXED_SHARE: f64 = 0.5;
 /// A side that answers less than this share of the fixed rate has not sustained it.
 const SUSTAINED_SHARE: f64 = 0.95;
-const BUILD_TIME_MAX: Duration = Duration::from_secs(20 * 60);
 const RUN_TIME_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// What was measured. Runs are in the order of [`SIDES`].
@@ -62,19 +68,26 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Against
 
     let start = |kind, program: &Path, name| Server::start(kind, program, &bench.fresh(name)?, Durability::Always);
     let etcd = start(Kind::ThreeEtcd, &built.join("etcd"), "etcd")?;
-    let torc = start(Kind::TorcDev, &bench.program, "against-etcd")?;
-    let in_mode = |mode: Mode| (&torc, format!("torc -database {}", mode.database()));
+    let torc = start(Kind::TorcDevWithEtcd, &bench.program, "against-etcd")?;
+    let in_mode = |mode: Mode| {
+        (
+            &torc,
+            format!("torc -database {}", mode.database()),
+            torc.addresses.clone(),
+        )
+    };
     let sides = [
-        (&etcd, "etcd".to_owned()),
+        (&etcd, "etcd".to_owned(), etcd.addresses.clone()),
+        (&torc, "etcd".to_owned(), torc.at_offset(6)),
         in_mode(Mode::Consistent),
         in_mode(Mode::Available),
     ];
     let output = bench.data.join("load.txt");
     let load = |at: usize, words: &str| {
-        let ((server, store), seconds) = (&sides[at], pace.seconds);
+        let ((_, store, addresses), seconds) = (&sides[at], pace.seconds);
         let words = format!(
             "-store {store} -addresses {} -keys {keys} -value-bytes {VALUE_BYTES} -seconds {seconds} {words}",
-            server.addresses.join(",")
+            addresses.join(",")
         );
         let time_max = RUN_TIME_MAX + Duration::from_secs_f64(2.0 * seconds);
         children::run_aside(
@@ -84,9 +97,9 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Against
         )?;
         anyhow::Ok(std::fs::read_to_string(&output)?)
     };
-    let compare = |words: String| {
+    let compare = |names: &[&str], words: String| {
         println!("against etcd: {words}");
-        pace.alternate(&SIDES, |at| {
+        pace.alternate(names, |at| {
             Run::observe(sides[at].0, || {
                 let said = load(at, &words)?;
                 serde_json::from_str(said.lines().last().unwrap_or_default()).context(said)
@@ -94,42 +107,36 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Against
         })
     };
 
-    for (at, (server, _)) in sides.iter().enumerate() {
+    for (at, (server, ..)) in sides.iter().enumerate() {
         load(at, "-operation fill -clients 6")?;
         Reading::at_rest(&server.pids)?;
     }
     for (name, operation) in [("writes", "set"), ("reads", "get")] {
         for clients in CLIENTS {
-            let runs = compare(format!("-operation {operation} -clients {clients}"))?;
+            let runs = compare(&SIDES, format!("-operation {operation} -clients {clients}"))?;
             measured.saturated.push((format!("{name}, {clients} clients"), runs));
         }
     }
+    let runs = compare(&SIDES[..OF_ETCD], "-operation list".into())?;
+    measured.saturated.push(("keys of a list in pages of 500".into(), runs));
     let slowest = measured.saturated[0].1.iter().map(Runs::rate).fold(f64::MAX, f64::min);
     let rate = bench
         .options
         .rate
         .unwrap_or(((slowest * FIXED_SHARE) as u64).next_multiple_of(100));
-    let runs = compare(format!("-operation set -clients {} -rate {rate}", CLIENTS[1]))?;
+    let runs = compare(&SIDES, format!("-operation set -clients {} -rate {rate}", CLIENTS[1]))?;
     measured.fixed = Some((rate, runs));
     Ok(())
 }
 
 /// Lints and builds the program in Go, and builds etcd. Says in which folder `load` and `etcd` are.
-fn build(root: &Path) -> anyhow::Result<PathBuf> {
-    packages::ensure_all(&[("go", "golang-go")])?;
-    let (sources, built) = (
-        root.join("xtask/src/bench/parts/etcd/load"),
-        root.join("target/tools/etcd-load"),
-    );
-    let unformatted = children::said(Command::new("gofmt").arg("-l").arg(&sources))?;
-    ensure!(unformatted.is_empty(), "run gofmt on {unformatted}");
+pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
+    let sources = root.join("xtask/src/bench/parts/etcd/load");
+    let built = root.join("target/tools/etcd-load");
     println!("building etcd and its load, which takes minutes the first time");
     for (name, package) in [("load", "."), ("etcd", "go.etcd.io/etcd/server/v3")] {
-        let mut go = Command::new("go");
-        go.current_dir(&sources).args(["build", "-buildvcs=false", "-o"]);
-        children::run(go.arg(built.join(name)).arg(package), BUILD_TIME_MAX)?;
+        go::build(&sources, package, &built.join(name))?;
     }
-    children::run(Command::new("go").current_dir(&sources).arg("vet"), BUILD_TIME_MAX)?;
     Ok(built)
 }
 
@@ -138,7 +145,8 @@ impl AgainstEtcd {
     pub fn append(&self, text: &mut String) {
         let _ = writeln!(
             text,
-            "\n## Three nodes against etcd\n\n{} through its Go client, and Torc through go-redis; clients are spread \
+            "\n## Three nodes against etcd\n\n{} and Torc's etcd bucket through etcd's Go client, and Torc's \
+             other buckets through go-redis; clients are spread \
              over all nodes. {} keys, values of {VALUE_BYTES} bytes. CPU time is that of all three nodes. {} Ratios \
              are over etcd.\n\n| case | server | operations/s | ratio | spread | CPU, µs/op | ratio | \
              client's CPU, µs/op | p99, ms |\n|---|---|--:|--:|--:|--:|--:|--:|--:|",

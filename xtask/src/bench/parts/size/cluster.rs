@@ -115,7 +115,7 @@ fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()
 }
 
 /// Waits until all are ready and members, and nothing moves.
-fn settle(nodes: &mut [Node]) -> anyhow::Result<()> {
+pub fn settle(nodes: &mut [Node]) -> anyhow::Result<()> {
     nodes.iter_mut().try_for_each(Node::await_ready)?;
     retry_for(WAIT_MAX, || {
         let cluster = Client::new().json("GET", &nodes[0].url("/v1/cluster"), None)?;
@@ -155,7 +155,7 @@ fn metric(node: &Node, name: &str) -> anyhow::Result<f64> {
 }
 
 /// The CPU time of the nodes that run.
-fn cpu_us(nodes: &[Node]) -> anyhow::Result<f64> {
+pub fn cpu_us(nodes: &[Node]) -> anyhow::Result<f64> {
     let running = nodes.iter().filter(|node| node.is_running());
     running.map(|node| Ok(node.used()?.cpu_us)).sum()
 }

@@ -1,8 +1,10 @@
 //! Whether costs stay level as the data outgrow memory: one node at a tenth of the keys and at all of them, then a
-//! cluster through the events of its life. Every node has a cgroup, which bounds its page cache too.
+//! cluster through the events of its life, then an etcd bucket. Every node has a cgroup, which bounds its page cache
+//! too.
 
 mod alone;
 mod cluster;
+mod etcd;
 mod keys;
 mod node;
 mod records;
@@ -20,6 +22,7 @@ pub struct Size {
     stages: Vec<alone::Stage>,
     /// Three nodes, likewise.
     lives: Vec<cluster::Life>,
+    etcd: Vec<etcd::Stage>,
 }
 
 /// Each result is kept as soon as it is there, since a run takes hours.
@@ -30,12 +33,16 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Size>) 
         memory_mib: options.node_memory,
         stages: Vec::new(),
         lives: Vec::new(),
+        etcd: Vec::new(),
     });
     if options.node_keys > 0 {
         alone::measure(bench, options.node_keys, &mut size.stages)?;
     }
     if options.cluster_keys > 0 {
         cluster::measure(bench, options.cluster_keys, &mut size.lives)?;
+    }
+    if options.etcd_megabytes > 0 {
+        etcd::measure(bench, options.etcd_megabytes, &mut size.etcd)?;
     }
     Ok(())
 }
@@ -50,5 +57,6 @@ impl Size {
         ));
         alone::append(text, &self.stages);
         cluster::append(text, &self.lives);
+        etcd::append(text, &self.etcd);
     }
 }

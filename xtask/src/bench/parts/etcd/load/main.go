@@ -22,12 +22,13 @@ var (
 	kind       = flag.String("store", "", "etcd or torc")
 	addresses  = flag.String("addresses", "", "the nodes, separated by commas")
 	database   = flag.Int("database", 0, "Torc's database")
-	operation  = flag.String("operation", "", "set, get, watch, or fill to write every key once")
+	operation  = flag.String("operation", "", "set, get, list, watch, or fill to write every key once")
 	clients    = flag.Int("clients", 64, "operations in flight at most")
 	rate       = flag.Float64("rate", 0, "operations a second; with 0, as many as the store answers")
 	seconds    = flag.Float64("seconds", 2, "measured seconds, which follow a fourth as many of warm-up")
 	keys       = flag.Int("keys", 100_000, "how many keys there are")
 	valueBytes = flag.Int("value-bytes", 100, "bytes of a value")
+	distinct   = flag.Bool("distinct", false, "each key has its own value, which does not compress and which a list checks")
 
 	watchAddresses = flag.String("watch-addresses", "", "where the nodes serve watches")
 )
@@ -49,13 +50,22 @@ func main() {
 	target, err := connect(*kind, strings.Split(*addresses, ","))
 	check(err)
 	value := letters(*valueBytes)
+	valueOf := func(string) string { return value }
+	if *distinct {
+		valueOf = noise
+	}
 	switch *operation {
 	case "fill":
-		fill(ctx, target, value)
+		fill(ctx, target, valueOf)
 	case "set":
-		run(func(client int) error { return target.set(ctx, client, key(rand.IntN(*keys)), value) })
+		run(func(client int) error {
+			name := key(rand.IntN(*keys))
+			return target.set(ctx, client, name, valueOf(name))
+		})
 	case "get":
 		run(func(client int) error { return target.get(ctx, client, key(rand.IntN(*keys))) })
+	case "list":
+		list(ctx, target.(etcd).client)
 	case "watch":
 		watch(ctx, target, value)
 	default:
@@ -63,14 +73,14 @@ func main() {
 	}
 }
 
-func fill(ctx context.Context, target store, value string) {
+func fill(ctx context.Context, target store, valueOf func(key string) string) {
 	together(func(client int) {
 		for first := client * batchKeys; first < *keys; first += *clients * batchKeys {
 			var names []string
 			for number := first; number < min(first+batchKeys, *keys); number++ {
 				names = append(names, key(number))
 			}
-			check(target.setAll(ctx, client, names, value))
+			check(target.setAll(ctx, client, names, valueOf))
 		}
 	})
 }
@@ -150,6 +160,16 @@ func letters(count int) string {
 		text[at] = 'a' + byte(rand.IntN(26))
 	}
 	return string(text)
+}
+
+// Random bytes that depend only on the key.
+func noise(key string) string {
+	var seed [32]byte
+	copy(seed[:], key)
+	value := make([]byte, *valueBytes)
+	_, err := rand.NewChaCha8(seed).Read(value)
+	check(err)
+	return string(value)
 }
 
 func check(err error) {
