@@ -100,6 +100,7 @@ def check_by_hand() -> None:
         client = ["redis-cli", "-h", address, "-p", "7003", "--tls", "--cacert", "ca.pem"]
         return run(*client, "INCR", "tickets", env=os.environ | {"REDISCLI_AUTH": user["key"]})
 
+    eventually("the Service has its name", lambda: "torc.default.svc.cluster.local" in network.names)
     expect_equal("a user counts in database 0, by TLS", count(), "1")
     for name in ["torc", "torc.default.svc", "torc-1.torc-nodes.default.svc.cluster.local"]:
         verify_certificate("torc-1", name, "ca.pem")
