@@ -1,13 +1,13 @@
 //! The entry points by which the database runs etcd's jobs and its sweep. A job is one request, or a part of a long
-//! range. The sweep is the leader's background work: it revokes leases and removes compacted history.
+//! range.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
 use prost::Message;
-use torc_txn::{Job, Language, LanguageId, TimeIndex, Tx};
+use torc_txn::{Job, Language, LanguageId, Tx};
 
-use crate::commands::{compaction, events, leases, load, range, txn, writes};
+use crate::commands::{compaction, events, leases, load, range, sweep, txn, writes};
 use crate::job::{self, Kind, LANGUAGE, Summary, put_failure, put_success};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::messages::kv::CompactionRequest;
@@ -49,15 +49,7 @@ impl Language for Etcd {
     }
 
     async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
-        // If the state can't be decoded, every request says so.
-        if History::open(&tx).await.is_ok_and(|history| history.state.is_loading) {
-            return false;
-        }
-        let of_leases = leases::sweep(&tx).await;
-        let of_history = tx.operation(compaction::sweep(&tx)).await.unwrap_or_default();
-        let lag_ms = of_leases.lag_ms.max(of_history.lag_ms);
-        tx.note_swept(TimeIndex::OfLanguage, of_leases.records + of_history.records, lag_ms);
-        lag_ms.is_some()
+        sweep::run_piece(&tx).await
     }
 }
 

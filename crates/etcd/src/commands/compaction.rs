@@ -6,7 +6,7 @@ use std::cell::Cell;
 use torc_txn::names::end_of;
 use torc_txn::{Range, Tx};
 
-use crate::commands::leases::Swept;
+use crate::commands::sweep::Swept;
 use crate::limits::HISTORY_MS;
 use crate::protocol::error::{Error, Result};
 use crate::storage::history::History;

@@ -7,6 +7,7 @@ use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX};
 use torc_txn::names::end_of;
 use torc_txn::{Name, Range, Tx, Walk};
 
+use crate::commands::sweep::{RETRY_MS, Swept};
 use crate::limits::{LEASE_SECONDS_MAX, LEASE_SECONDS_MIN};
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
@@ -167,14 +168,6 @@ pub(crate) async fn list(tx: &Tx) -> Result<LeaseLeasesResponse> {
     Ok(LeaseLeasesResponse { header: None, leases })
 }
 
-/// What a piece of the sweep has done.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Swept {
-    pub records: u64,
-    /// For how long the oldest work that is left has been due; `None` if none is.
-    pub lag_ms: Option<u64>,
-}
-
 /// Revokes some of the leases that have ended, each in a revision of its own.
 pub(crate) async fn sweep(tx: &Tx) -> Swept {
     term_began_ms(tx);
@@ -185,23 +178,32 @@ pub(crate) async fn sweep(tx: &Tx) -> Swept {
         return Swept::default();
     }
     let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_PIECE)).await;
-    let (mut first, mut records) = (page.next.unwrap_or(end), 0);
+    let (mut first, mut swept) = (page.next.unwrap_or(end), Swept::default());
     for (name, _) in page.records {
-        if lag_ms(&name).is_none() || (records > 0 && tx.should_yield()) {
+        if lag_ms(&name).is_none() || (swept.records > 0 && tx.should_yield()) {
             first = first.min(name);
             break;
         }
-        // A lease whose records can't be decoded must not hold up the others. The next leader tries it again.
-        if let Ok(Some(moved)) = tx.operation(on_due(tx, name)).await {
-            first = first.min(moved);
-        }
+        let moved = tx.operation(on_due(tx, name.clone())).await.unwrap_or_else(|_| {
+            swept.has_failed = true;
+            postpone(tx, name)
+        });
+        first = moved.into_iter().fold(first, Name::min);
         tx.settle();
-        records += 1;
+        swept.records += 1;
     }
     // An abort rolls deletions back, so the cursor is saved only now.
-    let lag_ms = lag_ms(&first);
+    swept.lag_ms = lag_ms(&first);
     term.first_deadline.replace(first);
-    Swept { records, lag_ms }
+    swept
+}
+
+/// Moves the deadline record of a lease that can't be revoked, so that it does not hold up the others, and returns its
+/// new name. The lease's record may be the corrupt one, so it is not told: a deadline without a lease is just deleted.
+fn postpone(tx: &Tx, deadline: Name) -> Option<Name> {
+    let retry = names::lease_in(&deadline).map(|id| names::deadline(tx.context().time_ms + RETRY_MS, id));
+    tx.delete(deadline);
+    retry.inspect(|name| tx.put(name.clone(), Bytes::new()))
 }
 
 /// Revokes the lease of a deadline record that is due. If it was renewed, moves that record and returns its new name.

@@ -7,5 +7,6 @@ pub(crate) mod leases;
 pub(crate) mod load;
 pub(crate) mod range;
 pub(crate) mod selection;
+pub(crate) mod sweep;
 pub(crate) mod txn;
 pub(crate) mod writes;

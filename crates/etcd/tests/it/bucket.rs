@@ -49,6 +49,8 @@ pub trait Requests {
     fn pass(&mut self, ms: u64);
     /// How many records a space of the bucket has.
     fn records_in(&self, space: u8) -> usize;
+    /// Empties the first record of a space, so that a new leader can't decode it. Returns it as it was.
+    fn damage_first_in(&mut self, space: u8) -> (Bytes, Bytes);
 }
 
 impl Requests for InMemory {
@@ -103,5 +105,12 @@ impl Requests for InMemory {
 
     fn records_in(&self, space: u8) -> usize {
         (self.0.records.keys().filter(|name| name.starts_with(&[0, 1, space]))).count()
+    }
+
+    fn damage_first_in(&mut self, space: u8) -> (Bytes, Bytes) {
+        self.0.change_leader();
+        let mut records = self.0.records.iter_mut();
+        let (name, record) = records.find(|(name, _)| name.starts_with(&[0, 1, space])).unwrap();
+        (name.clone(), std::mem::take(record))
     }
 }
