@@ -71,7 +71,7 @@ pub const RESP_PORT: u16 = 3;
 pub const DYNAMODB_PORT: u16 = 4;
 /// The memcached port's offset from the base port.
 pub const MEMCACHED_PORT: u16 = 5;
-/// The offset at which `torc dev` and the chart put etcd's port. `etcd.ports` may name any port.
+/// The offset at which `torc dev` puts etcd's port. `etcd.ports` may name any port.
 pub const ETCD_PORT: u16 = 6;
 
 /// The configuration of one node; `fields.rs` says what each field is for.

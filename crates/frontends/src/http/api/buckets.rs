@@ -112,7 +112,7 @@ words! {
 }
 
 words! {
-    /// Which protocols reach a bucket: HTTP, Redis's and memcached's, or etcd's alone.
+    /// Which protocols write to a bucket: HTTP, Redis's and memcached's, or etcd's.
     BucketApi {
         Keys = "keys",
         Etcd = "etcd",

@@ -237,10 +237,9 @@ fn etcd_part() -> Value {
         &[&[("key", text())][..], &numbers].concat(),
         &[("value", text()), ("lease", number())],
     );
-    let is_last = json!({ "type": "boolean" });
     object(
         &[("revision", number())],
-        &[("leases", list(&lease)), ("kvs", list(&kv)), ("is_last", is_last)],
+        &[("leases", list(&lease)), ("kvs", list(&kv)), ("is_last", truth())],
     )
 }
 

@@ -17,7 +17,8 @@ use crate::{children, server};
 
 const VALUE_BYTES: u64 = 4_000;
 const NODES: u16 = 3;
-/// The stages in their order, with the words for the load. The list checks every value.
+/// The stages in their order, with the words for the load. The list checks every value, but would not see a
+/// lost overwrite, since a key always gets the same one.
 const STAGES: [(&str, &str); 4] = [
     ("load in key order, 100 keys in a `Txn`", "fill -clients 6"),
     ("random reads, 64 clients", "get -seconds 20"),
