@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use torc_txn::{Job, Language, LanguageId, Tx};
 
-use crate::commands::{compaction, events, leases, load, range, sweep, txn, writes};
+use crate::commands::{compaction, events, leases, load, range, report_damage, sweep, txn, writes};
 use crate::job::{self, Kind, LANGUAGE, Summary, put_failure, put_success};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::messages::kv::CompactionRequest;
@@ -32,6 +32,7 @@ impl Language for Etcd {
         let (kind, request) = job::parts_of(job).ok_or(torc_txn::Error::Malformed)?;
         let mut reply = Vec::new();
         if let Err(error) = tx.operation(perform(&tx, kind, request, &mut reply)).await {
+            report_damage(&tx, &error);
             put_failure(&mut reply, &error);
         }
         tx.reply(|out, _| {

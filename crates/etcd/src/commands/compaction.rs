@@ -127,6 +127,8 @@ async fn remove_events(history: &mut History<'_>, target: i64) -> Result<u64> {
         if let Some(event) = EventRecord::decode(&record) {
             loads += usize::from(event.is_deletion && tx.get_now(&names::key(&event.key), 0).is_none());
             remove_versions(history, position, &event).await?;
+        } else {
+            tx.note_malformed();
         }
         tx.delete(name);
         count += 1;

@@ -7,7 +7,7 @@ use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX};
 use torc_txn::names::end_of;
 use torc_txn::{Name, Range, Tx, Walk};
 
-use crate::commands::sweep::{RETRY_MS, Swept};
+use crate::commands::sweep::{RETRY_MS, Swept, attempt};
 use crate::limits::{LEASE_SECONDS_MAX, LEASE_SECONDS_MIN};
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
@@ -35,6 +35,8 @@ struct Term {
     /// The group's time of the last sweep, and of the first one after a stall while that has yet to be got over.
     swept_ms: Cell<Option<u64>>,
     resumed_ms: Cell<Option<u64>>,
+    /// The lease that the sweep is at. If the next piece finds it set, that lease has aborted the last one.
+    under_way: Cell<Option<i64>>,
 }
 
 impl Term {
@@ -54,6 +56,7 @@ impl Default for Term {
             first_deadline: RefCell::new(names::deadline(0, 0)),
             swept_ms: Cell::new(None),
             resumed_ms: Cell::new(None),
+            under_way: Cell::new(None),
         }
     }
 }
@@ -128,6 +131,11 @@ pub(crate) async fn revoke(history: &mut History<'_>, id: i64) -> Result<()> {
     if lease.writes_bytes == 0 {
         return Ok(());
     }
+    delete_keys(history, id).await
+}
+
+async fn delete_keys(history: &mut History<'_>, id: i64) -> Result<()> {
+    let tx = history.tx;
     let mut attached = Walk::under(names::attached(id, &[]), PAGE_RECORDS_MAX);
     while let Some((name, _)) = attached.next(tx).await {
         let key = names::attached_key_in(&name);
@@ -178,47 +186,50 @@ pub(crate) async fn sweep(tx: &Tx) -> Swept {
         return Swept::default();
     }
     let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_PIECE)).await;
-    let (mut first, mut swept) = (page.next.unwrap_or(end), Swept::default());
+    let (mut first, mut records) = (page.next.unwrap_or(end), 0);
     for (name, _) in page.records {
-        if lag_ms(&name).is_none() || (swept.records > 0 && tx.should_yield()) {
+        let due = names::lease_in(&name).filter(|_| lag_ms(&name).is_some());
+        let Some(id) = due.filter(|_| records == 0 || !tx.should_yield()) else {
             first = first.min(name);
             break;
+        };
+        let was_aborted = term.under_way.replace(Some(id)) == Some(id);
+        let outcome = if was_aborted {
+            None
+        } else {
+            attempt(tx, on_due(tx, id)).await
+        };
+        term.under_way.set(None);
+        tx.delete(name);
+        if let Some(moved) = outcome.unwrap_or_else(|| Some(postpone(tx, id))) {
+            first = first.min(moved);
         }
-        let moved = tx.operation(on_due(tx, name.clone())).await.unwrap_or_else(|_| {
-            swept.has_failed = true;
-            postpone(tx, name)
-        });
-        first = moved.into_iter().fold(first, Name::min);
         tx.settle();
-        swept.records += 1;
+        records += 1;
     }
     // An abort rolls deletions back, so the cursor is saved only now.
-    swept.lag_ms = lag_ms(&first);
+    let lag_ms = lag_ms(&first);
     term.first_deadline.replace(first);
-    swept
+    Swept { records, lag_ms }
 }
 
-/// Moves the deadline record of a lease that can't be revoked, so that it does not hold up the others, and returns its
-/// new name. The lease's record may be the corrupt one, so it is not told: a deadline without a lease is just deleted.
-fn postpone(tx: &Tx, deadline: Name) -> Option<Name> {
-    let retry = names::lease_in(&deadline).map(|id| names::deadline(tx.context().time_ms + RETRY_MS, id));
-    tx.delete(deadline);
-    retry.inspect(|name| tx.put(name.clone(), Bytes::new()))
-}
-
-/// Revokes the lease of a deadline record that is due. If it was renewed, moves that record and returns its new name.
-async fn on_due(tx: &Tx, deadline: Name) -> Result<Option<Name>> {
-    let id = names::lease_in(&deadline).ok_or(torc_txn::Error::Damaged)?;
-    tx.delete(deadline);
-    let Some(lease) = find(tx, id).await? else {
-        return Ok(None);
-    };
-    let end_ms = end_ms(tx, &lease);
-    if end_ms > tx.context().time_ms {
-        return Ok(Some(index(tx, id, lease, end_ms)));
-    }
+/// Revokes a lease whose deadline record is due. If it was renewed, returns the name of its new deadline record.
+async fn on_due(tx: &Tx, id: i64) -> Result<Option<Name>> {
     let mut history = History::open(tx).await?;
-    revoke(&mut history, id).await?;
+    match find(tx, id).await?.map(|lease| (lease, end_ms(tx, &lease))) {
+        Some((lease, end_ms)) if end_ms > tx.context().time_ms => return Ok(Some(index(tx, id, lease, end_ms))),
+        Some(_) => revoke(&mut history, id).await?,
+        // The deadline is a spare one, or a salvage has lost the lease's record, whose keys must not stay for ever.
+        None => delete_keys(&mut history, id).await?,
+    }
     history.save();
     Ok(None)
+}
+
+/// Gives a lease that can't be revoked a later deadline record, so that it does not hold up the others. Its own record
+/// may be the damaged one, so `indexed_ms` stays stale, and a client's revocation leaves a spare deadline behind.
+fn postpone(tx: &Tx, id: i64) -> Name {
+    let name = names::deadline(tx.context().time_ms + RETRY_MS, id);
+    tx.put(name.clone(), Bytes::new());
+    name
 }

@@ -10,3 +10,14 @@ pub(crate) mod selection;
 pub(crate) mod sweep;
 pub(crate) mod txn;
 pub(crate) mod writes;
+
+use torc_txn::Tx;
+
+use crate::protocol::error::{Code, Error};
+
+/// Raises the finding `damage_found` if an operation has failed on a record that is missing or can't be decoded.
+pub(crate) fn report_damage(tx: &Tx, error: &Error) {
+    if error.code == Code::DataLoss {
+        tx.note_malformed();
+    }
+}

@@ -1,6 +1,5 @@
 //! Why a request has failed, as a gRPC status. etcd's clients tell errors apart by their texts, so those that begin
-//! with
-//! `etcdserver:` must stay as they are.
+//! with `etcdserver:` must stay as they are.
 
 use std::borrow::Cow;
 

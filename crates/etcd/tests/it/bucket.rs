@@ -35,6 +35,13 @@ pub fn shown(response: &RangeResponse) -> String {
     String::from_utf8(Vec::from_iter(pairs).join(&b' ')).unwrap()
 }
 
+#[derive(Clone, Copy, Debug)]
+pub enum Damage {
+    Undecodable,
+    Unreadable,
+    Lost,
+}
+
 pub trait Requests {
     /// Returns the revision.
     fn put(&mut self, key: &str, value: &str) -> i64;
@@ -49,8 +56,9 @@ pub trait Requests {
     fn pass(&mut self, ms: u64);
     /// How many records a space of the bucket has.
     fn records_in(&self, space: u8) -> usize;
-    /// Empties the first record of a space, so that a new leader can't decode it. Returns it as it was.
-    fn damage_first_in(&mut self, space: u8) -> (Bytes, Bytes);
+    /// Damages the first record of a space for a new leader. Returns its name, and what it held.
+    fn damage_first_in(&mut self, space: u8, damage: Damage) -> (Bytes, Bytes);
+    fn repair(&mut self, record: (Bytes, Bytes));
 }
 
 impl Requests for InMemory {
@@ -107,10 +115,20 @@ impl Requests for InMemory {
         (self.0.records.keys().filter(|name| name.starts_with(&[0, 1, space]))).count()
     }
 
-    fn damage_first_in(&mut self, space: u8) -> (Bytes, Bytes) {
+    fn damage_first_in(&mut self, space: u8, damage: Damage) -> (Bytes, Bytes) {
         self.0.change_leader();
-        let mut records = self.0.records.iter_mut();
+        let mut records = self.0.records.clone().into_iter();
         let (name, record) = records.find(|(name, _)| name.starts_with(&[0, 1, space])).unwrap();
-        (name.clone(), std::mem::take(record))
+        match damage {
+            Damage::Undecodable => _ = self.0.records.insert(name.clone(), Bytes::new()),
+            Damage::Unreadable => _ = self.0.corrupt.insert(name.clone()),
+            Damage::Lost => _ = self.0.records.remove(&name),
+        }
+        (name, record)
+    }
+
+    fn repair(&mut self, (name, record): (Bytes, Bytes)) {
+        self.0.corrupt.clear();
+        self.0.records.insert(name, record);
     }
 }

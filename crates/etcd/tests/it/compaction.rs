@@ -89,22 +89,6 @@ fn a_piece_of_the_sweep_reads_only_a_few_key_records() {
 }
 
 #[test]
-fn a_compaction_that_fails_shows_as_a_backlog_and_goes_on_once_the_record_is_repaired() {
-    let mut bucket = InMemory::default();
-    bucket.put("a", "v");
-    bucket.delete_prefix("a").unwrap();
-    let floor = bucket.put("last", "v");
-    bucket.compact(floor).unwrap();
-    let (name, record) = bucket.damage_first_in(b'K');
-    bucket.pass(60_000);
-    assert!(bucket.0.database().sweep_backlog().lag_ms > 50_000);
-    bucket.0.records.insert(name, record);
-    bucket.pass(10_000);
-    assert_eq!(b"KVW".map(|space| bucket.records_in(space)), [1, 1, 1]);
-    assert_eq!(bucket.0.database().sweep_backlog().lag_ms, 0);
-}
-
-#[test]
 fn a_bucket_that_has_lost_its_state_gives_out_no_revision_again() {
     let mut bucket = InMemory::default();
     bucket.put("k", "v");

@@ -126,23 +126,3 @@ fn a_renewal_that_has_waited_out_a_stall_of_the_leader_comes_in_time() {
     bucket.pass(1_000);
     assert_eq!(bucket.at("k", 0).unwrap(), "k7=v");
 }
-
-#[test]
-fn a_lease_that_cannot_be_revoked_shows_as_a_backlog_and_ends_once_it_is_repaired() {
-    for space in *b"LK" {
-        let mut bucket = InMemory::default();
-        for id in [7, 8] {
-            (bucket.ask::<LeaseResponse>(Method::LeaseGrant, &LeaseGrantRequest { ttl: 3, id })).unwrap();
-            attach(&mut bucket, &format!("k{id}"), id).unwrap();
-        }
-        let (name, record) = bucket.damage_first_in(space);
-        bucket.pass(60_000);
-        assert_eq!(bucket.at("k8", 0).unwrap(), "");
-        assert!(bucket.0.database().sweep_backlog().lag_ms > 50_000);
-        bucket.0.records.insert(name, record);
-        bucket.pass(10_000);
-        assert_eq!(bucket.at("k", 0).unwrap(), "");
-        assert_eq!(b"LDA".map(|space| bucket.records_in(space)), [0, 0, 0]);
-        assert_eq!(bucket.0.database().sweep_backlog().lag_ms, 0);
-    }
-}

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod compaction;
+mod damage;
 mod gateway;
 mod leases;
 mod loads;

@@ -64,8 +64,12 @@ impl Tx {
 
     /// Tells the operator that the sweep gives a trim up, because a record of its key is missing or can't be decoded.
     pub fn note_malformed_trim(&self) {
-        let deleted = &mut self.state().write_set.deleted;
-        deleted.unswept_trims += 1;
-        deleted.malformed += 1;
+        self.state().write_set.deleted.unswept_trims += 1;
+        self.note_malformed();
+    }
+
+    /// Tells the operator that a record is missing or can't be decoded. Call it outside the operation that fails.
+    pub fn note_malformed(&self) {
+        self.state().write_set.deleted.malformed += 1;
     }
 }

@@ -28,6 +28,6 @@ pub struct Deleted {
     pub dropped_changes: u32,
     /// How often the sweep has had to leave trimmed records undeleted.
     pub unswept_trims: u32,
-    /// How many of `unswept_trims` were caused by a missing or undecodable record. The store does not report those.
+    /// How often the job has met a missing or undecodable record. The store does not report those.
     pub malformed: u32,
 }

@@ -19,7 +19,7 @@ const DAY_MS: u64 = 86_400_000;
 /// A backlog may grow for so long before that is a finding.
 const GROWTH_MS_MAX: u64 = 3_600_000;
 /// The remedy for a backlog of the expiry sweep, which unlike other background work can be neither paused nor paced.
-const SWEEP_REMEDY: &str = "Look for slow disks, stuck locks and corrupt records in the consistent buckets that this \
+const SWEEP_REMEDY: &str = "Look for slow disks, stuck locks and damaged records in the consistent buckets that this \
                             node leads. Otherwise split the busiest of them, and add nodes.";
 const SCRUB_AGE_MS_MAX: u64 = 7 * DAY_MS;
 /// How long after its start a node may lack a finished scrub before that is a finding.
