@@ -9,8 +9,8 @@ use anyhow::Context;
 use crate::children;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(45 * 60);
-/// Release 0.3.0.
-pub const COMMIT: &str = "5f49f4f730d198bedd931a5baed8e46a09a85a9c";
+/// Release 0.4.0.
+pub const COMMIT: &str = "a621e019ea14ed5b1b26abbd42446d969682d0ae";
 
 /// Builds the previous release once, as the tests are built, and returns the path of its program.
 pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
