@@ -169,6 +169,11 @@ table! {
         alert "TorcStoreOutOfService" after "0m":
         "the node's store has failed, and takes no writes",
         "The log says why. Restart the node; if its data can't be opened, start it with `torc serve --rebuild`.";
+    STORE_FILES_MISSING = "store_files_missing", Critical, Node, "operations/recovery.md#deleted-files",
+        alert "TorcStoreFilesMissing" after "0m":
+        "files that the node needs to start are missing from its data directory, or were within the last hour",
+        "Stop whatever deletes or changes files there, such as a job that cleans up `*.log`. Don't stop the node \
+         unless the cause says that all of them are saved.";
     DISK_FULL = "disk_full", Critical, Node, "operations/overload.md#full-disks",
         alert "TorcDiskFull" after "1m":
         "the node refuses values for lack of space",
@@ -204,6 +209,10 @@ table! {
         alert "TorcDamageStays" after "30m":
         "corrupt records are not repaired yet",
         "If this lasts, the other replicas are down or corrupt too, or there are none. Bring the other nodes back.";
+    RECORDS_LOST = "records_lost", Critical, Node, "operations/recovery.md#lost-records",
+        alert "TorcRecordsLost" after "0m":
+        "records are corrupt on the node's disk, and no other replica has a good copy",
+        "The log names the keys. Write them again, delete them, or restore them from a backup. Check the disks.";
     SCRUB_OVERDUE = "scrub_overdue", Warning, Node, "operations/recovery.md#scrub",
         alert "TorcScrubOverdue" after "1h":
         "no scrub has finished at the node for a week",

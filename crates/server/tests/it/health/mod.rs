@@ -11,6 +11,7 @@ mod old_disks;
 mod outcomes;
 mod security;
 mod splits;
+mod store_files;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -152,6 +153,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("old_disks.rs"),
         include_str!("security.rs"),
         include_str!("splits.rs"),
+        include_str!("store_files.rs"),
         include_str!("../backups/s3_faults.rs"),
         include_str!("../damage.rs"),
     ];

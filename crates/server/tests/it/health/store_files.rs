@@ -1,0 +1,1 @@
+//! Files that are deleted from the data directory of a running node.
