@@ -43,6 +43,8 @@ use crate::tables::trees::Tables;
 use crate::wal::recovery::recover;
 use crate::wal::unflushed::IndexedSegment;
 
+/// The token of the commits that replace damaged records with their cached copies. The core does not use it.
+const WRITTEN_FROM_CACHE: Token = Token(u64::MAX - 2);
 /// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
 /// hops.
 const INLINE_SCAN_RECORDS: u32 = 64;
@@ -262,15 +264,18 @@ impl Store {
             StoreOp::Scrub { from, bytes_max } => {
                 let scrubber = Arc::clone(&self.scrubber);
                 self.shared.scrub_reader.push(token, move |shared| {
-                    let part = lock(&scrubber).part(&shared.log, &shared.tables, &from, bytes_max);
-                    part.map(StoreReply::Scrubbed)
+                    let mut part = lock(&scrubber).part(&shared.log, &shared.tables, &from, bytes_max)?;
+                    part.damaged.retain(|key| !shared.is_in_log(key.as_bytes()));
+                    Ok(StoreReply::Scrubbed(part))
                 });
                 None
             }
             StoreOp::Discard(corrupt) => {
                 self.discards.push(token);
-                let discard = move |shared: &Shared| shared.tables.discard(&corrupt).map(|()| StoreReply::Done);
-                self.shared.scrub_reader.push(token, discard);
+                self.shared.scrub_reader.push(token, move |shared| {
+                    shared.tables.discard(&corrupt, &|name| shared.is_in_log(name))?;
+                    Ok(StoreReply::Done)
+                });
                 None
             }
         }
@@ -317,6 +322,8 @@ impl Store {
             records_written: self.records_written,
             read_errors: self.shared.tables.read_errors.count.load(Relaxed),
             unreadable_files: self.shared.tables.read_errors.files() as u64,
+            damaged_files: self.shared.tables.read_errors.bad_files.found.load(Relaxed),
+            unrepaired_files: self.shared.tables.read_errors.bad_files.unrepaired() as u64,
             queue_depth: self.shared.queue.len() as u64,
             out_of_service: self.shared.is_out_of_service(),
             ..*lock(&self.shared.stats)
@@ -474,9 +481,35 @@ impl Store {
         match (cache_as, reply) {
             (Some(key), StoreReply::Record(record)) => self.cache.fill(&key, record.as_ref()),
             (Some(_), StoreReply::Failed(StoreError::Damaged)) => lock(&self.shared.stats).damaged_records += 1,
+            (_, StoreReply::Scrubbed(part)) => self.write_cached(&part.damaged),
+            (_, StoreReply::Page(page)) => self.write_cached(&page.damaged),
             _ => {}
         }
         others
+    }
+
+    /// Writes those of these damaged records again that the cache still has. Their repair would take them for intact,
+    /// and they may be the last good copies.
+    fn write_cached(&mut self, damaged: &[RecordKey]) {
+        let cached = |key: &RecordKey| {
+            Some(Write {
+                record: self.cache.get(key)?,
+                key: key.clone(),
+                class: StorageClass::Disk,
+            })
+        };
+        let writes = Vec::from_iter(damaged.iter().filter_map(cached));
+        if !writes.is_empty() {
+            let (durability, is_cold) = (Durability::Synced, false);
+            let _ = self.submit(
+                WRITTEN_FROM_CACHE,
+                StoreOp::Commit {
+                    writes,
+                    durability,
+                    is_cold,
+                },
+            );
+        }
     }
 
     /// Tells all threads to end, and waits for the writer. Returns the writer unless the store is out of service. If

@@ -64,6 +64,10 @@ pub struct StoreStats {
     pub read_errors: u64,
     /// Files that have had I/O errors, and have been neither read to their end nor replaced since.
     pub unreadable_files: u64,
+    /// Tables and value files that were found damaged.
+    pub damaged_files: u64,
+    /// Those of them that are not replaced yet.
+    pub unrepaired_files: u64,
     /// Segments of the log that were found damaged.
     pub damaged_segments: u64,
     /// Segments of the log written to tables.

@@ -11,6 +11,12 @@ pub(crate) struct NameRange {
     pub last: Bytes,
 }
 
+impl NameRange {
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        self.first <= other.first && other.last <= self.last
+    }
+}
+
 /// Limits a range to the names of its bucket, since a peer may ask for any range.
 pub(crate) fn within_bucket(mut range: Range) -> Range {
     let bucket = range.bucket.0.to_be_bytes();

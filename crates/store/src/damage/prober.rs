@@ -29,6 +29,7 @@ pub(crate) fn probe(shared: &Shared) {
             // passes reports to the node) may not have taken yet if it is paused.
             let name = healed.display().to_string();
             lock(&tables.corrupt).retain(|corrupt| corrupt.file != name);
+            tables.forget_bad_files(|path| path == healed);
         }
         if damaged.is_empty() && !reported.is_empty() {
             tables.resume_merges();

@@ -14,7 +14,6 @@ use crate::api::error::OpenError;
 use crate::directory::{lock, next_aside, tables_dir};
 use crate::disk::read_errors::{PERSISTENT_AFTER, PROBE_PERIOD};
 use crate::tables::trees::Tables;
-use crate::tables::verify::FileVerifier;
 
 const CACHE_BYTES: u64 = 8 << 20;
 
@@ -29,7 +28,7 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     let (tables, aside) = (tables_dir(dir), next_aside(dir));
     let old = Tables::open(&tables, CACHE_BYTES)?;
     probe_all(&old).map_err(OpenError::io(&tables))?;
-    if FileVerifier::default().first_corruption(&old, || false).is_empty() {
+    if !old.needs_salvage() {
         return Ok(None);
     }
     let new = Tables::open(&aside, CACHE_BYTES)?;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use torc_core::model::causality::codec;
 use torc_core::model::key::{RecordKey, after_prefix};
-use torc_core::model::storage::{Corruption, Direction, Scrubbed, StoreError};
+use torc_core::model::storage::{Direction, Scrubbed, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
@@ -63,6 +63,7 @@ impl Scrubber {
                 part.corrupt.push(corrupt);
             }
         }
+        part.damaged.append(&mut lock(&tables.damaged_records));
         Ok(part)
     }
 
@@ -137,17 +138,11 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
         yield_if_due();
         let (name, stored) = match item {
             Ok(item) => item,
-            // A file has gone bad since its checksum was verified. The next pass will name the file; this one reports a
-            // slice of the names as corrupt.
+            // The failed read has noted its table for a repair. The pass goes on behind a slice of the names.
             Err(StoreError::Damaged) if !metadata::is_fact(from) => {
                 // The slice is all names with the same bucket and first byte of the hash.
                 let slice: [u8; 5] = std::array::from_fn(|byte| at.get(byte).copied().unwrap_or(0));
                 next = after_prefix(&slice);
-                part.corrupt.push(Corruption {
-                    first: at.into(),
-                    last: Bytes::from([&slice[..], &[0xff; 16]].concat()),
-                    file: format!("records whose names begin with {slice:02x?}"),
-                });
                 break;
             }
             Err(error) => return Err(error),

@@ -1,5 +1,6 @@
 //! Access to files: the page cache, direct IO, gradual deletion, and what I/O errors mean.
 
+pub(crate) mod bad_files;
 pub(crate) mod direct_io;
 pub(crate) mod errors;
 pub(crate) mod files;

@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crate::base::lock::lock;
+use crate::disk::bad_files::BadFiles;
 use crate::disk::direct_io::DiskReader;
 use crate::disk::errors::{damaged, is_media_error};
 
@@ -52,6 +53,8 @@ pub(crate) struct ReadErrors {
     suspects: Mutex<BTreeMap<PathBuf, Suspect>>,
     /// The number of reads that have failed with a media error, not counting probes.
     pub count: AtomicU64,
+    /// The files in which reads have met wrong bytes.
+    pub bad_files: BadFiles,
 }
 
 impl ReadErrors {

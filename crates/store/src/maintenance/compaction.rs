@@ -1,5 +1,5 @@
 //! The merger: the thread that *merges* (compacts) tables. Failed merges are retried. While disk space is short, it
-//! also runs merges that are not due yet, to reclaim space.
+//! also runs merges that are not due yet, to reclaim space. Between merges it rewrites bad files.
 
 use std::io::{self, ErrorKind};
 use std::sync::atomic::Ordering::Relaxed;
@@ -62,13 +62,15 @@ pub(crate) fn merge(shared: &Shared, flushed: &Receiver<()>) {
 fn merge_due(shared: &Shared) -> io::Result<()> {
     renew_rests();
     while !shared.queue.is_closed() {
+        let has_mended = shared.tables.mend(Instant::now(), &|name| shared.is_in_log(name));
         shared.tables.empty_trash();
         shared.tables.fit_indexes();
         shared.tables.fit_into(space_for_merges(shared));
-        if !shared.tables.merge()? {
+        if shared.tables.merge()? {
+            lock(&shared.stats).merges += 1;
+        } else if !has_mended {
             break;
         }
-        lock(&shared.stats).merges += 1;
     }
     Ok(())
 }
@@ -89,16 +91,16 @@ fn reclaim(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Looks for the damaged file that stops merges, so that the scrub (the background check for damage) reports it to the
-/// node. True if it finds one. Files with I/O errors are left to the thread in `damage::prober`.
+/// Looks for the damaged file that stops merges, and pauses them until it is rewritten or discarded.
+/// True if it finds one. Files with I/O errors are left to the thread in `damage::prober`.
 fn find_damage(shared: &Shared) -> bool {
     let must_stop = || {
         std::thread::sleep(SEARCH_PAUSE);
-        shared.queue.is_closed()
+        shared.queue.is_closed() || shared.tables.read_errors.bad_files.await_rewrite()
     };
     let corrupt = FileVerifier::default().first_corruption(&shared.tables, must_stop);
     shared.tables.add_corruption(corrupt.clone());
-    !corrupt.is_empty()
+    !corrupt.is_empty() || shared.tables.pause_for_rewrite()
 }
 
 #[cfg(test)]

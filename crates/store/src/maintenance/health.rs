@@ -34,7 +34,7 @@ pub(crate) fn watch(shared: &Shared, options: &StoreOptions) {
         let now = StoreHealth {
             space: space_now(shared, options, reported.space),
             slow: Instant::now() < slow_until || shared.is_out_of_service(),
-            is_damaged: !lock(&shared.tables.corrupt).is_empty(),
+            is_damaged: shared.tables.has_reports(),
         };
         if now != reported {
             reported = now;

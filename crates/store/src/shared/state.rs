@@ -51,6 +51,11 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// True if the WAL has a version of this storage key that is newer than any in the tables.
+    pub(crate) fn is_in_log(&self, name: &[u8]) -> bool {
+        crate::base::lock::lock(&self.unflushed).find(name).is_some()
+    }
+
     pub(crate) fn new(format: Format, log: Log, tables: Tables, completions: Arc<dyn Completions>) -> Self {
         Self {
             format,

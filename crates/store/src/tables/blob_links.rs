@@ -1,13 +1,11 @@
 //! Blob links: which value files each table points to. Long values are *separated*: they lie in such files, outside the
-//! tables. `lsm-tree` reads the links from a table when it drops it, which an I/O error prevents. So they are read
-//! while the table is readable, and kept in memory.
+//! tables. A repair needs the links of tables that are damaged, so they are read while a table is new, and kept in
+//! memory.
 
-use std::collections::BTreeMap;
-use std::fs::File;
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lsm_tree::blob_tree::{FragmentationEntry, FragmentationMap};
-use lsm_tree::{AbstractTree, AnyTree, Table, TableId};
+use lsm_tree::{Table, TableId};
 
 use crate::tables::error::guard;
 
@@ -25,14 +23,24 @@ impl BlobLinks {
         }
     }
 
-    /// Lets an unreadable table be dropped: makes `lsm-tree` read zeros in place of its file, which it takes to mean
-    /// that the table has no links. Adds the table's real links to `garbage`.
-    pub(crate) fn blank(&self, tree: &AnyTree, table: &Table, garbage: &mut FragmentationMap) -> io::Result<()> {
-        if let Some(handles) = &tree.tree_config().descriptor_table {
-            handles.insert_for_table((tree.id(), table.id()).into(), File::open("/dev/zero")?.into());
-        }
-        self.0.get(&table.id()).cloned().unwrap_or_default().merge_into(garbage);
-        Ok(())
+    /// False if the table is known to point to none of these value files.
+    pub(crate) fn may_point_to(&self, table: TableId, files: &BTreeSet<u64>) -> bool {
+        let links = self.0.get(&table);
+        files
+            .iter()
+            .any(|file| links.is_none_or(|links| links.contains_key(file)))
+    }
+
+    /// The numbers of the value files that a table points to.
+    pub(crate) fn files_of(&self, table: TableId) -> Vec<u64> {
+        self.0
+            .get(&table)
+            .map_or(Vec::new(), |links| links.keys().copied().collect())
+    }
+
+    /// Adds the values that a table points to to `garbage`.
+    pub(crate) fn add_values_of(&self, table: TableId, garbage: &mut FragmentationMap) {
+        self.0.get(&table).cloned().unwrap_or_default().merge_into(garbage);
     }
 }
 

@@ -11,6 +11,7 @@ use lsm_tree::{InternalValue, ValueType};
 use torc_core::model::storage::take_number;
 
 pub(super) struct BlobPointer {
+    pub offset: u64,
     pub file: u64,
     /// The value's length on the disk, compressed.
     pub bytes: u64,
@@ -31,8 +32,9 @@ pub(super) fn pointer_of(entry: &InternalValue) -> Option<BlobPointer> {
         return None;
     }
     let mut rest = &entry.value[..];
-    let mut numbers = std::iter::from_fn(|| take_number(&mut rest)).skip(1);
+    let mut numbers = std::iter::from_fn(|| take_number(&mut rest));
     Some(BlobPointer {
+        offset: numbers.next()?,
         file: numbers.next()?,
         bytes: numbers.next()?,
         value_bytes: numbers.next()?,

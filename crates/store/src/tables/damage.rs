@@ -1,36 +1,35 @@
-//! Two ways to get rid of a damaged table. A *discard* drops the table's range of *names* (storage keys), which other
-//! replicas then refill. A *salvage* copies all tables, for a node that has no other replicas. Both keep what can be
-//! read, and never let an older version resurface in place of a lost one.
+//! The ways to get rid of a bad file. The store *rewrites* one by itself if it can name every record that is lost. A
+//! *discard* gives up damaged blocks, whose *names* (storage keys) are unknown, once the node has ordered it. A
+//! *salvage* copies all tables, for a node that has no other replicas. All keep what can be read, and never let an older
+//! version resurface in place of a lost one.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use itertools::Itertools;
-use lsm_tree::blob_tree::FragmentationMap;
-use lsm_tree::compaction::{MoveDown, PullDown};
-use lsm_tree::{AbstractTree, AnyTree, KeyRange};
+use lsm_tree::AbstractTree;
+use lsm_tree::compaction::MoveDown;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Corruption, StoreError};
+use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::base::lock::lock;
+use crate::base::ranges::NameRange;
+use crate::disk::bad_files::Verdict;
 use crate::disk::page_cache::Wait;
-use crate::metadata;
 use crate::tables::error::{guard, is_lost};
-use crate::tables::lookup::NEWEST;
-use crate::tables::runs::Among;
+use crate::tables::repair::Step;
+use crate::tables::rewrite::{intact_entries, newest_of_each};
 use crate::tables::trees::Tables;
+use crate::tables::verify::FileVerifier;
 use crate::tables::writes::{Item, flush, merge};
+use crate::wal::format::NO_RECORD;
 
-/// A discard rewrites readable records in flushes of this size. Each flush must yield one table, and `lsm-tree` would
-/// begin another at 64 MiB.
-const SAVED_TABLE_BYTES_MAX: usize = 32 << 20;
-/// The most that one discard rewrites. Rewriting takes disk space and adds sorted runs, of which the manifest can list
-/// only so many, and other flushes wait meanwhile.
-const SAVED_BYTES_MAX: usize = 1 << 30;
+/// A step of a repair that has failed is tried again after ten times as long as it took, and at least this long.
+const RETRY_PAUSE_MIN: Duration = Duration::from_secs(10);
 
 impl Tables {
     /// Records damage that a merge (compaction) or `probe` has found. The scrub, the background check for damage,
@@ -55,82 +54,109 @@ impl Tables {
         self.read_errors.probe(&self.records.control_file(), Instant::now())
     }
 
-    /// Discards every table that lies within the corrupt range, since `lsm-tree` can't drop a single table. First it
-    /// rewrites the readable records of that range, which may be the last copies. It writes tombstones for the other
-    /// names, or older tables would expose versions that were since replaced. If the damaged table reaches beyond the
-    /// range, its intact blocks are kept.
-    pub(crate) fn discard(&self, corrupt: &Corruption) -> Result<(), StoreError> {
-        let _alone = lock(&self.flushing);
-        let discarded = self.drop_damaged_range(&corrupt.first, &corrupt.last, SAVED_BYTES_MAX);
-        let discarded = discarded.and_then(|()| self.rewrite(corrupt));
-        self.resume_merges();
-        match &discarded {
-            Ok(()) => tracing::warn!(file = corrupt.file, "a damaged file was given up"),
-            Err(error) => tracing::error!(%error, file = corrupt.file, "a damaged file can't be given up"),
-        }
-        discarded.map_err(|_| StoreError::Unreadable)
+    /// True if the scrub has damage to report.
+    pub(crate) fn has_reports(&self) -> bool {
+        let has_ranges = !lock(&self.corrupt).is_empty();
+        has_ranges || !lock(&self.damaged_records).is_empty()
     }
 
-    /// Writes the readable records from `first` to `last` again, up to `space` bytes of them, and drops the tables that
-    /// lie within that range. Once the space is used up, the names that wider tables still hold get tombstones.
-    pub(super) fn drop_damaged_range(&self, first: &Bytes, last: &Bytes, mut space: usize) -> io::Result<()> {
-        let records = &self.records;
-        // A running merge would delay the discard, and could move records that must be dropped into a table that stays.
-        let _no_merge = records.stop_merge();
-        let names = |among| distinct(records.read().names(first, last, among));
-        let (mut all, mut wider) = (names(Among::All), names(Among::Wider));
-        let mut saved = Bytes::new();
-        let items = std::iter::from_fn(|| {
-            if space == 0 {
-                let name = wider.find(|name| !name.as_ref().is_ok_and(|name| *name <= saved))?;
-                return Some(name.map(|name| (name, None)));
-            }
-            let item = all.next()?.and_then(|name| self.read_or_remove(name));
-            Some(item.inspect(|item| (saved, space) = (item.0.clone(), space.saturating_sub(weight(item)))))
-        });
-        let mut items = items.peekable();
-        // No record has this name. Each new table ends with it, so that it reaches beyond the range and is not dropped
-        // below.
-        let beyond = Bytes::from([&last.max(&metadata::range().start)[..], &[0]].concat());
-        while items.peek().is_some() {
-            let mut bytes = 0;
-            let table = std::iter::from_fn(|| {
-                let item = items.next_if(|_| bytes < SAVED_TABLE_BYTES_MAX)?;
-                bytes += item.as_ref().map_or(0, weight);
-                Some(item)
-            });
-            flush(records, table.chain([Ok((beyond.clone(), None))]))?;
+    /// Pauses merges if a file awaits its rewrite, and says whether one does.
+    pub(crate) fn pause_for_rewrite(&self) -> bool {
+        let is_awaited = self.read_errors.bad_files.await_rewrite();
+        self.is_damaged.fetch_or(is_awaited, Relaxed);
+        is_awaited
+    }
+
+    /// Verifies a suspected file, or takes a step of a rewrite. False if nothing is due. `is_in_log` says whether the
+    /// WAL has a newer version of a name.
+    pub(crate) fn mend(&self, now: Instant, is_in_log: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.forget_replaced();
+        let bad_files = &self.read_errors.bad_files;
+        let Some((file, verdict)) = bad_files.next(now) else {
+            return false;
+        };
+        let begun = Instant::now();
+        let done = match verdict {
+            Verdict::Suspected => self.verify_suspected(&file),
+            Verdict::Mismatched | Verdict::Damaged => self.repair_or_report(&file, &[], is_in_log).map(drop),
+        };
+        if let Err(error) = done {
+            tracing::warn!(%error, file = %file.display(), "a bad file can't be rewritten for now");
+            bad_files.postpone(&file, now + RETRY_PAUSE_MIN.max(10 * begun.elapsed()));
         }
-        let has_left_values = records.write(|tree| {
-            let garbage = self.blank_unreadable(tree, &KeyRange::new((first[..].into(), last[..].into())))?;
-            let has_left_values = !garbage.is_empty();
-            tree.drop_range(&first[..]..=&last[..])?;
-            // Register a change even without garbage, since `lsm-tree` holds on to the dropped files until its next
-            // change.
-            tree.register_tables(&[], None, has_left_values.then_some(garbage), &[], NEWEST)?;
-            Ok(has_left_values)
-        })?;
-        if has_left_values {
-            // Any merge, even this one of an empty level, deletes the value files that hold only garbage. If it fails,
-            // the next merge does that.
-            let _ = records.write(|tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST));
+        true
+    }
+
+    /// Gives up the damaged blocks that were reported for a file, as far as they lie within the range of the order.
+    pub(crate) fn discard(&self, order: &Corruption, is_in_log: &dyn Fn(&[u8]) -> bool) -> Result<(), StoreError> {
+        let file = Path::new(&order.file);
+        let mut may_lose = self
+            .read_errors
+            .bad_files
+            .take_report(file, Instant::now() + RETRY_PAUSE_MIN);
+        may_lose.retain(|lost| order.first <= lost.first && lost.last <= order.last);
+        let is_done = self
+            .repair_or_report(file, &may_lose, is_in_log)
+            .unwrap_or_else(|error| {
+                tracing::error!(%error, file = order.file, "a damaged file can't be given up");
+                false
+            });
+        self.resume_merges();
+        is_done.then_some(()).ok_or(StoreError::Unreadable)
+    }
+
+    fn verify_suspected(&self, path: &Path) -> io::Result<()> {
+        if let Some((number, file)) = self.files().into_iter().find(|(_, file)| file.path == path) {
+            let is_closed = || self.records.control.is_closed.load(Relaxed);
+            let corrupt = FileVerifier::default().verify(self, number, &file, is_closed)?;
+            lock(&self.corrupt).extend(corrupt);
         }
         Ok(())
     }
 
-    /// Prepares the unreadable tables of a range for being dropped. Returns the long values, kept in separate value
-    /// files, that become garbage with them.
-    fn blank_unreadable(&self, tree: &AnyTree, range: &KeyRange) -> io::Result<FragmentationMap> {
-        let mut garbage = FragmentationMap::default();
-        for table in tree.current_version().iter_tables() {
-            if range.contains_range(&table.metadata.key_range)
-                && let Err(error) = guard(|| table.list_blob_file_references())
-                && is_lost(&self.read_errors.note(&table.path, error))
-            {
-                lock(&self.records.links).blank(tree, table, &mut garbage)?;
-            }
+    /// Takes a step of a repair. False if it would lose more than it may, which is then reported.
+    fn repair_or_report(
+        &self,
+        file: &Path,
+        may_lose: &[NameRange],
+        is_in_log: &dyn Fn(&[u8]) -> bool,
+    ) -> io::Result<bool> {
+        if !self.paths().contains(file) {
+            return Ok(true);
         }
-        Ok(garbage)
+        if let Step::WouldLose(lost) = self.repair(file, may_lose, is_in_log)? {
+            let corrupt = self.report(file, lost);
+            lock(&self.corrupt).extend(corrupt);
+            return Ok(false);
+        }
+        if !self.paths().contains(file) {
+            tracing::info!(file = %file.display(), "a file was replaced by a copy of all that it had intact");
+        }
+        self.forget_replaced();
+        Ok(true)
+    }
+
+    fn forget_replaced(&self) {
+        if !self.read_errors.bad_files.is_empty() {
+            let paths = self.paths();
+            self.forget_bad_files(|path| !paths.contains(path));
+            lock(&self.corrupt).retain(|corrupt| paths.contains(Path::new(&corrupt.file)));
+        }
+    }
+
+    fn paths(&self) -> BTreeSet<PathBuf> {
+        self.files().into_values().map(|file| file.path).collect()
+    }
+
+    /// Rewrites the files that need no discard. True if records are still unreadable then.
+    pub(crate) fn needs_salvage(&self) -> bool {
+        for (number, file) in self.files() {
+            // A file that can't be read fails the scan below.
+            let _ = FileVerifier::default().verify(self, number, &file, || false);
+        }
+        while self.mend(Instant::now(), &|_| false) {}
+        let mut entries = self.entries(b"", None, Direction::Forwards, |_| true);
+        !entries.all(|entry| entry.is_ok_and(|(_, stored)| stored.as_deref() != Some(NO_RECORD)))
     }
 
     /// Copies all readable records into the empty tables `to`. Returns the number of entries of which not even the name
@@ -138,9 +164,13 @@ impl Tables {
     pub(crate) fn copy_readable(&self, to: &Self) -> io::Result<usize> {
         let current = self.records.read();
         let mut unread = current.tree.approximate_len();
-        let names = current.names(&[], &[0xff; 5], Among::All).inspect(|_| unread -= 1);
-        let items = distinct(names)
-            .map(|name| self.read_or_remove(name?))
+        let all = NameRange {
+            first: Bytes::new(),
+            last: Bytes::from_static(&[0xff; 5]),
+        };
+        let entries = intact_entries(&current.runs, &all, &self.read_errors).inspect(|_| unread -= 1);
+        let items = newest_of_each(entries)
+            .map(|entry| self.read_or_remove(Bytes::copy_from_slice(&entry?.key.user_key)))
             .filter_ok(|item| item.1.is_some());
         flush(&to.records, items)?;
         // Move the copy to the last level, or the next merge would have to take all of it at once.
@@ -151,20 +181,13 @@ impl Tables {
     /// Reads a name's record for rewriting. The item is a removal if the record was removed or is lost.
     fn read_or_remove(&self, name: Bytes) -> Item {
         match guard(|| self.records.read().get(&name, Wait::Always)) {
-            Err(error) if is_lost(&error) => {
+            Ok(stored) if stored.as_deref() != Some(NO_RECORD) => Ok((name, stored)),
+            Err(error) if !is_lost(&error) => Err(error),
+            Ok(_) | Err(_) => {
                 let key = RecordKey::from_bytes(&name).map(tracing::field::debug);
                 tracing::warn!(key, "a record can't be read and is removed from this node's tables");
                 Ok((name, None))
             }
-            stored => Ok((name, stored?)),
         }
     }
-}
-
-fn distinct(names: impl Iterator<Item = io::Result<Bytes>>) -> impl Iterator<Item = io::Result<Bytes>> {
-    names.dedup_by(|a, b| matches!((a, b), (Ok(a), Ok(b)) if a == b))
-}
-
-fn weight((name, stored): &(Bytes, Option<Bytes>)) -> usize {
-    name.len() + stored.as_ref().map_or(0, Bytes::len)
 }

@@ -16,10 +16,9 @@ use lsm_tree::Error;
 use torc_core::model::storage::StoreError;
 
 use crate::api::error::OpenError;
+use crate::disk::bad_files::Verdict;
 use crate::disk::errors::damaged;
-
-/// What `lsm-tree` panics with if a record points to a file of values that the manifest does not have.
-const VALUE_IS_GONE: &str = "did not match any blob";
+use crate::disk::read_errors::ReadErrors;
 
 pub(super) fn unusable(why: impl Display) -> io::Error {
     io::Error::other(format!("the tables can't be used: {why}"))
@@ -28,7 +27,7 @@ pub(super) fn unusable(why: impl Display) -> io::Error {
 fn from_engine(error: Error) -> io::Error {
     match error {
         // An unexpected end of file is damage: the file is shorter than its index says.
-        Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof => error,
+        Error::Io(error) if error.kind() != ErrorKind::UnexpectedEof || is_short_read(&error) => error,
         Error::Io(_)
         | Error::ChecksumMismatch { .. }
         | Error::Decompress(_)
@@ -43,10 +42,27 @@ fn from_engine(error: Error) -> io::Error {
 
 fn from_panic(panic: Box<dyn Any + Send>) -> io::Error {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    match text.or_else(|| panic.downcast_ref().copied()).unwrap_or("a panic") {
-        text if text.contains(VALUE_IS_GONE) => damaged(text),
-        text => unusable(text),
+    unusable(text.or_else(|| panic.downcast_ref().copied()).unwrap_or("a panic"))
+}
+
+/// True if a read of `lsm-tree` has got only some of its bytes, although the file has them all. It does not read on,
+/// and only its message tells that from the end of the file.
+fn is_short_read(error: &io::Error) -> bool {
+    let text = error.to_string();
+    let numbers = text.split(|it: char| !it.is_ascii_digit()).flat_map(str::parse::<u64>);
+    match Vec::from_iter(numbers)[..] {
+        [_read, offset, wanted, length] => offset.saturating_add(wanted) <= length,
+        _ => false,
     }
+}
+
+/// Notes a failed read of a file, so that the file is verified. An I/O error that persists becomes damage.
+pub(super) fn noted(errors: &ReadErrors, path: &Path, error: impl Into<Error>) -> io::Error {
+    let error = errors.note(path, from_engine(error.into()));
+    if is_lost(&error) {
+        errors.bad_files.note(path, Verdict::Suspected);
+    }
+    error
 }
 
 /// True if the data are damaged or missing, so that no retry can succeed.

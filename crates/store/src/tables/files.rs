@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use lsm_tree::{AbstractTree, Table};
 
+use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
-use crate::tables::error::guard;
 use crate::tables::folders::FOLDERS;
 use crate::tables::trash;
 use crate::tables::tree::Tree;
@@ -78,11 +78,11 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
     }
     for table in version.iter_tables() {
         let names = names_of(table);
-        let linked = guard(|| table.list_blob_file_references()).ok().flatten();
-        for linked in linked.unwrap_or_default() {
+        let linked = lock(&tree.links).files_of(table.id());
+        for number in linked {
             // A value file that the manifest lacks is listed too, so that a scrub finds it damaged.
-            let blobs = files.entry(BLOBS | (linked.blob_file_id % BLOBS)).or_default();
-            blobs.path = tree.dir.join(format!("blobs/{}", linked.blob_file_id % BLOBS));
+            let blobs = files.entry(BLOBS | (number % BLOBS)).or_default();
+            blobs.path = tree.dir.join(format!("blobs/{number}"));
             blobs.names.push(names.clone());
         }
         let file = TableFile {

@@ -144,7 +144,7 @@ impl TableReader {
     }
 
     /// The data block in whose range a name lies.
-    fn locate(&self, name: &[u8], wait: Wait) -> Result<Option<BlockHandle>> {
+    pub(super) fn locate(&self, name: &[u8], wait: Wait) -> Result<Option<BlockHandle>> {
         let Some(handle) = block_with(&self.tops(wait)?.index, name) else {
             return Ok(None);
         };
@@ -255,7 +255,7 @@ impl TableReader {
         Ok(block)
     }
 
-    fn file(&self) -> Result<Arc<File>> {
+    pub(super) fn file(&self) -> Result<Arc<File>> {
         if let Some(file) = self.handles.access_for_table(&self.handle_id) {
             return Ok(file);
         }
@@ -281,7 +281,7 @@ impl Drop for TableReader {
     }
 }
 
-fn blocks_of(list: &IndexBlock) -> Vec<BlockHandle> {
+pub(super) fn blocks_of(list: &IndexBlock) -> Vec<BlockHandle> {
     Vec::from_iter(list.iter().map(|block| BlockHandle::new(block.offset, block.size)))
 }
 

@@ -3,14 +3,18 @@
 //!
 //! ```text
 //! current:  | number of the manifest u64 LE | its XXH3-128 LE | 0 |
-//! vNUMBER:  | … | for each table: | its number u64 LE | 0 | its XXH3-128 LE | … |
+//! vNUMBER:  named sections, of which these two are edited:
+//!   tables:      | levels u8 | each: | runs u8 | each: | tables u32 LE | each: | file | sequence number u64 LE |
+//!   blob_files:  | files u32 LE | each: | file |
+//!   file:        | its number u64 LE | 0 | its XXH3-128 LE |
 //! ```
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use lsm_tree::{Checksum, TableId};
+use lsm_tree::{AbstractTree, AnyTree, Checksum, Table, TableId};
 use twox_hash::XxHash3_128;
 
 use crate::disk::errors::damaged;
@@ -30,6 +34,15 @@ pub(super) struct ListedTable {
     pub sum: Checksum,
 }
 
+/// A change of a manifest.
+#[derive(Default)]
+pub(super) struct Replacement {
+    /// The tables that go, each with the one that takes its place, if any. That has no name outside its range.
+    pub tables: BTreeMap<TableId, Option<ListedTable>>,
+    /// The numbers of the value files that go.
+    pub dropped_values: BTreeSet<u64>,
+}
+
 /// Verifies the manifest in force, and returns its number. `lsm-tree` trusts its manifest, and would delete the files
 /// that a damaged one omits. If two failed changes have left one manifest half written over another, this falls back to
 /// the manifest before them.
@@ -44,16 +57,58 @@ pub(super) fn verify(dir: &Path) -> io::Result<u64> {
     }
 }
 
-/// Writes the manifest `number + 1`: a copy of the manifest `number` with `new` in place of `old`. It is not in force
-/// yet.
-pub(super) fn write_next(dir: &Path, number: u64, old: ListedTable, new: ListedTable) -> io::Result<()> {
-    let entry = |ListedTable { id, sum }| [&id.to_le_bytes()[..], &[0], &sum.into_u128().to_le_bytes()].concat();
-    let (mut manifest, old) = (std::fs::read(path(dir, number))?, entry(old));
-    let at = manifest.windows(old.len()).position(|bytes| bytes == old);
-    let at = at.ok_or_else(|| unusable("the table to be replaced is not in the manifest"))?;
-    manifest[at..at + old.len()].copy_from_slice(&entry(new));
+/// Writes the manifest `number + 1`: a changed copy of the manifest `number`, which is that of `tree`. It is not in
+/// force yet.
+pub(super) fn write_next(dir: &Path, number: u64, tree: &AnyTree, replacement: &Replacement) -> io::Result<()> {
+    let old = path(dir, number);
+    let mut new = sfa::Writer::from_writer(io::Cursor::new(Vec::new()));
+    for section in sfa::Reader::new(&old).map_err(unusable)?.toc().iter() {
+        new.start(section.name())?;
+        match section.name() {
+            b"tables" => new.write_all(&list_tables(tree, replacement))?,
+            b"blob_files" => new.write_all(&list_value_files(tree, replacement))?,
+            _ => _ = io::copy(&mut section.reader(&old)?, &mut new)?,
+        }
+    }
+    let manifest = new.into_inner().map_err(unusable)?.into_inner();
     write_synced(&path(dir, number + 1), &manifest)?;
     File::open(dir)?.sync_all()
+}
+
+fn list_tables(tree: &AnyTree, replacement: &Replacement) -> Vec<u8> {
+    let entry = |table: &Table| {
+        let file = match replacement.tables.get(&table.id()) {
+            Some(copy) => copy.map(|copy| list_file(copy.id, copy.sum))?,
+            None => list_file(table.id(), table.checksum()),
+        };
+        Some([&file[..], &table.global_seqno().to_le_bytes()].concat())
+    };
+    let version = tree.current_version();
+    let mut list = vec![version.level_count() as u8];
+    for level in version.iter_levels() {
+        let runs = level.iter().map(|run| Vec::from_iter(run.iter().filter_map(entry)));
+        let runs = Vec::from_iter(runs.filter(|run| !run.is_empty()));
+        list.push(runs.len() as u8);
+        list.extend(runs.iter().flat_map(|run| counted(run)));
+    }
+    list
+}
+
+fn list_value_files(tree: &AnyTree, replacement: &Replacement) -> Vec<u8> {
+    let version = tree.current_version();
+    let kept = version
+        .blob_files
+        .iter()
+        .filter(|file| !replacement.dropped_values.contains(&file.id()));
+    counted(&Vec::from_iter(kept.map(|file| list_file(file.id(), file.checksum()))))
+}
+
+fn list_file(number: u64, sum: Checksum) -> Vec<u8> {
+    [&number.to_le_bytes()[..], &[0], &sum.into_u128().to_le_bytes()].concat()
+}
+
+fn counted(entries: &[Vec<u8>]) -> Vec<u8> {
+    [&(entries.len() as u32).to_le_bytes()[..], &entries.concat()].concat()
 }
 
 /// Puts a manifest in force, durably.

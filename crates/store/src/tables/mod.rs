@@ -4,7 +4,9 @@
 
 mod blob_links;
 mod blob_pointer;
+mod checksums;
 mod damage;
+mod data_blocks;
 pub(crate) mod error;
 pub(crate) mod files;
 mod filter;
@@ -16,6 +18,7 @@ mod lookup;
 mod manifest;
 mod merge_control;
 pub(crate) mod read_ahead;
+mod repair;
 mod rewrite;
 mod runs;
 mod space;
@@ -25,5 +28,6 @@ pub(crate) mod tests;
 mod trash;
 pub(crate) mod tree;
 pub(crate) mod trees;
+mod values;
 pub(crate) mod verify;
 mod writes;

@@ -1,184 +1,198 @@
-//! Rewrites a damaged table without its damaged blocks. A table that was just flushed spans all partitions, so dropping
-//! it whole would make a node fetch all of them from other replicas. Each block has its own checksum, so only the
-//! *names* (storage keys) in the damaged blocks are lost.
+//! Copies what is intact of a table into a new one, which can take its place. A *name* is a storage key.
+//!
+//! - The values of a damaged value file move into the table itself, so that nothing points to that file any more.
+//! - A corrupt value becomes [`NO_RECORD`]: a damaged record, which is unknown and not absent.
+//! - So does each older version that a damaged block may have replaced or removed. Else it would come back.
 
-use std::io;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::Arc;
 
-use bytes::Bytes;
-use lsm_tree::table::block::BlockType;
-use lsm_tree::table::block::decoder::ParsedItem;
+use itertools::Itertools;
+use lsm_tree::table::Writer;
+use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::table::writer::LinkedFile;
-use lsm_tree::table::{BlockHandle, DataBlock, IndexBlock, Writer};
-use lsm_tree::{Checksum, CompressionType, InternalValue, TableId};
-use torc_core::model::storage::Corruption;
+use lsm_tree::{Checksum, CompressionType, InternalValue, Slice, TableId, ValueType};
 
-use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
 use crate::disk::errors::damaged;
 use crate::disk::page_cache::Wait;
+use crate::disk::read_errors::ReadErrors;
 use crate::tables::blob_pointer;
-use crate::tables::error::{guard, is_lost};
-use crate::tables::files::names_of;
+use crate::tables::data_blocks::{DataBlocks, Intact};
+use crate::tables::error::guard;
 use crate::tables::lookup::TableReader;
-use crate::tables::trees::Tables;
+use crate::tables::runs::Run;
+use crate::tables::tree::Tree;
+use crate::tables::values::{Unread, ValueFiles};
+use crate::wal::format::NO_RECORD;
 
-/// The result of copying a damaged table.
-struct CopiedTable {
-    /// The checksum of the copy; `None` if no entry could be copied.
-    sum: Option<Checksum>,
-    /// A range that covers all names of the damaged blocks; `None` if no entry was lost.
-    lost: Option<NameRange>,
+/// The rewrite of some tables of a tree, during which no merge may run.
+pub(super) struct Rewrite<'a> {
+    pub tree: &'a Tree,
+    /// The tree's runs and value files. Holding its snapshot would keep flushes from ending.
+    pub runs: &'a [Run],
+    pub values: &'a ValueFiles,
+    pub errors: &'a ReadErrors,
+    /// The numbers of the value files that are to go.
+    pub bad_values: &'a BTreeSet<u64>,
+    /// The names that may be lost with damaged blocks. The node still vouches for all others.
+    pub may_lose: &'a [NameRange],
+    /// The names whose values were corrupt.
+    pub corrupt: Vec<Slice>,
+    /// The names whose values may come back with their file.
+    pub unreachable: Vec<Slice>,
 }
 
-impl Tables {
-    /// The range of names that the damaged blocks of this table may have held. If all its records are readable, the
-    /// range is only its first name. `None` if the file is no table of records, or if its blocks can't be told apart.
-    pub(crate) fn lost_names(&self, file: &Path) -> Option<NameRange> {
-        let table = self.table_at(file)?;
-        let lost = self.read_intact(&table, |_| Ok(())).ok()?;
-        let first = names_of(&table).first;
-        Some(lost.unwrap_or(NameRange {
-            first: first.clone(),
-            last: first,
-        }))
-    }
-
-    /// Replaces the file, if it is still there, with a copy of its intact blocks. The names in the range of `corrupt`
-    /// must already have been rewritten or removed, so that no older version shows in place of a lost one.
-    pub(super) fn rewrite(&self, corrupt: &Corruption) -> io::Result<()> {
-        let _no_merge = self.records.stop_merge();
-        let Some(table) = self.table_at(corrupt.file.as_ref()) else {
-            return Ok(());
-        };
-        let replaced = self.records.replace_table(&table, |path, id| {
-            let CopiedTable { sum, lost } = self.copy(&table, path, id)?;
-            // Lose no name outside the reported range, since the node still counts its replicas of those as complete.
-            match lost {
-                Some(lost) if lost.first < corrupt.first || lost.last > corrupt.last => {
-                    Err(damaged("more than before"))
-                }
-                _ => sum.ok_or_else(|| damaged("none of its blocks is sound")),
-            }
-        });
-        // If the table can't be rewritten, its whole range is reported as corrupt, so that the next `Tables::discard`
-        // drops the table.
-        if replaced
-            .as_ref()
-            .is_err_and(|error| is_lost(error) || is_engine_failure(error))
-        {
-            let NameRange { first, last } = names_of(&table);
-            let file = corrupt.file.clone();
-            lock(&self.corrupt).push(Corruption { first, last, file });
-        }
-        replaced
-    }
-
-    pub(super) fn table_at(&self, file: &Path) -> Option<Arc<TableReader>> {
-        let current = self.records.read();
-        let mut tables = current.runs.iter().flat_map(|run| run.iter());
-        tables.find(|table| table.path.as_path() == file).cloned()
-    }
-
-    /// Writes the entries of the intact blocks into a new table.
-    fn copy(&self, table: &TableReader, path: &Path, id: TableId) -> io::Result<CopiedTable> {
+impl Rewrite<'_> {
+    /// Writes the copy of a table, and returns its checksum; `None` if nothing is left of the table.
+    pub(crate) fn copy(&mut self, table: &TableReader, path: &Path, id: TableId) -> io::Result<Option<Checksum>> {
         let mut writer = guard(|| Writer::new(path.to_owned(), id, 0))?
             .use_partitioned_index()
             .use_partitioned_filter()
             .use_index_block_compression(CompressionType::Lz4)
             .use_data_block_compression(CompressionType::Lz4)
-            .use_data_block_size(self.records.block_bytes());
+            .use_data_block_size(self.tree.block_bytes());
         // The table's own list of its value files has no checksum, so it is rebuilt from the entries.
-        let mut links = Vec::new();
-        let lost = self.read_intact(table, |entry| {
-            add_link(&mut links, &entry);
-            writer.write(entry)
-        })?;
-        for link in links {
+        let mut links = BTreeMap::new();
+        let mut previous = None;
+        for intact in DataBlocks::new(table, self.errors) {
+            let Intact { lost_before, entries } = intact?;
+            if self.tree.control.must_end() {
+                return Err(ErrorKind::Interrupted.into());
+            }
+            if let Some(lost) = lost_before {
+                let next = entries.first().map(|entry| entry.key.user_key.clone());
+                let neighbours = Vec::from_iter(previous.into_iter().chain(next));
+                self.hide_older(table, &lost, &neighbours, &mut writer)?;
+            }
+            previous = entries.last().map(|entry| entry.key.user_key.clone());
+            for entry in entries {
+                let entry = self.with_value(entry)?;
+                add_link(&mut links, &entry);
+                guard(|| writer.write(entry))?;
+            }
+        }
+        for link in links.into_values() {
             writer.link_blob_file(link.blob_file_id, link.len, link.bytes, link.on_disk_bytes);
         }
-        let sum = guard(|| writer.finish())?.map(|(_, sum)| sum);
-        Ok(CopiedTable { sum, lost })
+        Ok(guard(|| writer.finish())?.map(|(_, sum)| sum))
     }
 
-    /// Passes the entries of all intact blocks to `take`, in order. Returns a range that covers the names of all
-    /// damaged blocks.
-    fn read_intact(
+    /// Replaces a pointer into a bad value file with the value itself.
+    fn with_value(&mut self, entry: InternalValue) -> io::Result<InternalValue> {
+        let pointer = blob_pointer::pointer_of(&entry);
+        let Some(pointer) = pointer.filter(|pointer| self.bad_values.contains(&pointer.file)) else {
+            return Ok(entry);
+        };
+        let name = entry.key.user_key;
+        let stored = match self.values.read(&name, &pointer) {
+            Ok(stored) => stored,
+            Err(Unread::Corrupt(_)) => {
+                self.corrupt.push(name[..].into());
+                NO_RECORD.to_vec()
+            }
+            Err(Unread::Unreachable(_)) => {
+                self.unreachable.push(name[..].into());
+                NO_RECORD.to_vec()
+            }
+            Err(Unread::Transient(error)) => return Err(error),
+        };
+        Ok(InternalValue::from_components(
+            name,
+            stored,
+            entry.key.seqno,
+            ValueType::Value,
+        ))
+    }
+
+    /// Writes a damaged record for each name of an older table that the lost blocks may have had. The `neighbours` of
+    /// those blocks bound the range, but are intact.
+    fn hide_older(
         &self,
         table: &TableReader,
-        mut take: impl FnMut(InternalValue) -> lsm_tree::Result<()>,
-    ) -> io::Result<Option<NameRange>> {
-        let read = |handle, kind| match guard(|| table.read(handle, kind, Wait::Always)) {
-            Ok(block) => Ok(Some(block)),
-            Err(error) => match self.read_errors.note(&table.path, error) {
-                error if is_lost(&error) => Ok(None),
-                error => Err(error),
-            },
-        };
-        let top = read(table.regions.tli, BlockType::Index)?.filter(|_| table.regions.index.is_some());
-        let top = top.ok_or_else(|| damaged("it has no list of its index blocks"))?;
-        let (mut lost, mut passed): (Option<NameRange>, _) = (None, names_of(table).first);
-        let mut pass = |last: Bytes, is_valid: bool| {
-            if !is_valid {
-                let first = lost.take().map_or_else(|| passed.clone(), |lost| lost.first);
-                lost = Some(NameRange {
-                    first,
-                    last: last.clone(),
-                });
-            }
-            passed = last;
-        };
-        for (handle, last) in listed(&IndexBlock::new(top)) {
-            let Some(index) = read(handle, BlockType::Index)? else {
-                pass(last, false);
-                continue;
-            };
-            for (handle, last) in listed(&IndexBlock::new(index)) {
-                let block = read(handle, BlockType::Data)?.map(DataBlock::new);
-                pass(last, block.is_some());
-                if let Some(block) = block {
-                    guard(|| {
-                        block
-                            .iter()
-                            .try_for_each(|entry| take(entry.materialize(block.as_slice())))
-                    })?;
-                }
-            }
+        lost: &NameRange,
+        neighbours: &[Slice],
+        writer: &mut Writer,
+    ) -> io::Result<()> {
+        if !self.may_lose.iter().any(|allowed| allowed.covers(lost)) {
+            return Err(damaged("more than before"));
         }
-        Ok(lost)
+        let own = self
+            .runs
+            .iter()
+            .position(|run| run.iter().any(|other| other.id() == table.id()));
+        let own = own.expect("the table is in one of the runs");
+        let older = intact_entries(&self.runs[own + 1..], lost, self.errors);
+        for entry in newest_of_each(older) {
+            let entry = entry?;
+            let name = &entry.key.user_key;
+            let hash = Builder::get_hash(name);
+            let is_ruled_out = matches!(guard(|| table.may_hold(name, hash, Wait::Always)), Ok(false));
+            if is_ruled_out || entry.is_tombstone() || neighbours.contains(name) {
+                continue;
+            }
+            let mut newer = self.runs[..own].iter().flat_map(|run| overlapping(run, name, name));
+            if newer.any(|newer| matches!(guard(|| newer.find(name, hash, Wait::Always)), Ok(Some(_)))) {
+                continue;
+            }
+            let hiding = InternalValue::from_components(&name[..], NO_RECORD, entry.key.seqno + 1, ValueType::Value);
+            guard(|| writer.write(hiding))?;
+        }
+        Ok(())
     }
 }
 
-/// True if `lsm-tree` gave up, as it does when another table can't be opened.
-fn is_engine_failure(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidInput)
+/// The entries of a range in the intact blocks of these runs, in order, and those of one name from the newest on.
+pub(super) fn intact_entries<'a>(
+    runs: &'a [Run],
+    range: &'a NameRange,
+    errors: &'a ReadErrors,
+) -> impl Iterator<Item = io::Result<InternalValue>> + 'a {
+    let of_run = move |run: &'a Run| {
+        overlapping(run, &range.first, &range.last)
+            .flat_map(move |table| DataBlocks::new(table, errors).skip_to(&range.first))
+            .map_ok(|intact| intact.entries)
+            .flatten_ok()
+            .filter_ok(move |entry| entry.key.user_key[..] >= range.first[..])
+            .take_while(move |entry| {
+                !entry
+                    .as_ref()
+                    .is_ok_and(|entry| entry.key.user_key[..] > range.last[..])
+            })
+    };
+    // Errors sort first, so that the caller stops before it writes anything beyond a hole.
+    runs.iter().map(of_run).kmerge_by(|a, b| match (a, b) {
+        (Ok(a), Ok(b)) => a.key < b.key,
+        (a, _) => a.is_err(),
+    })
 }
 
-/// The blocks in a list, each with its last name.
-fn listed(list: &IndexBlock) -> Vec<(BlockHandle, Bytes)> {
-    let blocks = list.iter().map(|block| {
-        let last = Bytes::copy_from_slice(block.materialize(list.as_slice()).end_key());
-        (BlockHandle::new(block.offset, block.size), last)
-    });
-    blocks.collect()
+/// The first entry of each name.
+pub(super) fn newest_of_each(
+    entries: impl Iterator<Item = io::Result<InternalValue>>,
+) -> impl Iterator<Item = io::Result<InternalValue>> {
+    entries.dedup_by(|a, b| matches!((a, b), (Ok(a), Ok(b)) if a.key.user_key == b.key.user_key))
 }
 
-fn add_link(links: &mut Vec<LinkedFile>, entry: &InternalValue) {
+/// The tables of a run that may have names from `first` to `last`.
+fn overlapping<'a>(run: &'a Run, first: &[u8], last: &[u8]) -> impl Iterator<Item = &'a TableReader> + use<'a> {
+    let start = run.partition_point(|table| &table.metadata.key_range.max()[..] < first);
+    let end = run.partition_point(|table| &table.metadata.key_range.min()[..] <= last);
+    run[start..end].iter().map(|table| &**table)
+}
+
+fn add_link(links: &mut BTreeMap<u64, LinkedFile>, entry: &InternalValue) {
     let Some(pointer) = blob_pointer::pointer_of(entry) else {
         return;
     };
-    let at = links.partition_point(|link| link.blob_file_id < pointer.file);
-    if links.get(at).is_none_or(|link| link.blob_file_id != pointer.file) {
-        let link = LinkedFile {
-            blob_file_id: pointer.file,
-            bytes: 0,
-            on_disk_bytes: 0,
-            len: 0,
-        };
-        links.insert(at, link);
-    }
-    links[at].len += 1;
-    links[at].bytes += pointer.value_bytes;
-    links[at].on_disk_bytes += pointer.bytes;
+    let link = links.entry(pointer.file).or_insert(LinkedFile {
+        blob_file_id: pointer.file,
+        bytes: 0,
+        on_disk_bytes: 0,
+        len: 0,
+    });
+    link.len += 1;
+    link.bytes += pointer.value_bytes;
+    link.on_disk_bytes += pointer.bytes;
 }

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::ops::RangeBounds;
-use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,32 +15,25 @@ use itertools::Itertools;
 use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, Guard, InternalValue, KeyRange, Slice, Table};
+use lsm_tree::{AbstractTree, AnyTree, BlobFile, BoxedIterator, InternalValue, Slice, Table};
 use torc_core::model::storage::Direction;
 
-use crate::disk::errors::damaged;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::ReadErrors;
 use crate::tables::blob_pointer;
-use crate::tables::error::{guarded, is_lost};
+use crate::tables::error::noted;
 use crate::tables::filter::ResidentFilter;
-use crate::tables::lookup::{NEWEST, TableReader};
+use crate::tables::lookup::TableReader;
+use crate::tables::values::{Unread, ValueFiles};
+use crate::wal::format::NO_RECORD;
 
 /// A name and what is stored under it; `None` is a tombstone.
 type Entry = lsm_tree::Result<(Slice, Option<Slice>)>;
 
 /// Tables whose names don't overlap, in order.
-type Run = Arc<[Arc<TableReader>]>;
+pub(super) type Run = Arc<[Arc<TableReader>]>;
 /// A range of names.
 type NameBounds = (Bound<Slice>, Bound<Slice>);
-
-/// Which tables are searched for the names of a range.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Among {
-    All,
-    /// Only the tables that reach beyond the range.
-    Wider,
-}
 
 pub(super) struct TreeSnapshot {
     pub tree: AnyTree,
@@ -57,7 +49,8 @@ pub(super) struct TreeSnapshot {
     pub kept_filter_bytes: u64,
     /// The files of separated values. Holding them keeps `lsm-tree` from deleting a replaced one before it is
     /// hard-linked into the trash folder, where it is deleted gradually.
-    pub blob_files: Vec<BlobFile>,
+    pub blob_files: Arc<[BlobFile]>,
+    pub values: Arc<ValueFiles>,
     errors: Arc<ReadErrors>,
 }
 
@@ -87,12 +80,14 @@ impl TreeSnapshot {
         let runs = version.iter_levels().flat_map(|level| level.iter());
         let runs: Vec<Run> = runs.map(|run| run.iter().map(&mut reader).collect()).collect();
         let readers = runs.iter().flat_map(|run| run.iter());
+        let blob_files = version.blob_files.iter().cloned().sorted_by_key(BlobFile::id).collect();
         Arc::new(Self {
             version_id: version.id(),
             unmerged: version.l0().run_count(),
             pinned_bytes: readers.clone().map(|reader| reader.pinned_bytes()).sum(),
             kept_filter_bytes: readers.map(|reader| reader.kept_filter_bytes()).sum(),
-            blob_files: version.blob_files.iter().cloned().collect(),
+            values: Arc::new(ValueFiles::new(&tree, &blob_files, errors)),
+            blob_files,
             errors: Arc::clone(errors),
             runs,
             tree,
@@ -117,16 +112,12 @@ impl TreeSnapshot {
         let Some(found) = self.find(0, name, wait)? else {
             return Ok(None);
         };
-        let stored = match blob_pointer::pointer_of(&found) {
-            // The value is separated, and only `lsm-tree` can read it.
-            Some(pointer) => {
-                wait.allow_unknown()?;
-                let stored = self.tree.get(name, NEWEST);
-                stored.map_err(|error| noted(&self.errors, &pointer.path(&self.tree.tree_config().path), error))?
-            }
-            None => (!found.is_tombstone()).then_some(found.value),
+        let Some(pointer) = blob_pointer::pointer_of(&found) else {
+            return Ok((!found.is_tombstone()).then(|| Bytes::copy_from_slice(&found.value)));
         };
-        Ok(stored.map(|stored| Bytes::copy_from_slice(&stored)))
+        wait.allow_unknown()?;
+        let stored = self.values.read(name, &pointer).map_err(io::Error::from)?;
+        Ok(Some(stored.into()))
     }
 
     /// The newest entry of a name, in the runs from `first_run` on.
@@ -161,7 +152,8 @@ impl TreeSnapshot {
     }
 
     /// The newest entry of each wanted name from `from` up to `end`, tombstones included. A scan of `lsm-tree` would
-    /// skip any number of tombstones in one step, so its work could not be bounded.
+    /// skip any number of tombstones in one step, so its work could not be bounded. A damaged separated value comes as
+    /// [`NO_RECORD`], and the scan goes on.
     pub(crate) fn entries<F>(
         &self,
         from: &[u8],
@@ -176,106 +168,38 @@ impl TreeSnapshot {
             Included(Slice::from(from)),
             end.map_or(Unbounded, |end| Excluded(end.into())),
         );
-        let (runs, mut separated) = if !self.blob_files.is_empty() {
-            // Only a scan of `lsm-tree` can read a separated value as of a snapshot. Such a scan follows behind ours,
-            // and both must see the same tables. Creating it waits for the lock of `lsm-tree`.
-            loop {
-                let version = self.tree.current_version();
-                let separated = direction.over(self.tree.range(range.clone(), NEWEST, None));
-                if self.tree.current_version().id() == version.id() {
-                    let runs = version.iter_levels().flat_map(|level| level.iter());
-                    let runs = runs.map(|run| self.read_run(Arc::clone(run), |run| &run[..], |table| table, &range));
-                    break (runs.collect(), Some(separated));
-                }
-            }
-        } else {
-            let runs = self.runs.iter();
-            let runs = runs.map(|run| self.read_run(Arc::clone(run), |run| run, |reader| reader, &range));
-            (runs.collect(), None)
-        };
-        let entries = direction.over(MvccStream::new(Merger::new(runs)));
-        let (tree, errors) = (self.tree.clone(), Arc::clone(&self.errors));
+        let runs = self.runs.iter().map(|run| self.read_run(Arc::clone(run), &range));
+        let entries = direction.over(MvccStream::new(Merger::new(runs.collect())));
+        let values = Arc::clone(&self.values);
         entries
             .filter_ok(move |entry| is_wanted(&entry.key.user_key))
             .map(move |entry| {
                 let entry = entry?;
-                let stored = match blob_pointer::pointer_of(&entry) {
-                    Some(pointer) => {
-                        let stored = follow(separated.iter_mut().flatten(), &entry.key.user_key);
-                        Some(stored.map_err(|error| noted(&errors, &pointer.path(&tree.tree_config().path), error))?)
-                    }
+                let separated =
+                    blob_pointer::pointer_of(&entry).map(|pointer| values.read(&entry.key.user_key, &pointer));
+                let stored = match separated {
+                    Some(Ok(stored)) => Some(stored.into()),
+                    Some(Err(Unread::Corrupt(_) | Unread::Unreachable(_))) => Some(NO_RECORD.into()),
+                    Some(Err(Unread::Transient(error))) => return Err(error.into()),
                     None => (!entry.is_tombstone()).then_some(entry.value),
                 };
                 Ok((entry.key.user_key, stored))
             })
     }
 
-    /// The entries of one run. `list` gives its members, and `table` the table of each.
-    fn read_run<R: Send + Sync + ?Sized + 'static, T: 'static>(
-        &self,
-        run: Arc<R>,
-        list: fn(&R) -> &[T],
-        table: fn(&T) -> &Table,
-        range: &NameBounds,
-    ) -> BoxedIterator<'static> {
+    /// The entries of one run.
+    fn read_run(&self, run: Run, range: &NameBounds) -> BoxedIterator<'static> {
         let (from, end): (NameBounds, NameBounds) = ((range.0.clone(), Unbounded), (Unbounded, range.1.clone()));
-        let first = list(&run).partition_point(|of| !from.contains(table(of).metadata.key_range.max()));
-        let beyond = list(&run).partition_point(|of| end.contains(table(of).metadata.key_range.min()));
+        let first = run.partition_point(|table| !from.contains(table.metadata.key_range.max()));
+        let beyond = run.partition_point(|table| end.contains(table.metadata.key_range.min()));
         let (range, errors) = (range.clone(), Arc::clone(&self.errors));
-        Box::new((first..beyond).flat_map(move |at| read(table(&list(&run)[at]), range.clone(), &errors)))
-    }
-
-    /// The names from `first` to `last` in order, once for each table that has them. Skips damaged blocks and lost
-    /// files.
-    pub(crate) fn names(
-        &self,
-        first: &[u8],
-        last: &[u8],
-        among: Among,
-    ) -> impl Iterator<Item = io::Result<Bytes>> + use<> {
-        let range = KeyRange::new((first.into(), last.into()));
-        let is_among = |table: &&Table| among == Among::All || !range.contains_range(&table.metadata.key_range);
-        let items = self.tables().filter(is_among).map(|table| {
-            let items = read(table, range.min().clone()..=range.max().clone(), &self.errors);
-            // Limit the errors, since a damaged index fails again and again, and the iterator would never end.
-            let mut errors = 0..table.metadata.data_block_count;
-            let items = items.take_while(move |item| item.is_ok() || errors.next().is_some());
-            let names = guarded(items).map_ok(|item| Bytes::copy_from_slice(&item.key.user_key));
-            names.filter(|name| !name.as_ref().is_err_and(is_lost))
-        });
-        // Errors sort first, so that the caller stops before it writes anything beyond a hole.
-        items.kmerge_by(|a, b| a.as_ref().ok() < b.as_ref().ok())
+        Box::new((first..beyond).flat_map(move |at| read(&run[at], range.clone(), &errors)))
     }
 }
 
 /// The entries of one table.
-fn read<R>(table: &Table, range: R, errors: &Arc<ReadErrors>) -> BoxedIterator<'static>
-where
-    R: RangeBounds<Slice> + Send,
-{
-    let range = (range.start_bound().cloned(), range.end_bound().cloned());
+fn read(table: &Table, range: NameBounds, errors: &Arc<ReadErrors>) -> BoxedIterator<'static> {
     let (path, errors) = (Arc::clone(&table.path), Arc::clone(errors));
-    Box::new(
-        table
-            .range(range)
-            .map(move |entry| entry.map_err(|error| noted(&errors, &path, error))),
-    )
-}
-
-/// Advances a scan of `lsm-tree` to `name`, and returns that name's value.
-fn follow(scan: impl Iterator<Item = impl Guard>, name: &Slice) -> lsm_tree::Result<Slice> {
-    for entry in scan {
-        if let (_, Some(stored)) = entry.into_inner_if(|other| other == name)? {
-            return Ok(stored);
-        }
-    }
-    Err(damaged("a record points to a file of values that is not in the manifest").into())
-}
-
-/// Reports a failed read of `path` to `errors`, which turns it into damage if the file's errors persist.
-fn noted(errors: &ReadErrors, path: &Path, error: lsm_tree::Error) -> lsm_tree::Error {
-    match error {
-        lsm_tree::Error::Io(error) => errors.note(path, error).into(),
-        error => error,
-    }
+    let entries = table.range(range);
+    Box::new(entries.map(move |entry| entry.map_err(|error| noted(&errors, &path, error).into())))
 }

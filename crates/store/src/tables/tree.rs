@@ -18,18 +18,18 @@ use lsm_tree::config::{
     RestartIntervalPolicy,
 };
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, DescriptorTable, KvSeparationOptions,
-    SequenceNumberCounter, Table, TableId,
+    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, KvSeparationOptions, SequenceNumberCounter,
+    TableId,
 };
 
 use crate::base::lock::lock;
 use crate::disk::errors::is_out_of_resources;
 use crate::disk::read_errors::ReadErrors;
 use crate::tables::blob_links::BlobLinks;
-use crate::tables::error::guard;
+use crate::tables::error::{guard, unusable};
 use crate::tables::folders::numbers_in;
 use crate::tables::lookup::NEWEST;
-use crate::tables::manifest::{self, BEFORE, CURRENT, ListedTable};
+use crate::tables::manifest::{self, BEFORE, CURRENT, Replacement};
 use crate::tables::merge_control::MergeControl;
 use crate::tables::runs::TreeSnapshot;
 use crate::tables::table_sizes::TableSizes;
@@ -275,26 +275,23 @@ impl Tree {
         done
     }
 
-    /// Puts a new table in the place of `old`, and deletes `old`. `write` creates the new table, given its path and
-    /// number; it must have no name outside the range of `old`. `lsm-tree` can't do this, so the manifest is edited and
-    /// the tree reopened. A running scan may fail.
-    pub(crate) fn replace_table(
-        &self,
-        old: &Table,
-        write: impl FnOnce(&Path, TableId) -> io::Result<Checksum>,
-    ) -> io::Result<()> {
+    pub(crate) fn table_path(&self, id: TableId) -> PathBuf {
+        self.dir.join(format!("tables/{id}"))
+    }
+
+    /// Puts new tables in the places of old ones, and then deletes the files that go. `lsm-tree` can't do this, so the
+    /// manifest is edited and the tree reopened. A running scan may fail.
+    pub(crate) fn replace(&self, replacement: &Replacement) -> io::Result<()> {
         let _alone = self.writing.write().unwrap_or_else(PoisonError::into_inner);
-        let number = manifest::verify(&self.dir)?;
-        let id = self.read().tree.get_next_table_id();
-        let path = self.dir.join(format!("tables/{id}"));
-        // Whatever fails from here on, the next write reopens the tree, which removes the file that is not listed.
+        // Whatever fails from here on, the next write reopens the tree, which removes the files that are not listed.
         self.must_reopen.store(true, Relaxed);
-        let sum = write(&path, id)?;
-        let old = ListedTable {
-            id: old.id(),
-            sum: old.checksum(),
-        };
-        manifest::write_next(&self.dir, number, old, ListedTable { id, sum })?;
+        let number = manifest::verify(&self.dir)?;
+        let tree = self.read().tree.clone();
+        let mut copies = replacement.tables.values().flatten();
+        if number != tree.current_version().id() || !copies.all(|copy| self.table_path(copy.id).exists()) {
+            return Err(unusable("another change of them has failed during a repair"));
+        }
+        manifest::write_next(&self.dir, number, &tree, replacement)?;
         if let Err(error) = manifest::switch_to(&self.dir, number + 1).and_then(|()| self.reopen()) {
             // If the tree does not reopen, the one in memory can continue only with its own manifest, so switch back.
             // If `lsm-tree` has already deleted the old table, it has deleted that manifest first, and this fails.
@@ -302,6 +299,7 @@ impl Tree {
             return Err(error);
         }
         self.must_reopen.store(false, Relaxed);
+        self.control.must_stop.store(false, Relaxed);
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use lsm_tree::{AbstractTree, Cache, Slice};
+use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
 use crate::api::error::OpenError;
@@ -66,6 +67,8 @@ pub(crate) struct Tables {
     /// Damage found by a merge, by rereading a file after I/O errors, or while discarding another damaged file. The
     /// scrub (the background check for damage) reports it to the node with its next result.
     pub corrupt: Mutex<Vec<Corruption>>,
+    /// Damaged records that a repair has met, which the scrub reports likewise.
+    pub damaged_records: Mutex<Vec<RecordKey>>,
     pub read_errors: Arc<ReadErrors>,
 }
 
@@ -93,6 +96,7 @@ impl Tables {
             index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
             flushing: Mutex::default(),
             corrupt: Mutex::default(),
+            damaged_records: Mutex::default(),
             read_errors,
         })
     }

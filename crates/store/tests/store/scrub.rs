@@ -87,9 +87,11 @@ fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once()
             continue;
         };
         let found = scrub(&mut tested, 1 << 20).expect("goes on");
-        assert_eq!(Path::new(&found.corrupt[0].file), file, "place {step}");
+        assert!(found.corrupt.iter().all(|corrupt| Path::new(&corrupt.file) == file));
+        assert_eq!(tested.store.stats().damaged_files, 1, "place {step}");
         failing(&mut tested, StoreError::Damaged);
         tested.run(found.corrupt.into_iter().map(StoreOp::Discard));
+        tested.until(|_| !file.exists());
     }
     assert!(refused < 12, "{refused} of 24: most are found while the node serves");
 }
@@ -227,4 +229,19 @@ fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() 
     tested.until(|_| !segment.exists());
     assert_eq!(tested.store.stats().damaged_segments, 1);
     assert_eq!(failing(&mut tested.end().open(), StoreError::Damaged), [7]);
+}
+
+/// The node's repair reads through the cache. It would take the record for intact, and leave it damaged on the disk.
+#[test]
+fn a_damaged_value_that_the_cache_still_has_is_written_again() {
+    let mut tested = filled().open();
+    tested.holds(0..COUNT, value);
+    let file = tested.dir.files("store/tables/records/blobs").remove(0);
+    damage(&file, |_| 1_000);
+    let StoreReply::Page(page) = tested.ask(scan(all_of(BUCKET), u32::MAX, usize::MAX, false)) else {
+        panic!("one value has failed the page")
+    };
+    assert_eq!((page.records.len() as u64, page.damaged.len()), (COUNT - 1, 1));
+    tested.until(|_| !file.exists());
+    tested.stop().open().holds(0..COUNT, value);
 }

@@ -3,6 +3,7 @@
 mod lookup;
 mod rewrite;
 mod trash;
+mod values;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -59,9 +60,9 @@ fn records(tables: &Tables) -> impl Iterator<Item = Result<(Bytes, Bytes), Store
     entries.filter_map_ok(|(name, stored)| Some((Bytes::copy_from_slice(&name), Bytes::copy_from_slice(&stored?))))
 }
 
-/// All records, in the form that `flush` takes.
+/// All records, in the form that `flush` takes. A damaged one has the value `?`.
 fn all(tables: &Tables) -> String {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace('\0', "?");
     let items = records(tables).map(|item| item.expect("readable"));
     let items = items.map(|(name, stored)| format!("{} {}", text(&name), text(&stored)));
     items.collect::<Vec<_>>().join(", ")
@@ -73,9 +74,34 @@ pub(crate) fn damage(table: &Path) {
     table.and_then(|mut table| table.write_all(&[0; 40])).expect("writable");
 }
 
-fn corrupt(first: &'static str, last: &'static str) -> Corruption {
-    let (first, last, file) = (first.into(), last.into(), String::new());
-    Corruption { first, last, file }
+fn found(tables: &Tables) -> Vec<Corruption> {
+    FileVerifier::default().first_corruption(tables, || false)
+}
+
+/// Orders the discard of all ranges that were reported for one file, as the node does.
+fn discard(tables: &Tables, reported: &[Corruption]) -> Result<(), StoreError> {
+    let last = reported.iter().map(|range| range.last.clone()).max().expect("a range");
+    tables.discard(
+        &Corruption {
+            last,
+            ..reported[0].clone()
+        },
+        &|_| false,
+    )
+}
+
+/// Takes all steps of rewrites that are due within a minute, and says how many.
+fn mend(tables: &Tables) -> usize {
+    let later = Instant::now() + Duration::from_secs(60);
+    (0..).take_while(|_| tables.mend(later, &|_| false)).count()
+}
+
+/// Finds and repairs all damage.
+fn repair(tables: &Tables) {
+    while let reported @ [_, ..] = &found(tables)[..] {
+        discard(tables, reported).expect("given up");
+    }
+    mend(tables);
 }
 
 /// JSON documents of about `length` bytes. Each round writes another sixth of a thousand names.
@@ -211,21 +237,21 @@ fn a_scan_keeps_its_files_when_the_tree_is_opened_anew() {
 #[test]
 fn nothing_is_given_up_before_what_it_covers_is_removed() {
     let (dir, tables) = new(&["a 1, b 1, c 1, d 1", "b, c 2"]);
+    damage(&tables.files()[&1].path);
     // A directory has the name of the next table.
     let obstacle = dir.path().join("records/tables/2");
     std::fs::create_dir(&obstacle).expect("made");
-    let corrupt = corrupt("b", "c");
-    tables.add_corruption(vec![corrupt.clone()]);
-    tables.discard(&corrupt).expect_err("no table can be written");
-    // Nothing retries the discard until a merge has met the damage again, so merges must resume.
+    let reported = found(&tables);
+    tables.add_corruption(reported.clone());
+    discard(&tables, &reported).expect_err("no table can be written");
     assert!(!tables.is_damaged.load(Relaxed), "there are no merges any more");
     drop(tables);
     std::fs::remove_dir(obstacle).expect("removed");
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
-    assert_eq!(all(&tables), "a 1, c 2, d 1");
-    tables.discard(&corrupt).expect("given up");
+    assert_eq!(tables.get(b"b", Wait::Always), Err(StoreError::Damaged));
+    repair(&tables);
     flush(&tables, "b 3");
-    assert_eq!(all(&tables), "a 1, b 3, c 2, d 1");
+    assert_eq!(all(&tables), "a 1, b 3, c ?, d 1");
 }
 
 /// A second damaged table must not keep an old record from being removed, or it comes back when both tables are gone.
@@ -233,9 +259,9 @@ fn nothing_is_given_up_before_what_it_covers_is_removed() {
 fn nothing_older_is_uncovered_by_two_damaged_tables_either() {
     let (_dir, tables) = new(&["a 1, b 1, c 1, z 1", "c 2, y 1", "b, d 1"]);
     damage(&tables.files()[&1].path);
-    tables.discard(&corrupt("b", "d")).expect("given up");
-    tables.discard(&corrupt("c", "y")).expect("given up");
-    assert_eq!(all(&tables), "a 1, d 1, z 1");
+    damage(&tables.files()[&2].path);
+    repair(&tables);
+    assert_eq!(all(&tables), "a 1, b ?, c ?, z 1");
 }
 
 /// If the manifest still counted a discarded file's garbage, a new file with its number would seem dead and be deleted.
@@ -245,7 +271,10 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
     let long = format!("a {}", "long".repeat(2_000));
     flush(&tables, &long);
     damage(&dir.path().join("records/blobs/0"));
-    tables.discard(&corrupt("a", "a")).expect("given up");
+    flush(&tables, "a");
+    assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
+    repair(&tables);
+    assert!(!dir.path().join("records/blobs/0").exists());
     drop(tables);
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
     flush(&tables, &long);
@@ -256,7 +285,7 @@ fn a_new_file_of_values_does_not_inherit_the_garbage_of_an_old_one() {
 /// If such a record were merely unreadable, nothing would repair it, no scrub would get past it, and no merge would
 /// succeed.
 #[test]
-fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_given_up() {
+fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table_is_rewritten() {
     let (_dir, tables) = new(&[]);
     let items = [("a", 9_000), ("b", 1)];
     let items = items.map(|(name, bytes)| InternalValue::from_components(name, "1".repeat(bytes), 0, ValueType::Value));
@@ -266,10 +295,9 @@ fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table
     });
     without_values.expect("written");
     assert_eq!(tables.get(b"a", Wait::Always), Err(StoreError::Damaged));
-    let found = FileVerifier::default().first_corruption(&tables, || false);
-    tables.discard(&found[0]).expect("given up");
+    repair(&tables);
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
-    assert_eq!(all(&tables), "b 1");
+    assert_eq!(all(&tables), "a ?, b 1");
 }
 
 /// While a damaged table is discarded, a merge must not carry the older names beside it into a table that stays.
@@ -282,13 +310,15 @@ fn no_merge_saves_what_is_to_be_given_up() {
         assert!(merge(&tables.records, MoveDown(0, level)).expect("moved"));
     }
     flush(&tables, "b 2, c, y 2");
+    damage(&tables.files()[&2].path);
+    let reported = found(&tables);
     std::thread::scope(|scope| {
-        // There is space to save one record.
-        let given_up = scope.spawn(|| tables.drop_damaged_range(&"b".into(), &"y".into(), 2));
+        let given_up = scope.spawn(|| discard(&tables, &reported));
         while !given_up.is_finished() && !merge(&tables.records, PullDown(5, 6)).expect("merged") {}
         given_up.join().expect("no panic").expect("given up");
     });
-    assert_eq!(all(&tables), "a 1, b 2, z 1");
+    assert!(all(&tables).starts_with("a 1, c ?, m00000 "));
+    assert_eq!(records(&tables).count(), 50_003);
 }
 
 /// A merge that ends together with a flush must not publish the tables as they were before it, which would lose what
@@ -336,7 +366,7 @@ fn a_table_that_can_not_be_opened_again_holds_up_no_flush() {
     let failure = once(Err(io::Error::other("any")));
     tables.flush(failure).expect_err("as asked for");
     flush(&tables, "c 1");
-    tables.discard(&corrupt("a", "b")).expect("given up");
+    repair(&tables);
     assert_eq!(all(&tables), "a 1, b 1, c 1");
     drop(tables);
     Tables::open(dir.path(), CACHE_BYTES).expect("sound");
@@ -447,9 +477,11 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
         let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * PERSISTENT_AFTER));
         assert_eq!(probes, [vec![], vec![], vec![file]], "{who} in {folder}");
         assert_eq!(tables.get(b"b", Wait::Always), Err(StoreError::Damaged));
-        corrupt()
-            .iter()
-            .for_each(|corrupt| tables.discard(corrupt).expect("given up"));
+        if folder == "blobs" {
+            assert_eq!(all(&tables), "a 1, b ?, c 1, y 1, z 1");
+            flush(&tables, "b");
+        }
+        repair(&tables);
         let left = if folder == "tables" {
             "a 1, y 1, z 1"
         } else {
@@ -475,6 +507,22 @@ fn only_what_is_proven_is_damage() {
     ] {
         let found = guard(|| Err::<(), _>(error)).map_err(to_store_error);
         assert_eq!(found == Err(StoreError::Damaged), is_damage);
+    }
+}
+
+#[test]
+fn a_short_read_is_damage_only_at_the_end_of_its_file() {
+    let mut file = tempfile::tempfile().expect("made");
+    file.write_all(&[0; 70]).expect("written");
+    let at_end = lsm_tree::file::read_exact(&file, 60, 20)
+        .expect_err("too short")
+        .to_string();
+    for (length, expected) in [("70", StoreError::Damaged), ("80", StoreError::Unreadable)] {
+        let error = io::Error::new(ErrorKind::UnexpectedEof, at_end.replace("70", length));
+        assert_eq!(
+            guard(|| Err::<(), _>(error.into())).map_err(to_store_error),
+            Err(expected)
+        );
     }
 }
 

@@ -12,9 +12,11 @@ use twox_hash::XxHash3_64;
 use crate::base::lock::lock;
 use crate::base::testing::directory;
 use crate::disk::page_cache::Wait;
+use crate::tables::tests::{discard, found, mend, repair};
 use crate::tables::trees::Tables;
-use crate::tables::verify::FileVerifier;
+use crate::tables::verify::REPORTED_RANGES_MAX;
 use crate::tables::writes::merge;
+use crate::wal::format::NO_RECORD;
 
 const NAMES: u32 = 6_000;
 
@@ -50,17 +52,18 @@ fn damage(file: &Path, offset: u64) {
     file.write_all_at(b"damage", offset).expect("writable");
 }
 
-fn found(tables: &Tables) -> Vec<Corruption> {
-    FileVerifier::default().first_corruption(tables, || false)
-}
-
-/// How many names are gone. They must all be among those of `corrupt`, and none may show its older value.
-fn lost(tables: &Tables, corrupt: &Corruption) -> usize {
+/// How many records are damaged. They must all be among those `reported`, and none may show its older value.
+fn lost(tables: &Tables, reported: &[Corruption]) -> usize {
     let is_lost = |number: &u32| {
-        let Some(stored) = tables.get(&name(*number), Wait::Always).expect("readable") else {
-            assert!((&corrupt.first..=&corrupt.last).contains(&&name(*number)), "{number}");
+        let stored = tables
+            .get(&name(*number), Wait::Always)
+            .expect("readable")
+            .expect("not absent");
+        if stored == NO_RECORD {
+            let has_it = |corrupt: &Corruption| (&corrupt.first..=&corrupt.last).contains(&&name(*number));
+            assert!(reported.iter().any(has_it), "{number}");
             return true;
-        };
+        }
         assert!(stored == value(*number, 1), "{number} is old");
         false
     };
@@ -74,59 +77,77 @@ fn span(corrupt: &Corruption) -> u32 {
 
 #[test]
 fn of_a_table_that_spans_all_names_only_those_of_the_damaged_block_are_given_up() {
-    for (part, span_max) in [("data", 50), ("index", NAMES * 2 / 3), ("filter", 0)] {
+    for part in ["data", "header", "index", "top", "filter", "metadata"] {
         let (dir, tables, file) = written();
         let regions = tables.table_at(&file).expect("there").regions;
         let offset = match part {
             "data" => 300_000,
+            "header" => 10,
             "index" => *regions.index.expect("in pieces").offset() + 50,
-            _ => *regions.filter.expect("there").offset() + 50,
+            "top" => *regions.tli.offset() + 35,
+            "filter" => *regions.filter.expect("there").offset() + 50,
+            _ => *regions.metadata.offset() + 50,
         };
         damage(&file, offset);
-        let [corrupt] = &found(&tables)[..] else {
-            panic!("one file")
-        };
-        assert!(span(corrupt) <= span_max, "{part}: {corrupt:?}");
-        tables.discard(corrupt).expect("given up");
-        let gone = lost(&tables, corrupt);
-        assert_eq!((gone > 0, file.exists()), (part != "filter", false), "{part}");
+        let reported = found(&tables);
+        assert!(reported.iter().map(span).sum::<u32>() <= 50, "{part}: {reported:?}");
+        assert_eq!(tables.read_errors.bad_files.unrepaired(), 1, "{part}");
+        repair(&tables);
+        let gone = lost(&tables, &reported);
+        assert_eq!(
+            (gone > 0, file.exists()),
+            (["data", "header"].contains(&part), false),
+            "{part}"
+        );
         drop(tables);
         let tables = open(&dir);
         // The second merge moves values, for which the copy must list their files.
         for _ in 0..2 {
-            assert_eq!((found(&tables), lost(&tables, corrupt)), (vec![], gone), "{part}");
+            assert_eq!((found(&tables), lost(&tables, &reported)), (vec![], gone), "{part}");
             assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
         }
-        assert_eq!(lost(&tables, corrupt), gone, "{part}");
+        assert_eq!((lost(&tables, &reported), mend(&tables)), (gone, 0), "{part}");
     }
 }
 
 #[test]
 fn damage_that_has_spread_since_it_was_reported_is_reported_again_before_anything_of_it_goes() {
     let (_dir, tables, file) = written();
-    damage(&file, 300_000);
-    let narrow = found(&tables).remove(0);
     damage(&file, 100_000);
-    tables.discard(&narrow).expect_err("more would be lost");
-    let unknown = (0..NAMES).filter(|number| tables.get(&name(*number), Wait::Always).is_err());
-    assert!(unknown.count() > 0);
-    let whole = lock(&tables.corrupt).remove(0);
-    assert_eq!(span(&whole), NAMES - 1);
-    tables.discard(&whole).expect("given up");
-    assert!(found(&tables).is_empty() && lost(&tables, &whole) < 100);
+    damage(&file, 500_000);
+    let first_report = found(&tables);
+    damage(&file, 300_000);
+    discard(&tables, &first_report).expect_err("more would be lost");
+    assert!(file.exists());
+    let reported = lock(&tables.corrupt).clone();
+    assert_eq!(reported.len(), 3);
+    discard(&tables, &reported).expect("given up");
+    assert!(found(&tables).is_empty() && lost(&tables, &reported) < 150);
 }
 
 #[test]
-fn if_another_table_can_not_be_opened_the_old_manifest_stays_and_flushes_go_on() {
-    let (dir, tables, file) = written();
-    damage(&file, 300_000);
-    let narrow = found(&tables).remove(0);
-    let older = std::fs::File::options().write(true).open(&tables.files()[&0].path);
-    let older = older.expect("there");
-    older.set_len(older.metadata().expect("there").len() - 20).expect("cut");
-    tables.discard(&narrow).expect_err("the tree does not open");
-    let whole = lock(&tables.corrupt).remove(0);
-    tables.discard(&whole).expect("given up");
+fn the_intact_blocks_between_more_damaged_ones_than_are_reported_singly_stay() {
+    let (_dir, tables, file) = written();
+    let blocks = REPORTED_RANGES_MAX + 3;
+    (0..blocks as u64).for_each(|at| damage(&file, 1_000 + at * 9_000));
+    let reported = found(&tables);
+    assert_eq!(reported.len(), blocks.div_ceil(2));
+    discard(&tables, &reported).expect("given up");
+    assert!(lost(&tables, &reported) <= 43 * blocks);
+}
+
+/// The tree opens again only without both.
+#[test]
+fn two_tables_that_have_lost_their_ends_are_rewritten_together_and_keep_their_first_blocks() {
+    let (dir, tables, newer) = written();
+    let older = tables.files()[&0].path.clone();
+    for (file, bytes) in [(&older, 20), (&newer, 100_000)] {
+        let file = std::fs::File::options().write(true).open(file).expect("there");
+        file.set_len(file.metadata().expect("there").len() - bytes)
+            .expect("cut");
+    }
+    let reported = found(&tables);
+    discard(&tables, &reported).expect("given up");
     drop(tables);
-    assert!(lost(&open(&dir), &whole) < 50);
+    assert!((1..1_000).contains(&lost(&open(&dir), &reported)));
 }
