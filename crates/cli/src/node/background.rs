@@ -65,6 +65,10 @@ pub struct AdminArgs {
     /// Most bytes a second: 4MiB, 500kB or a number; 1GiB lifts the ceiling
     #[arg(long, value_name = "SIZE", value_parser = ceiling)]
     rate: Option<ByteSize>,
+
+    /// For scrub: remove this node's corrupt records of which no replica has a good copy
+    #[arg(long, conflicts_with_all = ["pause", "resume", "run", "rate"])]
+    drop_lost: bool,
 }
 
 fn ceiling(text: &str) -> Result<ByteSize, String> {
@@ -76,6 +80,9 @@ pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
     if args.rate == Some(ByteSize(0)) {
         let message = format!("--rate can't be 0; --pause stops the work, and {NO_CEILING}");
         return Err(Failure::local("bad_request", message));
+    }
+    if args.drop_lost {
+        return drop_lost(args.work, session);
     }
     let change = PaceBody {
         paused: (args.pause || args.resume).then_some(args.pause),
@@ -89,6 +96,18 @@ pub fn run(args: &AdminArgs, session: &mut Session) -> Result<(), Failure> {
     };
     let pace: PaceView = typed(&answer)?;
     session.tell(&answer, &words(&pace));
+    Ok(())
+}
+
+fn drop_lost(work: Work, session: &mut Session) -> Result<(), Failure> {
+    if work != Work::Scrub {
+        return Err(Failure::local("bad_request", "--drop-lost is for `torc admin scrub`"));
+    }
+    let answer = session.send(Intent::Write, Method::DELETE, "/v1/admin/lost", &[], &json!({}))?;
+    session.tell(
+        &answer,
+        "the lost records of this node are being removed; `torc status` shows what is left",
+    );
     Ok(())
 }
 

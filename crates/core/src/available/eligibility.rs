@@ -110,8 +110,8 @@ pub(crate) fn is_unreadable_here(command: &Command, site: &Site) -> bool {
         return false;
     };
     let key = site.record_key(bucket, &target.key, &target.sort);
-    // No other replica could take over: the write replaces the only copy here, or is refused.
-    if site.is_only_copy(&key) {
+    // No other replica could take over: the write replaces the lost record here, or is refused.
+    if site.is_beyond_repair(&key) {
         return false;
     }
     // An update writes a Redis key's main record and its hash fields together, so damage to any of them counts.

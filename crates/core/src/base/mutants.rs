@@ -214,6 +214,10 @@ pub enum Mutant {
     RescueTrustsRing,
     /// A source leaves a damaged record out of its page, and calls the page complete.
     DamageUnsaid,
+    /// The rebuild of a damaged range leaves its last record out.
+    HoleEndsEarly,
+    /// A member of a Raft group takes the range of a discarded block for intact when it pulls.
+    HoleSkipped,
     /// A target goes on copying onto a full disk.
     FullStillCopies,
     /// The budget of background work is never cut.

@@ -100,9 +100,8 @@ pub enum StoreOp {
         /// About how many bytes to read.
         bytes_max: u64,
     },
-    /// Drop a damaged file. Records between these names stay if they can be read, up to a bound; the others are
-    /// removed. Asked for only when the copies of all buckets that may have records there are durably marked as being
-    /// rebuilt.
+    /// Give up the damaged blocks that were reported for a file between these names. All readable records stay. Asked
+    /// for only when the replicas that may have records in those blocks are durably marked as being rebuilt.
     Discard(Corruption),
 }
 

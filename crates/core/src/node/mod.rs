@@ -9,6 +9,7 @@ mod backpressure;
 mod batches;
 mod bulk;
 mod clients;
+mod damage;
 mod fast_reads;
 mod lag;
 mod liveness;
@@ -110,6 +111,7 @@ pub struct Node {
     /// Peers that have refused an operation because of the ring, and have named no newer one since.
     on_other_ring: BTreeSet<NodeId>,
     scrub: Scrub,
+    unrepairable: damage::Unrepairable,
     /// This node's part in the cluster group.
     group: Group,
     consistent: Groups,
@@ -155,6 +157,7 @@ impl Node {
         let mut node = Self {
             local_replica: LocalReplica::new(&boot.cleared, site.routing.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),
+            unrepairable: damage::Unrepairable::default(),
             consistent: Groups::open(&boot.logs, languages, &mut site),
             site,
             operations,
@@ -228,6 +231,7 @@ impl Node {
             Input::Withdraw => self.withdraw(),
             Input::CheckClients => self.check_clients_now(),
             Input::PollGroups => self.consistent.poll_statuses(&mut self.site),
+            Input::DropLost => self.drop_lost(),
             Input::Tick => self.on_tick(None),
         }
         self.leave(false, out);
@@ -327,6 +331,9 @@ impl Node {
         let Some(reply) = self.on_stored_for_gc(token, reply) else {
             return;
         };
+        if self.on_checked(token, &reply) {
+            return;
+        }
         match self.scrub.on_stored(token, reply, &mut self.site) {
             Ok(places) => {
                 self.consistent.settings.is_discarding = self.scrub.is_discarding_any();
@@ -419,8 +426,8 @@ impl Node {
             while let Some(command) = self.consistent.proposals.pop() {
                 self.group.propose(command, &mut self.site);
             }
-            for corrupt in std::mem::take(&mut self.site.corrupt) {
-                self.give_up(corrupt);
+            if !self.site.corrupt.is_empty() {
+                self.on_corruption();
             }
             for (partition, bucket, replica) in std::mem::take(&mut self.site.dirty) {
                 self.anti_entropy.mark_dirty(partition, bucket, replica, &self.site);

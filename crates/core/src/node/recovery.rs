@@ -1,24 +1,16 @@
-//! Replica recovery: connects scrub, rebuild and the local replica. A replica that can't be relied on is marked, pulled
+//! Replica recovery: connects rebuilds and the local replica. A replica that can't be relied on is marked, pulled
 //! from the others, and counts for reads again once it is complete. A *place* is one partition of one bucket.
 
 use std::sync::Arc;
 
 use super::Node;
-use crate::available::coordinator::Operation;
-use crate::available::coordinator::lifecycle::Meta;
-use crate::available::coordinator::repair_damage::Repair;
-use crate::base::id::{GroupId, NodeId, OpId, Place};
-use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX, TIMEOUT_MS_DEFAULT};
+use crate::base::id::{NodeId, OpId, Place};
+use crate::base::limits::{PULL_RECORDS_MAX, PULLS_GIVEN_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, StorageClass};
-use crate::model::key::RecordKey;
-use crate::model::storage::{BootState, Corruption, Range, ReplicaState, StoreError, StoreReply};
-use crate::protocol::effect::Notice;
+use crate::model::storage::{BootState, Range, ReplicaState, StoreError, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply, Refusal};
 use crate::recovery::rebuild::first_page;
-use crate::recovery::scrub;
-use crate::site::damage::Repaired;
-use crate::site::local::Origin;
 
 /// A page that a rebuilding peer has asked for.
 #[derive(Debug)]
@@ -68,7 +60,7 @@ impl Node {
 
     fn is_complete(&self, range: &Range) -> bool {
         let partitions = self.site.routing.partitions();
-        self.site.replica_states.are_complete(range, partitions)
+        self.site.replica_states.have_all_of(range, partitions)
     }
 
     /// Sends a page that was read to the peer that asked for it.
@@ -105,84 +97,9 @@ impl Node {
         self.site.send(&[giving.to], Message::PullReply(reply));
     }
 
-    /// Repairs damaged records from the other replicas.
-    pub(super) fn repair(&mut self) {
-        for key in self.site.damage.take_due(self.site.now.time) {
-            if self
-                .ring()
-                .cluster()
-                .place_of_group(GroupId::of(key.bucket()))
-                .is_some()
-            {
-                self.repair_in_group(&key);
-                continue;
-            }
-            let Some(id) = self.operations.reserve(usize::MAX) else {
-                continue;
-            };
-            let deadline = self.site.now.time.plus_ms(u64::from(TIMEOUT_MS_DEFAULT));
-            let meta = Meta {
-                id,
-                origin: Origin::Nobody,
-                deadline,
-            };
-            match Repair::start(meta, key, &mut self.site) {
-                Some(repair) => {
-                    self.operations.insert(id, Operation::Repair(Box::new(repair)));
-                    self.site.deadlines.insert(deadline, id);
-                }
-                None => self.operations.remove(id),
-            }
-        }
-    }
-
-    /// Repairs a record of a consistent bucket: this node's Raft member copies it from another member, and reports that
-    /// it lacks records until then.
-    fn repair_in_group(&mut self, key: &RecordKey) {
-        let name = key.to_bytes();
-        let repaired = if self.consistent.can_copy(&name, &name) {
-            self.consistent.on_damage(&name, &name, &mut self.site);
-            Repaired::Readable
-        } else {
-            Repaired::Never
-        };
-        self.site.damage.on_repaired(key, repaired, self.site.now.time);
-    }
-
-    /// A store file is corrupt. The replicas that may have records in it stop counting for reads, and once that is
-    /// durable the store discards the file. Older versions of records may then reappear, and counting on from them
-    /// would reuse write ids (dots). So the node takes a new writer id (actor epoch).
-    pub(super) fn give_up(&mut self, corrupt: Corruption) {
-        let (places, can_rebuild) = scrub::touched(&corrupt, &self.site);
-        let can_rebuild = can_rebuild && self.consistent.can_copy(&corrupt.first, &corrupt.last);
-        let file = corrupt.file.clone();
-        self.site.notice(Notice::Corruption { file, can_rebuild });
-        // Without other copies the file is kept: what can still be read of it is all there is.
-        if !can_rebuild {
-            return;
-        }
-        self.consistent.settings.is_discarding = true;
-        let mut last = self.consistent.on_damage(&corrupt.first, &corrupt.last, &mut self.site);
-        self.site.trees.forget_outdated();
-        for &place in &places {
-            self.rebuild.forget(place);
-            self.site.trees.forget(place);
-            let clearing = self
-                .site
-                .replica_states
-                .of(place)
-                .filter(|replica_state| *replica_state == ReplicaState::Clearing);
-            last = Some(self.site.hold(place, clearing.or(Some(ReplicaState::Rebuilding))));
-        }
-        let Some(last) = last else {
-            return self.scrub.discard(corrupt, places, &mut self.site);
-        };
-        self.site.new_actor_epoch("a file of the store is damaged");
-        self.scrub.discard_after(last, corrupt, places);
-    }
-
     /// Rebuilds the local replica of a place that can't be relied on, unless it is the only one.
     pub(super) fn begin_rebuild(&mut self, place: Place) {
+        self.site.replica_states.set_hole(place, None);
         if self.site.replica_states.is_complete(place) {
             self.hold(place, Some(ReplicaState::Rebuilding));
         }

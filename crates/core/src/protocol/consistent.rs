@@ -149,7 +149,7 @@ pub struct Pull {
 pub struct Pulled {
     /// Names and values, in order.
     pub records: Vec<(Bytes, Bytes)>,
-    /// The page is complete below this store key.
+    /// The page is complete below this store key. If that is where the pull began, the sender lacks that record too.
     pub end: Bytes,
     /// The records reflect no entry after this one.
     pub at_most: u64,

@@ -82,6 +82,8 @@ pub enum Input {
     CheckClients,
     /// An operator wants to see the groups of consistent buckets: their nodes are asked.
     PollGroups,
+    /// An operator accepts the losses that this node knows of: the records that no replica can read are removed.
+    DropLost,
     /// The node is about to stop: it runs what it has been given, and no more commands of other nodes.
     Leave,
     /// Time has passed `next_deadline`.
@@ -171,8 +173,10 @@ pub enum Notice {
     Contradiction { key: crate::model::key::RecordKey },
     /// A record failed its checksum and was treated as unknown.
     DamagedRecord { key: crate::model::key::RecordKey },
-    /// The only copy of a record was damaged and has been replaced by a client's write: what it held is lost.
+    /// A record is damaged, and no replica has a good copy.
     LostRecord { key: crate::model::key::RecordKey },
+    /// Blocks of a table are damaged, and no replica has all of their records. The keys of those are unknown.
+    LostRange { bucket: crate::base::id::BucketId },
     /// The background removal of elements that were trimmed off a Redis collection could not read them, and has left
     /// some of their records behind.
     TrimUnswept { bucket: crate::base::id::BucketId },

@@ -82,6 +82,8 @@ pub(crate) struct Scrub {
     asked: Option<(Token, Time)>,
     due: Time,
     saved_at: Time,
+    /// The node knew of losses when the position was last saved.
+    had_losses: bool,
     runs: Runs,
     discards: BTreeMap<Token, Discard>,
 }
@@ -107,6 +109,7 @@ impl Scrub {
             asked: None,
             due: Time::NEVER,
             saved_at: site.now.time,
+            had_losses: false,
             runs: Runs::default(),
             discards: BTreeMap::new(),
         };
@@ -151,6 +154,13 @@ impl Scrub {
             self.due = site.now.time;
         }
         if self.runs.ends_pause(&pace) && self.memory.position.is_some() {
+            self.due = site.now.time;
+        }
+        if self.had_losses != (site.damage.losses() > 0) {
+            self.save(site);
+        }
+        let has_rested = self.memory.position.is_none() && site.now.time >= self.saved_at.plus_ms(RETRY_MS);
+        if has_rested && (site.health.is_damaged || site.damage.take_overflow()) {
             self.due = site.now.time;
         }
         if self.asked.is_some() || self.due > site.now.time {
@@ -315,8 +325,14 @@ impl Scrub {
 
     fn save(&mut self, site: &mut Site) {
         self.saved_at = site.now.time;
+        self.had_losses = site.damage.losses() > 0;
+        let mut memory = self.memory.clone();
+        // A restart forgets which records are lost. It must begin a whole pass, or it would end their finding.
+        if self.had_losses {
+            memory.position = Some(Bytes::new());
+        }
         // Nobody waits for this write: if it is lost, that part is scrubbed again.
-        site.ask_store(StoreOp::PutMeta(Meta::Scrub(self.memory.clone())));
+        site.ask_store(StoreOp::PutMeta(Meta::Scrub(memory)));
     }
 }
 

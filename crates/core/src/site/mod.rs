@@ -58,7 +58,7 @@ use crate::site::background::Background;
 use crate::site::backlog::Backlog;
 use crate::site::circuit::Circuits;
 use crate::site::collected::Collected;
-use crate::site::damage::{Damage, Repaired};
+use crate::site::damage::Damage;
 use crate::site::deaths::Deaths;
 use crate::site::event::Event;
 use crate::site::handovers::Handovers;
@@ -503,21 +503,6 @@ impl Site {
         }
         let key = key.clone();
         self.notice(Notice::ContextPruned { key, dropped });
-    }
-
-    /// Reports a damaged local record, once, and schedules its repair.
-    pub(crate) fn note_damage(&mut self, key: &RecordKey) {
-        if self.damage.note(key) {
-            self.stats.damaged_records += 1;
-            self.notice(Notice::DamagedRecord { key: key.clone() });
-        }
-    }
-
-    /// The only copy of a damaged record is replaced by a write that needed nothing of it: what it held is lost.
-    pub(crate) fn note_only_copy_replaced(&mut self, key: &RecordKey) {
-        self.damage.on_repaired(key, Repaired::Readable, self.now.time);
-        self.stats.lost_records += 1;
-        self.notice(Notice::LostRecord { key: key.clone() });
     }
 
     /// Takes the store out of service after a failed commit. What the disk holds of that commit is unknown, so its dots

@@ -16,6 +16,9 @@ pub struct ReplicaStates {
     /// How many places of a bucket are being rebuilt, if any.
     rebuilding: BTreeMap<BucketId, usize>,
     clearing: BTreeSet<Place>,
+    /// For places that are being rebuilt because blocks of a table were damaged: the range outside which they are still
+    /// complete. A restart forgets it, and the whole place is rebuilt.
+    holes: BTreeMap<Place, Range>,
 }
 
 impl ReplicaStates {
@@ -60,7 +63,27 @@ impl ReplicaStates {
         self.rebuilding.contains_key(&bucket)
     }
 
+    /// The range that a place lacks, if it is complete otherwise.
+    pub(crate) fn hole(&self, place: Place) -> Option<&Range> {
+        self.holes.get(&place)
+    }
+
+    /// Says that a place which is being rebuilt lacks only this range, or with `None` that it may lack anything.
+    pub(crate) fn set_hole(&mut self, place: Place, hole: Option<Range>) {
+        self.holes.remove(&place);
+        self.holes.extend(hole.map(|hole| (place, hole)));
+    }
+
+    /// True if this node has everything in a range that it has ever acknowledged.
+    pub(crate) fn have_all_of(&self, range: &Range, partitions: Partitions) -> bool {
+        let is_before = |a: &Range, b: &Range| a.end.as_ref().is_some_and(|end| *end <= b.start);
+        let is_elsewhere = |hole: &Range| is_before(hole, range) || is_before(range, hole);
+        let mut places = partitions.places(range);
+        places.all(|place| self.is_complete(place) || self.hole(place).is_some_and(is_elsewhere))
+    }
+
     pub fn set(&mut self, place: Place, replica_state: Option<ReplicaState>) {
+        self.holes.remove(&place);
         let before = match replica_state {
             Some(replica_state) => self.held.insert(place, replica_state),
             None => self.held.remove(&place),

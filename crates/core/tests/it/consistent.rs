@@ -1,5 +1,6 @@
 //! Consistent buckets: failover, snapshot transfer, membership changes, rescue and blocking commands.
 
+mod damage;
 mod leaders;
 mod memory;
 mod quiescence;
@@ -352,7 +353,9 @@ fn an_element_that_is_too_long_for_the_waiters_wakes_one_of_them_at_a_time() {
 #[test]
 fn a_rescue_prefers_a_damaged_replica_to_one_that_is_still_being_filled() {
     let (mut cluster, [good, behind]) = Cluster::with_one_good_replica();
-    cluster.damage_a(good);
+    let disk = cluster.disks.get_mut(&good).expect("a disk");
+    let name = disk.records.keys().find(|key| key.as_bytes().ends_with(b"a")).cloned();
+    disk.damage_block(name.as_slice());
     cluster.bring_back(behind);
     cluster.run_until(|cluster| !cluster.copy(good).is_caught_up && !cluster.copy(behind).is_caught_up);
     assert_eq!(cluster.rescue(behind), good);

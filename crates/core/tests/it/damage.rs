@@ -1,6 +1,8 @@
 //! Corrupt records and files: detected by whichever operation meets them, repaired from the other replicas, and never
 //! treated as absent.
 
+mod at_all_replicas;
+
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};
 use torc_core::model::causality::Value;
@@ -430,7 +432,8 @@ fn an_update_of_the_only_copy_of_a_damaged_record_is_refused() {
     });
     let refused = cluster.ask(node, append);
     assert!(matches!(refused, Outcome::Failed(_)), "{refused:?}");
-    assert_eq!(cluster.nodes[&node].stats().lost_records, 0);
+    assert_eq!(cluster.disks[&node].damaged.len(), 1, "it is not replaced");
+    assert_eq!(cluster.nodes[&node].stats().lost_records, 1);
 }
 
 /// If a read that fails for want of a file handle were taken for damage, a put would replace acknowledged siblings.

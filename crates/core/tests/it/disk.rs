@@ -67,11 +67,23 @@ impl Disk {
         self.damaged.contains(key) || self.corrupt.iter().any(is_within)
     }
 
-    pub fn discard(&mut self, corrupt: &Corruption) {
-        self.records
-            .retain(|key, _| key.as_bytes() < &corrupt.first[..] || key.as_bytes() > &corrupt.last[..]);
+    pub fn discard(&mut self, order: &Corruption) {
+        for lost in self.corrupt.extract_if(.., |lost| lost.file == order.file) {
+            assert!(order.first <= lost.first && lost.last <= order.last);
+            self.records
+                .retain(|key, _| key.as_bytes() < &lost.first[..] || key.as_bytes() > &lost.last[..]);
+        }
         self.damaged.retain(|key| self.records.contains_key(key));
-        self.corrupt.retain(|other| other != corrupt);
+    }
+
+    /// Damages a block that holds these records.
+    pub fn damage_block(&mut self, names: &[RecordKey]) {
+        let (first, last) = (names[0].to_bytes(), names[names.len() - 1].to_bytes());
+        self.corrupt.push(Corruption {
+            first,
+            last,
+            file: "table 1".into(),
+        });
     }
 }
 

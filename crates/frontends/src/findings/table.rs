@@ -203,7 +203,8 @@ table! {
     DAMAGE_FOUND = "damage_found", Warning, Node, "operations/recovery.md#corruption",
         alert "TorcDamage" after "0m":
         "the node has found corrupt data on its disk within the last hour",
-        "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it.";
+        "The node fetches what it lacks from other replicas, and has another finding if it can't. Corruption tends to \
+         recur: check the disk, and plan to replace it.";
     DAMAGE_UNREPAIRED = "damage_unrepaired", Critical, Node,
         "operations/recovery.md#what-is-not-repaired-automatically",
         alert "TorcDamageStays" after "30m":
@@ -212,7 +213,8 @@ table! {
     RECORDS_LOST = "records_lost", Critical, Node, "operations/recovery.md#lost-records",
         alert "TorcRecordsLost" after "0m":
         "records are corrupt on the node's disk, and no other replica has a good copy",
-        "The log names the keys. Write them again, delete them, or restore them from a backup. Check the disks.";
+        "The log names what is lost. Check the disks. Run `torc admin scrub --drop-lost` at each node that says so, \
+         then write the keys again or restore a backup.";
     SCRUB_OVERDUE = "scrub_overdue", Warning, Node, "operations/recovery.md#scrub",
         alert "TorcScrubOverdue" after "1h":
         "no scrub has finished at the node for a week",

@@ -154,7 +154,7 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         }
         // A checkup (a node's check of its machine) needs `admin` because it writes to where backups are stored.
         E::Checkup => Need::Admin,
-        E::SetPace(_) | E::ShowFaults | E::SetFaults => Need::Admin,
+        E::SetPace(_) | E::DropLost | E::ShowFaults | E::SetFaults => Need::Admin,
         E::ListUsers | E::CreateUser | E::DropUser | E::AddKey | E::RevokeKey | E::ChangeGrants => Need::Security,
         E::Rotate | E::PlanSecure | E::Secure => Need::Security,
     }

@@ -107,6 +107,8 @@ pub enum NodeRequest {
     ShowPace(Work),
     /// Changes the pace of a kind of background work, and shows it: `PaceView`.
     SetPace(Work, PaceChange),
+    /// Removes the records of this node of which no replica has a good copy: `PaceView` of the scrub.
+    DropLost,
     /// The faults in force; `Problem::no_such_path` without `--allow-faults`.
     ShowFaults,
     /// Replaces the faults in force; `Problem::no_such_path` without `--allow-faults`, whatever the body is.
@@ -341,6 +343,7 @@ fn dispatch(
         Endpoint::Checkup => Route::Node(NodeRequest::Checkup),
         Endpoint::ShowPace(work) => Route::Node(NodeRequest::ShowPace(work)),
         Endpoint::SetPace(work) => Route::Node(NodeRequest::SetPace(work, parse_pace(&request.body)?)),
+        Endpoint::DropLost => Route::Node(NodeRequest::DropLost),
         Endpoint::ShowFaults => Route::Node(NodeRequest::ShowFaults),
         Endpoint::SetFaults => Route::Node(NodeRequest::SetFaults(FaultSet::parse(&request.body))),
         Endpoint::Healthz => Route::Node(NodeRequest::Healthz),

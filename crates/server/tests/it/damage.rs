@@ -157,6 +157,83 @@ fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_repaired_from_the_o
     assert_eq!(cluster[1].json("/v1/status")["scrub"]["damaged"], 0);
 }
 
+/// Flips a bit in each copy of a value that a stopped node has in its tables or value files.
+fn flip_value(dir: &Path, at: usize) {
+    let (value, mut flipped) = (value(at), 0);
+    for file in files_with(dir, "/tables/records/") {
+        let bytes = std::fs::read(&file).expect("readable");
+        for at in memchr::memmem::find_iter(&bytes, &value[100..132]) {
+            flip(&file, at);
+            flipped += 1;
+        }
+    }
+    assert!(flipped > 0, "value {at} is in no table");
+}
+
+/// Flips a bit in these values of each node, in the available and the consistent bucket, and has all nodes scrub.
+fn damage_all(cluster: &mut Cluster, values: [&[usize]; 3]) {
+    eventually("the first segment is released", REPAIR_TIME_MAX, || {
+        cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v");
+        cluster
+            .nodes
+            .iter()
+            .all(|node| files_with(&node.dir.join("store"), ".log").len() == 1)
+    });
+    cluster.stop_all();
+    for (node, values) in cluster.nodes.iter().zip(values) {
+        values.iter().for_each(|at| flip_value(&node.dir, *at));
+    }
+    cluster.start_all();
+    cluster.await_ready();
+    for node in 0..3 {
+        let asked = torc_with(cluster, node, &["admin", "scrub", "--run", "--rate", "1GiB"], b"");
+        assert!(asked.status.success(), "{asked:?}");
+    }
+}
+
+fn has_consistent_value(cluster: &Cluster, at: usize) -> bool {
+    let answer = cluster[0].get(&format!("/v1/kv/strong/k{at}"));
+    assert_ne!(answer.status, 404, "k{at}");
+    answer.body == value(at)
+}
+
+/// A bad value must not cost the tables that point to its file: all three nodes would give those up at once.
+#[test]
+fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_reported() {
+    let mut cluster = written();
+    damage_all(&mut cluster, [&[10, 40], &[20, 40], &[30, 40]]);
+    let lost = [0, 1, 2].map(|node| come(&cluster[node], &[&table::RECORDS_LOST]));
+    for node in 0..3 {
+        eventually("two records are fetched, and two are lost", REPAIR_TIME_MAX, || {
+            let count = |name| metric(&cluster, node, &format!("torc_{name}_records_total"));
+            ["mended", "lost", "rebuilt"].map(count) == [2.0, 2.0, 0.0]
+        });
+    }
+    assert_eq!(read_all(&cluster, 0), COUNT - 1);
+    assert!((0..CONSISTENT_COUNT).all(|at| has_consistent_value(&cluster, at) == (at != 40)));
+    for (node, lost) in lost.into_iter().enumerate() {
+        let dropped = torc_with(&cluster, node, &["admin", "scrub", "--drop-lost"], b"");
+        assert!(dropped.status.success(), "{dropped:?}");
+        lost.go(&cluster[node]);
+    }
+    for target in ["/v1/kv/default/k40", "/v1/kv/strong/k40"] {
+        cluster[0].get(target).expect(404);
+        cluster[0].ask("PUT", target, &[], b"new").expect(204);
+    }
+}
+
+#[test]
+fn bad_blocks_at_all_nodes_lose_nothing() {
+    let mut cluster = written();
+    damage_all(&mut cluster, [&[1, 41], &[12, 42], &[23, 43]]);
+    eventually("all of it is repaired", REPAIR_TIME_MAX, || {
+        (0..3).all(|node| metric(&cluster, node, "torc_discarded_files_total") > 0.0)
+            && read_all(&cluster, 0) == COUNT
+            && (0..CONSISTENT_COUNT).all(|at| has_consistent_value(&cluster, at))
+    });
+    assert!((0..3).all(|node| metric(&cluster, node, "torc_lost_records_total") == 0.0));
+}
+
 #[test]
 fn a_node_with_a_damaged_log_names_the_command_that_rebuilds_it_and_the_command_does() {
     let mut cluster = written();

@@ -22,7 +22,7 @@ pub(crate) fn check(host: usize, notice: &Notice, world: &World) -> Result<(), V
     }
     let speaks_of_damage = matches!(
         notice,
-        Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::Corruption { .. }
+        Notice::DamagedRecord { .. } | Notice::LostRecord { .. } | Notice::LostRange { .. } | Notice::Corruption { .. }
     );
     if !speaks_of_damage || world.hosts[host].disk.was_damaged {
         return Ok(());

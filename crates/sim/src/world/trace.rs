@@ -128,6 +128,7 @@ fn digest_of_input(input: &Input) -> u64 {
         Input::Abandon(_)
         | Input::Publish { .. }
         | Input::PollGroups
+        | Input::DropLost
         | Input::Presence(_)
         | Input::Withdraw
         | Input::CheckClients => 30,

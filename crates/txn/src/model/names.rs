@@ -45,7 +45,7 @@ pub(crate) struct ExpiryEntry<'a> {
     pub key: &'a [u8],
 }
 
-pub(crate) const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
+pub const ROOT: Name = Bytes::from_static(b"\0\0R\0\0\0\0\0");
 pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 /// The record with the state of a split bucket's group.
 pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");

@@ -1,6 +1,7 @@
 //! Repair of a corrupt local record: reads all replicas and, once every other one has answered, writes their merged
 //! state here, which may be nothing. A silent replica may have acknowledged a version that the corrupt record also
-//! held, so without its answer the record stays unknown and the repair is retried later.
+//! held, so without its answer the record stays unknown and the repair is retried later. If no replica has a good
+//! copy, the record is reported as lost.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::read_round::ReadRound;
@@ -18,10 +19,10 @@ pub(crate) struct Repair {
 }
 
 impl Repair {
-    /// Asks the replicas; `None` if there are no others, or this node is no replica any more.
+    /// Asks the replicas; `None` if this node is no replica any more.
     pub(crate) fn start(meta: Meta, key: RecordKey, site: &mut Site) -> Option<Self> {
         let replicas = site.routing.replicas_of(&key);
-        if site.routing.living(&replicas) < 2 || replicas.iter().all(|replica| replica.node != site.id) {
+        if replicas.iter().all(|replica| replica.node != site.id) {
             site.damage.on_repaired(&key, Repaired::Never, site.now.time);
             return None;
         }
@@ -36,12 +37,14 @@ impl Repair {
         if !is_deadline && !self.round.is_complete() {
             return OperationProgress::Continue;
         }
-        let answered = self.round.answered();
-        let repaired = if self.round.has_counted(site.id) {
+        let repaired = if self.round.is_intact_at(site.id) {
             Repaired::Readable
-        } else if usize::from(answered.answered) + 1 == site.routing.living(&site.routing.replicas_of(&self.key)) {
+        } else if self.round.may_repair(&self.key, site) {
             self.round.repair(site);
             Repaired::Sent
+        } else if self.round.is_lost(&self.key, site) && site.damage.is_known(&self.key) {
+            site.note_lost(&self.key);
+            Repaired::Lost
         } else {
             Repaired::ReplicaMissing
         };

@@ -17,7 +17,7 @@ use crate::available::replica::clears::{Cleared, above_clear};
 use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
 use crate::available::replica::writes::{
-    Purpose, WriteJob, answer_write, holds_up_move, is_cleared_out, is_in_time, is_stray, may_have_held_dots,
+    Purpose, WriteJob, answer_write, is_cleared_out, is_in_time, is_stray, may_have_held_dots, replaces_lost,
     sent_timestamp,
 };
 use crate::base::id::{Place, Token};
@@ -32,7 +32,6 @@ use crate::model::storage::{Space, StoreError, StoreOp, StoreReply, Write};
 use crate::protocol::message::{Attempt, WriteResult};
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::change::{Change, Changed};
-use crate::site::damage::Repaired;
 use crate::site::event::Event;
 use crate::site::merkle::trees::Delta;
 use crate::site::{Site, is_of_a_write};
@@ -333,8 +332,9 @@ impl LocalReplica {
             let current = match &held.current {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_obsolete || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
-                Current::Damaged if job.purpose == Purpose::Stamp || holds_up_move(job.purpose, &key, site) => {
-                    site.note_only_copy_replaced(&key);
+                Current::Damaged if replaces_lost(job.purpose, &key, site) => {
+                    site.note_lost(&key);
+                    site.damage.forget(&key);
                     None
                 }
                 Current::Damaged | Current::Loading | Current::Unreadable => {
@@ -349,7 +349,7 @@ impl LocalReplica {
             let sent = sent_timestamp(&change);
             let change = above_clear(&key, change, self.cleared.at(&key));
             let changed = if is_obsolete {
-                site.damage.on_repaired(&key, Repaired::Readable, site.now.time);
+                site.note_cleaned_up(&key);
                 Changed::Removed
             } else {
                 apply::apply(&key, change, current.as_ref(), site)

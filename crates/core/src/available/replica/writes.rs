@@ -200,7 +200,7 @@ impl LocalReplica {
     fn can_change(&self, (key, change): &(RecordKey, Change), site: &Site) -> bool {
         match self.held.find(key).map(|held| &held.current) {
             Some(Current::Known(_)) | None => true,
-            Some(Current::Damaged) => site.is_only_copy(key) && change.reads_nothing(),
+            Some(Current::Damaged) => site.is_beyond_repair(key) && change.reads_nothing(),
             Some(Current::Loading | Current::Unreadable) => false,
         }
     }
@@ -222,12 +222,18 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
     is_unasked && place.is_some_and(|place| !site.routing.is_to_hold(place))
 }
 
-/// True for a hint that must replace a damaged record: no other replica is left to repair it, and a node can't clean up
-/// the partition before its hints are delivered.
-pub(super) fn holds_up_move(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
+/// True if a write replaces a damaged record that no replica can repair. A write that is stamped here was checked for
+/// that before.
+pub(super) fn replaces_lost(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
+    purpose == Purpose::Stamp || purpose == Purpose::Merge && (site.damage.is_lost(key) || holds_up_move(key, site))
+}
+
+/// True if a hint must replace a damaged record: no other replica is left to repair it, and a node can't clean up the
+/// partition before its hints are delivered.
+fn holds_up_move(key: &RecordKey, site: &Site) -> bool {
     let part = site.routing.part(site.routing.place_of(key));
     let is_awaited = part.is_some_and(|part| part.change.is_none() && !part.former.is_empty());
-    purpose == Purpose::Merge && is_awaited && site.routing.living(&site.routing.replicas_of(key)) == 1
+    is_awaited && site.routing.living(&site.routing.replicas_of(key)) == 1
 }
 
 /// True if the place is being cleaned up: a write now would be removed with the obsolete records.

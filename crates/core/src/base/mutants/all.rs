@@ -4,7 +4,7 @@ use super::Mutant;
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 183] = [
+    pub const ALL: [Self; 185] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -107,6 +107,8 @@ impl Mutant {
         Self::ArrivedTwice,
         Self::RescueTrustsRing,
         Self::DamageUnsaid,
+        Self::HoleEndsEarly,
+        Self::HoleSkipped,
         Self::FullStillCopies,
         Self::NeverYields,
         Self::BudgetStaysLow,

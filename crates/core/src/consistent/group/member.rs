@@ -27,6 +27,7 @@ use crate::consistent::records;
 use crate::consistent::settings::Settings;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::gossip::liveness::Liveness;
+use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::protocol::effect::Notice;
@@ -351,6 +352,14 @@ impl GroupMember {
         self.transfer.begin_again(&mut self.raft_log);
         self.service = None;
         self.raft_log.begin_lack(range, site)
+    }
+
+    /// Fetches a damaged record from another member. If a snapshot transfer is under way, the record follows it.
+    pub(crate) fn fetch(&mut self, key: &RecordKey, site: &mut Site) {
+        if self.raft_log.lack.is_none() {
+            self.service = None;
+            self.raft_log.lack_record(key, site);
+        }
     }
 
     /// Handles a reply of the store, or returns it if the request was not made here.

@@ -437,10 +437,11 @@ impl Service {
                 None
             }
             (State::Scanning(_, range), reply) => {
-                // The expiry sweep sees damaged records as empty, so that it can delete them.
-                let page = records::checked_page_in(reply, site)
-                    .filter(|page| page.damaged.is_empty() || running.queued.is_none());
-                let page = page.map(|page| records::named(&page, range.direction));
+                // The expiry sweep sees lost records as empty, so that it can delete them.
+                let page = records::checked_page_in(reply, site);
+                let is_shown = |key| running.queued.is_none() && site.damage.is_lost(key);
+                let page = page.as_ref().filter(|page| page.damaged.iter().all(is_shown));
+                let page = page.map(|page| records::named(page, range.direction));
                 page.map(|page| Given::Page(self.database.table().over(page, range)))
             }
             (State::Getting(..), _) if active(Mutant::UnreadIsNil) => Some(Given::Record(None)),

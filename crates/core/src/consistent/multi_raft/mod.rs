@@ -42,6 +42,7 @@ use crate::consistent::placement::{bucket_of, part_of};
 use crate::consistent::pubsub;
 use crate::consistent::records;
 use crate::consistent::settings::Settings;
+use crate::model::key::RecordKey;
 use crate::model::storage::{AtHand, GroupLog, StoreReply};
 use crate::protocol::consistent::ConsistentMessage;
 use crate::site::Site;
@@ -372,13 +373,26 @@ impl Groups {
     /// names the last write that records this.
     pub(crate) fn on_damage(&mut self, first: &Bytes, last: &[u8], site: &mut Site) -> Option<Token> {
         let mut token = None;
-        for TouchedRange { group: id, range, .. } in self.touched(first, last) {
+        let mut touched = self.touched(first, last);
+        touched.retain(|touched| touched.has_other_replicas);
+        for TouchedRange { group: id, range, .. } in touched {
             let noted = self.with(id, site, |group, site| {
                 Some(group.member.as_mut()?.on_damage(range, site))
             });
             token = noted.or(token);
         }
         token
+    }
+
+    /// Has a damaged record fetched from another member. False if this node is no member of its group.
+    pub(crate) fn fetch(&mut self, key: &RecordKey, site: &mut Site) -> bool {
+        let Some(touched) = self.touched(&key.to_bytes(), key.as_bytes()).pop() else {
+            return false;
+        };
+        let begun = self.with(touched.group, site, |group, site| {
+            group.member.as_mut().map(|member| member.fetch(key, site))
+        });
+        begun.is_some()
     }
 
     /// Requests the status of every group, for an operator.

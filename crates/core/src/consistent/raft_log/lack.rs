@@ -1,5 +1,9 @@
 //! Tracks the range of records that a member lacks, until a snapshot transfer has replaced them. The range is part of
 //! the log's *head* (its hard state on disk), so it survives a restart.
+//!
+//! In memory the member also knows the *holes* within that range: the parts that it really lacks. It pulls only those,
+//! and serves pulls of the rest, so that members with damage in different places can repair one another. A single
+//! damaged record is no hole, since reading it fails by itself.
 
 use bytes::Bytes;
 
@@ -10,6 +14,7 @@ use crate::base::packed::{Packed, structs};
 use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX};
 use crate::consistent::records;
+use crate::model::key::RecordKey;
 use crate::raft::{Effect, Start};
 use crate::site::Site;
 
@@ -58,7 +63,42 @@ impl RaftLog {
         self.write(Awaited::Nothing, &[], site)
     }
 
+    /// Marks one damaged record as all that this member lacks.
+    pub(crate) fn lack_record(&mut self, key: &RecordKey, site: &mut Site) {
+        self.lack = None;
+        self.begin_lack((key.to_bytes(), [key.as_bytes(), &[0]].concat().into()), site);
+        self.holes.clear();
+    }
+
+    /// The first hole that ends after `from`.
+    pub(crate) fn next_hole(&self, from: &[u8]) -> Option<&std::ops::Range<Bytes>> {
+        let later = self.holes.iter().filter(|hole| self.lack.is_some() && hole.end > from);
+        later.min_by_key(|hole| &hole.start)
+    }
+
+    /// Advances the snapshot transfer to its next hole.
+    pub(crate) fn skip_intact(&mut self) {
+        let Some(lack) = self.lack.as_ref().filter(|_| !self.holes.is_empty()) else {
+            return;
+        };
+        let hole = self
+            .next_hole(&lack.next)
+            .filter(|_| lack.is_refill || !active(Mutant::HoleSkipped));
+        let next = hole.map_or(&lack.end, |hole| &hole.start).max(&lack.next).clone();
+        self.lack = self.lack.take().map(|lack| Lack { next, ..lack });
+    }
+
+    /// The range that the snapshot transfer pulls next.
+    pub(crate) fn wanted(&self) -> Option<(Bytes, Bytes)> {
+        let lack = self.lack.as_ref()?;
+        let end = self.next_hole(&lack.next).map_or(&lack.end, |hole| &hole.end);
+        Some((lack.next.clone(), end.clone()))
+    }
+
     fn widen_lack(&mut self, (start, end): (Bytes, Bytes), is_refill: bool) {
+        self.holes
+            .retain(|hole| self.lack.is_some() && (hole.start < start || hole.end > end));
+        self.holes.push(start.clone()..end.clone());
         let (next, upto) = (start.clone(), 0);
         self.lack = Some(match self.lack.take() {
             None => Lack {

@@ -80,6 +80,8 @@ pub(crate) struct RaftLog {
     pub raft: Raft,
     /// The records that this member still needs from a snapshot transfer.
     pub lack: Option<Lack>,
+    /// The parts of `lack` in which even a readable record, or its absence, may be wrong.
+    holes: Vec<std::ops::Range<Bytes>>,
     /// No entry is applied while a page of a snapshot transfer is in flight.
     pub is_paused: bool,
     /// A stale read runs, or is about to, so no further batch is announced.
@@ -148,6 +150,7 @@ impl RaftLog {
         let mut raft_log = Self {
             era: notes.era,
             member_since_boot: notes.member_since_boot.min(site.incarnation),
+            holes: Vec::from_iter(notes.lack.clone().map(|lack| lack.start..lack.end)),
             lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
             applied: notes.applied,
             stored: notes.applied,
@@ -169,6 +172,7 @@ impl RaftLog {
             last: raft.last().index,
             raft,
             lack: None,
+            holes: Vec::new(),
             is_paused: false,
             is_read: false,
             is_fit: false,

@@ -6,6 +6,7 @@
 //! has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges
 //! entries, since its log is intact.
 
+mod damage;
 mod digests;
 
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
+use crate::consistent::snapshot_transfer::damage::Remedy;
 use crate::model::key::RecordKey;
 use crate::model::storage::{ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
@@ -69,6 +71,9 @@ enum State {
         sent: usize,
         token: Option<Token>,
     },
+    /// No other voter has the one record that is wanted. Once the store shows all applied entries, the member reads it
+    /// once more.
+    Rereading(Option<Token>),
     /// The page is being committed to the store. The next one is requested afterwards, and not before `rest_until`.
     Writing {
         token: Token,
@@ -93,6 +98,8 @@ pub(crate) struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
+    /// The voters that have said that they lack the next record too.
+    lacking: Vec<NodeId>,
     pulls: BTreeMap<NodeId, ServedPull>,
     /// When the last page was read, and [`RaftLog::applied_records`] then.
     last_read: Option<(Time, u64)>,
@@ -107,6 +114,7 @@ impl SnapshotTransfer {
         Self {
             state: State::Resting { until: Time(0) },
             failures: 0,
+            lacking: Vec::new(),
             pulls: BTreeMap::new(),
             last_read: None,
             page_began_at: Time(0),
@@ -126,11 +134,15 @@ impl SnapshotTransfer {
     /// Serves the pulls of other members, and takes the next step of this member's own transfer, if it lacks records.
     pub(crate) fn advance(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.serve_pulls(raft_log, site);
+        raft_log.skip_intact();
         let Some(lack) = &raft_log.lack else { return };
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
                 if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
-                    raft_log.end_lack(site);
+                    match site.damage.next_in(raft_log.bucket()) {
+                        Some(damaged) => raft_log.lack_record(&damaged, site),
+                        None => raft_log.end_lack(site),
+                    }
                 }
             }
             State::Resting { until } if *until <= site.now.time => self.begin_page(raft_log, site),
@@ -147,15 +159,20 @@ impl SnapshotTransfer {
                     .clamp(STEP_RECORDS_MAX as usize, PAGE_RECORDS_MAX as usize);
                 *token = Some(records::scan(raft_log.bucket(), range, 2 * records as u32, site));
             }
+            State::Rereading(token @ None) if raft_log.stored() == raft_log.applied() => {
+                *token = raft_log
+                    .wanted()
+                    .map(|range| records::scan(raft_log.bucket(), range, 1, site));
+            }
             State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
-            State::Reading(_) | State::Writing { .. } => {}
+            State::Rereading(_) | State::Reading(_) | State::Writing { .. } => {}
         }
     }
 
     /// The memory that the next page takes, or may take.
     pub(crate) fn bytes(&self) -> u64 {
         match self.state {
-            State::Resting { .. } => 0,
+            State::Resting { .. } | State::Rereading(_) => 0,
             State::Asked { ref own, .. } if !own.is_empty() => 2 * PULL_BYTES_MAX as u64,
             State::Reading(_) | State::Asked { .. } | State::Comparing { .. } => PULL_BYTES_MAX as u64,
             State::Writing { bytes, .. } => bytes,
@@ -199,9 +216,12 @@ impl SnapshotTransfer {
             site.snapshot_began_at = now;
         }
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
-        match raft_log.lack.as_ref().filter(|_| may_compare) {
-            Some(lack) => {
-                let range = (lack.next.clone(), lack.end.clone());
+        match raft_log.wanted().filter(|_| may_compare) {
+            _ if !raft_log.has_others() && damage::wants_one_record(raft_log) => {
+                raft_log.is_paused = true;
+                self.state = State::Rereading(None);
+            }
+            Some(range) => {
                 let records_max = page_records(&mut self.last_read, raft_log, site);
                 self.state = State::Reading(records::scan(raft_log.bucket(), range, records_max, site));
             }
@@ -217,15 +237,15 @@ impl SnapshotTransfer {
         let voters = raft_log.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
         let can_pull = !sources.is_empty() && !full_disk::refuses_replication(site);
-        let Some(lack) = raft_log.lack.as_ref().filter(|_| can_pull) else {
+        let Some((start, end)) = raft_log.wanted().filter(|_| can_pull) else {
             return self.retry(raft_log, site);
         };
         let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
         let pull = Pull {
             era: raft_log.era,
             nonce,
-            start: lack.next.clone(),
-            end: own_end.unwrap_or_else(|| lack.end.clone()),
+            start,
+            end: own_end.unwrap_or(end),
             at_least: raft_log.applied(),
         };
         let message = match own.is_empty() {
@@ -276,12 +296,16 @@ impl SnapshotTransfer {
         raft_log: &RaftLog,
         site: &mut Site,
     ) {
-        if let Some(lack) = raft_log
-            .lack
-            .as_ref()
-            .filter(|lack| pull.start < lack.end && !active(Mutant::GivesWhatItLacks))
+        if let Some(hole) = raft_log
+            .next_hole(&pull.start)
+            .filter(|_| !active(Mutant::GivesWhatItLacks))
         {
-            pull.end = pull.end.min(lack.start.clone());
+            let is_unfilled = raft_log.lack.as_ref().is_some_and(|lack| lack.next <= pull.start);
+            if hole.start <= pull.start && is_unfilled && pull.era == raft_log.era {
+                let message = GroupMessage::Pulled(pull.nonce, Some(damage::empty_page(pull.start)));
+                return send_about_group(&[from], raft_log.group, message, site);
+            }
+            pull.end = pull.end.min(hole.start.clone());
         }
         let (first, end) = records::bounds(raft_log.bucket());
         let is_valid = first <= pull.start
@@ -335,14 +359,19 @@ impl SnapshotTransfer {
         page: Option<Pulled>,
         bits: &[u8],
         raft_log: &mut RaftLog,
-        site: &Site,
+        site: &mut Site,
     ) {
-        let (State::Asked { nonce, own, .. }, Some(lack)) = (&mut self.state, &raft_log.lack) else {
+        let (State::Asked { source, nonce, own, .. }, Some(lack)) = (&mut self.state, &raft_log.lack) else {
             return;
         };
+        if *nonce == answered && page.as_ref().is_some_and(|page| page.end == lack.next) {
+            let source = *source;
+            return self.on_lacking(source, raft_log, site);
+        }
         match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
             _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
             Some(mut page) => {
+                self.lacking.clear();
                 let sent = page.records.len();
                 page.records.extend(digests::known(std::mem::take(own), bits));
                 // The member's own records follow those that were sent, so they are sorted: the estimate of progress
@@ -360,6 +389,43 @@ impl SnapshotTransfer {
         }
     }
 
+    /// A source lacks the next record too.
+    fn on_lacking(&mut self, source: NodeId, raft_log: &mut RaftLog, site: &mut Site) {
+        if self.lacking.contains(&source) {
+            self.lacking.clear();
+            return self.retry(raft_log, site);
+        }
+        self.lacking.push(source);
+        if !damage::are_all_other_voters(&self.lacking, raft_log, site) {
+            self.retry(raft_log, site);
+            // The next voter is asked at once: if all lack the record, the group serves nobody meanwhile.
+            self.state = State::Resting { until: site.now.time };
+        } else if damage::wants_one_record(raft_log) {
+            self.state = State::Rereading(None);
+        } else {
+            damage::report_hole(raft_log, site);
+            self.retry(raft_log, site);
+        }
+    }
+
+    fn on_reread(&mut self, own: Option<ScanPage>, raft_log: &mut RaftLog, site: &mut Site) {
+        self.lacking.clear();
+        let Some((own, (_, end))) = own.zip(raft_log.wanted()) else {
+            return self.retry(raft_log, site);
+        };
+        match damage::judge(&own, raft_log, site) {
+            Remedy::Keep => {
+                raft_log.lack.as_mut().expect("a record is wanted").next = end;
+                raft_log.is_paused = false;
+                self.state = State::Resting { until: site.now.time };
+            }
+            Remedy::Remove => {
+                self.state = replace(own, (&damage::empty_page(end), 0), self.page_began_at, raft_log, site)
+            }
+            Remedy::Wait => self.retry(raft_log, site),
+        }
+    }
+
     /// Handles a reply of the store, or returns it if the request was not made here.
     pub(crate) fn on_stored(
         &mut self,
@@ -373,18 +439,8 @@ impl SnapshotTransfer {
             let ServedPull {
                 pull, digests, reading, ..
             } = served;
-            // A page with damaged records is refused, unless this is the only replica: then those are lost anyway, and
-            // the rest must still be replicated.
-            let is_given = |page: &ScanPage| page.damaged.is_empty() || !raft_log.has_others();
-            let page = records::checked_page_in(reply, site).filter(is_given);
-            page.iter()
-                .flat_map(|page| &page.damaged)
-                .for_each(|key| site.note_only_copy_replaced(key));
-            let page = page.map(|page| Pulled {
-                records: records::of_page(&page),
-                end: page.next.unwrap_or(pull.end),
-                at_most: raft_log.touched(),
-            });
+            let scan = records::checked_page_in(reply, site);
+            let page = scan.map(|scan| damage::page_to_give(scan, &pull, raft_log, site));
             if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
                 pay_for_serving(length_of(&page.records), began_at, site);
             }
@@ -400,6 +456,9 @@ impl SnapshotTransfer {
         }
         match &self.state {
             State::Reading(asked) if *asked == token => self.ask(records::page_in(reply, site), raft_log, site),
+            State::Rereading(asked) if *asked == Some(token) => {
+                self.on_reread(records::page_in(reply, site), raft_log, site)
+            }
             State::Comparing {
                 page,
                 sent,
@@ -470,6 +529,8 @@ fn replace(
     let bucket = raft_log.bucket();
     let lack = raft_log.lack.as_mut().expect("a page was asked for");
     let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
+    site.stats.repaired_records += own.damaged.len() as u64;
+    site.damage.forget_range(&range.start[..]..&range.end[..]);
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
     let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
     for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {

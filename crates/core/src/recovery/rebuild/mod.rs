@@ -259,7 +259,7 @@ impl Rebuild {
         let mut idle = allowed.filter(|((_, place), _)| !self.pulling.contains_key(place));
         idle.find_map(|(&(aim, place), sources)| {
             let (from, next) = sources.next(|node| !self.refused.contains_key(&node), site)?;
-            let whole = site.routing.partitions().range(place);
+            let whole = wanted_of(place, site);
             let start = next.unwrap_or_else(|| whole.start.clone());
             Some((aim, place, from, Range { start, ..whole }))
         })
@@ -325,12 +325,15 @@ impl Rebuild {
         {
             self.empty.insert(place, Range { start, ..range.clone() });
         }
-        let end = partitions.range(place).end;
+        let end = wanted_of(place, site).end;
         let next = page_end.filter(|next| end.is_none_or(|end| *next < end));
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
             sources.note_read(share);
             sources.on_page(from, reply.partial, next);
             if sources.is_done() {
+                if let Some(hole) = site.replica_states.hole(place).filter(|_| !sources.has_complete_copy) {
+                    site.note_lost_range(place.1, hole.start.clone());
+                }
                 self.left.remove(&(aim, place));
                 self.pulled.insert(place, aim);
                 self.begun
@@ -455,6 +458,12 @@ impl Rebuild {
             .collect();
         lacks.into_iter().collect()
     }
+}
+
+/// The range of a place that is pulled.
+fn wanted_of(place: Place, site: &Site) -> Range {
+    let hole = site.replica_states.hole(place).cloned();
+    hole.unwrap_or_else(|| site.routing.partitions().range(place))
 }
 
 /// The target of a move adopts its source's tombstone GC generation, or peers would take its disk for a restored one. A

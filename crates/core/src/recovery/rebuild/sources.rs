@@ -67,6 +67,8 @@ pub(super) struct Sources {
     failures: u8,
     /// Replicas that have not been read to their end; one that is being read comes first.
     sources: SmallVec<[Source; 3]>,
+    /// One of the replicas that were read was complete.
+    pub has_complete_copy: bool,
 }
 
 #[derive(Debug)]
@@ -114,6 +116,7 @@ impl Sources {
             copies: if leaver.is_some() { 1.0 } else { needed as f64 },
             read: 0.0,
             leaver,
+            has_complete_copy: false,
             sources: others.iter().map(|replica| Source::new(replica.node)).collect(),
         }
     }
@@ -156,6 +159,7 @@ impl Sources {
         if source.next.is_some() {
             return self.sources.insert(0, source);
         }
+        self.has_complete_copy |= !source.is_partial;
         let is_leaver = self.leaver.take().is_some();
         if !source.is_partial {
             self.needed = if is_leaver { 0 } else { self.needed - 1 };

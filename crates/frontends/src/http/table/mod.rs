@@ -139,6 +139,8 @@ pub(crate) enum Endpoint {
     ShowPace(Work),
     /// Changes the pace of a kind of background work.
     SetPace(Work),
+    /// Removes the records of which no replica has a good copy.
+    DropLost,
     /// The faults in force.
     ShowFaults,
     /// Replaces the faults in force.
@@ -224,6 +226,7 @@ impl Endpoint {
             Self::SetPace(Work::Scrub) => "setScrubPace",
             Self::SetPace(Work::TombstoneGc) => "setReapingPace",
             Self::SetPace(Work::Transfers) => "setTransfersPace",
+            Self::DropLost => "dropLost",
             Self::ShowFaults => "showFaults",
             Self::SetFaults => "setFaults",
             Self::Healthz => "healthz",

@@ -407,6 +407,24 @@ pub(crate) static RESOURCES: &[Resource] = &[
         ),
     },
     Resource {
+        prefix: "/v1/admin/lost",
+        tail: Tail::Nothing,
+        operations: &[Operation {
+            method: Method::DELETE,
+            endpoint: Endpoint::DropLost,
+            summary: "Accepts the losses that this node knows of: removes the records of which no replica has a good copy.",
+            parameters: &[],
+            headers: &[],
+            body: Content::Nothing,
+            answers: &[ok(
+                "The removal has begun. The scrub's settings.",
+                &[],
+                Content::Json("Pace"),
+            )],
+            errors: &[Code::BadRequest],
+        }],
+    },
+    Resource {
         prefix: "/v1/admin/reaping",
         tail: Tail::Nothing,
         operations: &pace(

@@ -371,6 +371,11 @@ impl Engine {
         self.step(Input::Control { work, change });
     }
 
+    /// Removes the records of which no replica has a good copy.
+    pub fn drop_lost(&mut self) {
+        self.step(Input::DropLost);
+    }
+
     /// Changes how many client requests run at a time.
     pub fn set_admission(&mut self, limits: AdmissionLimits) {
         self.node.set_admission(limits);

@@ -54,16 +54,18 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             );
         }
         Notice::LostRecord { key } => {
-            tracing::error!(key = ?key, "the only copy of a record was damaged and has been overwritten: what it held \
-                is lost");
+            tracing::error!(key = ?key, "a record is damaged, and no replica has a good copy: what it held is lost");
         }
+        Notice::LostRange { bucket } => tracing::error!(
+            bucket = name_of(*bucket),
+            "blocks of a table are damaged, and no replica has all of their range: records with unknown keys are lost"
+        ),
         Notice::Corruption {
             file,
             can_rebuild: true,
         } => tracing::error!(
             file,
-            "a file of the store is damaged: this node's copies are rebuilt from the other nodes, and the file is \
-             given up"
+            "a file of the store is damaged: its damaged blocks are given up, and fetched from the other nodes"
         ),
         Notice::Corruption {
             file,
@@ -71,8 +73,8 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         } => tracing::error!(
             file,
             "a file of the store is damaged, and no other node has copies: what can't be read stays unknown, listings \
-             may fail, and in time writes are refused; restore a backup, or start a single node with \
-             `--rebuild=salvage` to keep what can be read"
+             may fail, and in time writes are refused; `torc admin scrub --drop-lost` gives up the damaged \
+             blocks, and so does the start of a single node with `--rebuild=salvage`"
         ),
         Notice::ScrubEnded { records, damaged } => {
             tracing::info!(records, damaged, "everything on disk was read and verified");

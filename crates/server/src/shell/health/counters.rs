@@ -55,7 +55,7 @@ fn read(shell: &Shell) -> Reading {
         connections_refused: shared.clients.refused(),
         access_refused: shared.security.audit.refusals().map(|(_, count)| count).sum(),
         disk_errors: store.read_errors + store.damaged_segments,
-        damaged: stats.damaged_records + stats.discarded_files,
+        damaged: stats.damaged_records + store.damaged_files,
         diverged: diverged.map_or(0, |(_, count)| count),
         context_entries_pruned: stats.context_entries_pruned,
         changes_dropped: stats.dropped_changes,

@@ -57,6 +57,14 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
             "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other \
              replicas"
         )));
+    } else if let files @ 1.. = store.unrepaired_files {
+        let cause = format!("{files} files are damaged on this node's disk and not replaced yet");
+        let remedy = "If this lasts, the log says why. Free disk space, and resume the scrub if it is paused.";
+        report.add(table::DAMAGE_UNREPAIRED.found(cause).with_remedy(remedy));
+    }
+    if let losses @ 1.. = shell.engine.borrow().node().losses() {
+        let cause = format!("{losses} records or ranges of records are lost: no replica has a good copy");
+        report.add(table::RECORDS_LOST.found(cause));
     }
 }
 

@@ -113,6 +113,7 @@ fn notice_name(notice: &Notice) -> &'static str {
         Notice::Rebuilt { .. } => "rebuilt",
         Notice::DamagedRecord { .. } => "damaged_record",
         Notice::LostRecord { .. } => "lost_record",
+        Notice::LostRange { .. } => "lost_range",
         Notice::TrimUnswept { .. } => "trim_unswept",
         Notice::Corruption { .. } => "spoiled_file",
         Notice::Contradiction { .. } => "contradiction",

@@ -129,7 +129,7 @@ fn scrub(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_lost_records",
-            "Damaged records of which there was no other copy, overwritten by a client",
+            "Damaged records of which no replica had a good copy; a range of unknown records counts as one",
             stats.lost_records,
         ),
         (

@@ -65,6 +65,12 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         }
         NodeRequest::Metrics => HttpReply::text(TEXT_TYPE, metrics::text(shell)),
         NodeRequest::ShowPace(work) => pace(shell, work),
+        NodeRequest::DropLost => {
+            let losses = shell.engine.borrow().node().losses();
+            tracing::warn!(losses, "an operator removes the lost records");
+            shell.engine.borrow_mut().drop_lost();
+            pace(shell, Work::Scrub)
+        }
         NodeRequest::SetPace(work, change) => {
             shell.engine.borrow_mut().control(work, change);
             tracing::info!(work = work.name(), ?change, "an operator changes background work");

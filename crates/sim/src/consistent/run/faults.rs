@@ -6,6 +6,7 @@
 
 use torc_core::base::id::{CLUSTER_GROUP, GroupId};
 use torc_core::cluster::group_view::MemberView;
+use torc_core::model::key::RecordKey;
 
 use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::run::ConsistentRun;
@@ -261,6 +262,25 @@ impl<W: Workload> ConsistentRun<W> {
             );
             self.groups_mut().for_each(RaftChecker::on_harm);
             if self.rng.percent(60) {
+                self.world.scrub(host);
+            }
+            // The records before the damage are intact, so each of them can spare one copy.
+            if names.len().is_multiple_of(2) {
+                self.damage_others(host, &names[..names.len() - from.len()]);
+            }
+        }
+    }
+
+    /// Gives every other host damage too, each in another of these records, so that all must repair one another.
+    fn damage_others(&mut self, damaged: usize, names: &[RecordKey]) {
+        let others = (0..self.world.hosts.len()).filter(|host| *host != damaged);
+        for (host, name) in others.zip(names.iter().rev()) {
+            let disk = &mut self.world.hosts[host].disk;
+            disk.sync_in_background();
+            if disk.flip_bit(name) {
+                self.world
+                    .trace
+                    .event(self.world.now_us, host, || format!("has damage in {name:?}"));
                 self.world.scrub(host);
             }
         }

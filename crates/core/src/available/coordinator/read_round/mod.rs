@@ -359,12 +359,6 @@ impl ReadRound {
         (self.held_back.as_ref()).is_some_and(|held| held.replicas.contains(&node))
     }
 
-    /// True if this replica's answer counts.
-    #[must_use]
-    pub(crate) fn has_counted(&self, node: NodeId) -> bool {
-        self.tally.has_counted(node)
-    }
-
     /// Whose answers count so far.
     #[must_use]
     pub(crate) fn answered(&self) -> Answered {

@@ -2,6 +2,7 @@
 
 use crate::available::coordinator::merged::{Records, empty_record, revived};
 use crate::available::coordinator::read_round::ReadRound;
+use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::model::key::RecordKey;
 use crate::model::storage::Space;
@@ -50,17 +51,37 @@ impl ReadRound {
     }
 
     /// True if a damaged record may be overwritten. That takes the answers of all other replicas, since any of them may
-    /// be the only other holder of a write that the damaged one had acknowledged. Replicas whose record is damaged too
-    /// have nothing to add, but one replica at least must know the record.
-    fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
+    /// be the only other holder of a write that the damaged one had acknowledged.
+    pub(crate) fn may_repair(&self, key: &RecordKey, site: &Site) -> bool {
+        self.have_all_answered(key, site) && (!self.is_lost(key, site) || site.damage.is_loss_accepted(key))
+    }
+
+    /// True if no replica has a good copy of a damaged record. If it is damaged at one and absent at the others, they
+    /// have collected it, or it never reached a second replica.
+    pub(crate) fn is_lost(&self, key: &RecordKey, site: &Site) -> bool {
+        let damaged = self.answers.iter().filter(|(_, answer)| answer.damaged.contains(key));
+        let mut copies = self.answers.iter().flat_map(|(_, answer)| &answer.records);
+        self.have_all_answered(key, site)
+            && damaged.count() >= site.routing.living(&self.replicas).min(2)
+            && copies.all(|copy| copy.0 != *key)
+    }
+
+    /// True if this node has answered, and has met no damage.
+    pub(crate) fn is_intact_at(&self, node: NodeId) -> bool {
+        let is_intact =
+            |answer: &ReadAnswer| answer.damaged.is_empty() && (!answer.rebuilding || !answer.records.is_empty());
+        self.answers
+            .iter()
+            .any(|(from, answer)| *from == node && is_intact(answer))
+    }
+
+    fn have_all_answered(&self, key: &RecordKey, site: &Site) -> bool {
         let speaks_of = |answer: &ReadAnswer| {
             let end = answer.complete_up_to.as_ref();
             !answer.rebuilding && end.is_none_or(|end| key.as_bytes() < &end[..])
         };
         let of_replicas = self.answers.iter().filter(|(node, _)| !self.tally.is_fallback(*node));
         let mut answers = of_replicas.map(|(_, answer)| answer);
-        answers.clone().count() >= site.routing.living(&self.replicas)
-            && answers.clone().all(speaks_of)
-            && answers.any(|answer| !answer.damaged.contains(key))
+        answers.clone().count() >= site.routing.living(&self.replicas) && answers.all(speaks_of)
     }
 }
