@@ -134,17 +134,13 @@ fn inject_fault(
     let mut sampler = Sampler::new(cluster, tally);
     let mut marks = Vec::new();
     let strong = Strong::new(cluster)?;
-    // These clients don't sign their requests, and the previous release has no tables.
-    let has_tables = !options.secured && options.upgrade_to.is_none();
+    // These clients don't sign their requests.
+    let has_tables = !options.secured;
     let tables = has_tables.then(|| Tables::new(cluster, options.seed)).transpose()?;
     let bank = (has_tables && !options.stages)
         .then(|| Bank::new(cluster))
         .transpose()?;
-    let merging = Merging::new(cluster);
-    // The previous release has no merging buckets, so an upgrade has to end first.
-    if options.upgrade_to.is_none() {
-        merging.open()?;
-    }
+    let merging = Merging::new(cluster)?;
     let beside = |is_over: &AtomicBool| {
         std::thread::scope(|scope| {
             for client in 0..strong::CLIENTS {
@@ -164,7 +160,6 @@ fn inject_fault(
     let ended = under_load(writers, beside, || {
         if let Some(program) = &options.upgrade_to {
             upgrade::run(program, cluster, &strong, tally, &mut marks)?;
-            merging.open()?;
             upgrade::serve(tally)?;
             if options.secured {
                 securing::run(cluster, &strong, tally, &mut marks)?;

@@ -30,7 +30,6 @@ const READ_TIME_MAX: Duration = Duration::from_secs(30);
 
 pub struct Merging<'a> {
     cluster: &'a Cluster,
-    is_open: AtomicBool,
     sent: Mutex<Sent>,
 }
 
@@ -70,21 +69,13 @@ enum Outcome {
 }
 
 impl<'a> Merging<'a> {
-    /// The clients wait for [`Self::open`].
-    pub fn new(cluster: &'a Cluster) -> Self {
-        Self {
-            cluster,
-            is_open: AtomicBool::new(false),
-            sent: Mutex::default(),
-        }
-    }
-
-    /// Creates the bucket, which needs every member to run a release that has merging buckets.
-    pub fn open(&self) -> anyhow::Result<()> {
+    /// Creates the bucket.
+    pub fn new(cluster: &'a Cluster) -> anyhow::Result<Self> {
         let (path, settings) = (format!("/v1/buckets/{BUCKET}"), json!({"conflict": "merge"}));
-        self.cluster.order("PUT", &path, Some(&settings))?;
-        self.is_open.store(true, Relaxed);
-        self.cluster.await_rest()
+        cluster.order("PUT", &path, Some(&settings))?;
+        cluster.await_rest()?;
+        let sent = Mutex::default();
+        Ok(Self { cluster, sent })
     }
 
     pub fn work(&self, seed: u64, is_over: &AtomicBool) {
@@ -99,9 +90,6 @@ impl<'a> Merging<'a> {
         let (mut draw, mut kept) = (Draw::new(seed, u64::MAX / 4 - client), None);
         for turn in (0..).take_while(|_| !is_over.load(Relaxed)) {
             std::thread::sleep(PAUSE);
-            if !self.is_open.load(Relaxed) {
-                continue;
-            }
             let open = || Connection::open_in(draw.one_of(&self.cluster.members()), BUCKET).ok();
             let Some(mut connection) = kept.take().or_else(open) else {
                 continue;

@@ -110,7 +110,7 @@ impl Node {
             .collect();
         let Self { dc, partitions, .. } = self;
         let settings = self.settings.lock().expect("no holder panics");
-        // Release 0.3.0 does not know this setting.
+        // A node that is alone on its machine names none, as is the default.
         let machine = match self.machine == self.name {
             true => String::new(),
             false => format!("machine = {:?}\n", self.machine),

@@ -79,7 +79,11 @@ pub struct Watcher(Http);
 
 impl Gateway {
     pub fn at(node: &Node, bucket: &str) -> Self {
-        let http = Http::connect(&address(node, bucket)).expect("the port is open");
+        Self::connect(&address(node, bucket))
+    }
+
+    pub fn connect(address: &str) -> Self {
+        let http = Http::connect(address).expect("the port is open");
         Self { http, token: None }
     }
 

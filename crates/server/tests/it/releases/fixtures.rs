@@ -14,7 +14,7 @@ use super::{read, root};
 use crate::harness::{Cluster, Dev, Http, Resp, Settings, done, eventually, torc};
 
 /// The releases that have one.
-const FIXTURES: [&str; 2] = ["0.2.0", "0.3.0"];
+const FIXTURES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
 /// The nodes of a fixture remember one another's addresses, which lie in this block of ports.
 pub(super) const BASE_PORT: u16 = 25_800;
 
@@ -70,7 +70,7 @@ pub(super) fn client_of(dev: &Dev, node: usize) -> Client {
     }
 }
 
-fn assert_nothing_was_repaired(http: &mut Http) {
+pub(super) fn assert_nothing_was_repaired(http: &mut Http) {
     let metrics = http.send("GET", "/metrics", &[], b"").expect("an answer");
     for what in ["damaged", "rebuilt", "lost"] {
         assert_eq!(metrics.metric(&format!("torc_{what}_records_total")), 0.0, "{what}");

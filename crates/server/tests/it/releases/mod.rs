@@ -2,6 +2,7 @@
 //! opens whole.
 
 mod etcd;
+mod etcd_and_counters;
 mod fixtures;
 mod format_8;
 mod lists;

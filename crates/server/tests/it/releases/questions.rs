@@ -23,6 +23,7 @@ pub struct Expected {
 pub struct Question {
     bucket: String,
     /// An export keeps what is asked for.
+    #[serde(default)]
     pub in_export: bool,
     #[serde(flatten)]
     kind: Kind,

@@ -1,5 +1,5 @@
-//! A cluster that release 0.3.0 has stopped, with a table, a split bucket, consumer groups and fields that expire, and
-//! its backup.
+//! Clusters that earlier releases have stopped, with a table, a split bucket, consumer groups and fields that expire,
+//! and their backups.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +12,7 @@ use super::fixtures::{BASE_PORT, claim_ports, client_of, unpacked};
 use super::questions::Client;
 use crate::harness::{Cluster, Dev, Settings, done, torc};
 
+const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 const ITEMS: i64 = 60;
 
 fn redis(client: &mut Client, bucket: &str, line: &str) -> Value {
@@ -109,7 +110,11 @@ fn check_table(client: &mut Client) {
 #[test]
 fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
     let _ports = claim_ports();
-    let dir = unpacked("0.3.0", "tables");
+    RELEASES.into_iter().for_each(open_and_write_on);
+}
+
+fn open_and_write_on(release: &str) {
+    let dir = unpacked(release, "tables");
     let dev = Dev::start(&dir.path().join("cluster"), BASE_PORT, &[]);
     for node in 0..dev.nodes.len() {
         let mut client = client_of(&dev, node);
@@ -125,7 +130,11 @@ fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
 
 #[test]
 fn its_backup_restores_into_a_new_cluster() {
-    let dir = unpacked("0.3.0", "tables");
+    RELEASES.into_iter().for_each(restore);
+}
+
+fn restore(release: &str) {
+    let dir = unpacked(release, "tables");
     let cluster = Cluster::start(&Settings {
         nodes: 1,
         top: &format!("partitions = 16\nbackup.to = {:?}", dir.path().join("backups")),
