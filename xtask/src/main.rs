@@ -15,6 +15,7 @@ mod go;
 mod hosts;
 mod leader;
 mod packages;
+mod power_cuts;
 mod previous_release;
 mod redis_suite;
 mod server;
@@ -58,6 +59,8 @@ enum Task {
     Chaos(chaos::Options),
     /// Set up three hosts in network namespaces, use them from a fourth, and search their traffic for secrets.
     Hosts(hosts::Options),
+    /// Cut the power of real nodes' file systems under load, and check that no acknowledged write is lost.
+    PowerCuts(power_cuts::Options),
     /// Let real frameworks and clients work on three nodes while these are killed.
     Frameworks(frameworks::Options),
     /// Check the DynamoDB port with real clients, with moto's tests, and against dynalite and moto.
@@ -102,6 +105,7 @@ fn main() -> ExitCode {
         Task::Fuzz(options) => fuzz::run(&root, &options),
         Task::Chaos(options) => chaos::run(&root, &options),
         Task::Hosts(options) => hosts::run(&root, &options),
+        Task::PowerCuts(options) => power_cuts::run(&root, &options),
         Task::RedisSuite(options) => redis_suite::run(&root, &options),
         Task::Sweep { arguments } => simulate(simulator::Job::Sweep, &arguments),
         Task::Repro { arguments } => simulate(simulator::Job::Repro, &arguments),

@@ -107,6 +107,11 @@ pub const PLAN: &[Round] = &[
         lanes: &[&[product_step("long-cut", &["build"], long_cut)]],
         is_long: true,
     },
+    // Flushes and compactions yield to other threads, and the cuts wait for them.
+    Round {
+        lanes: &[&[product_step("power-cuts", &[], crate::power_cuts::step)]],
+        is_long: true,
+    },
     // Each of these ends every process that is left after it, so nothing can run beside them.
     Round {
         lanes: &[&[
