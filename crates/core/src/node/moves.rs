@@ -117,6 +117,9 @@ impl Node {
     }
 
     fn pull(&mut self, place: Place, aim: Aim, meanwhile: ReplicaState) {
+        if aim == Aim::Restore && self.site.replica_states.of(place).is_none() {
+            self.rebuild.doubts.note_routine(place);
+        }
         if self.rebuild.begin(place, aim, &self.site) {
             self.on_pulled(place, aim);
         } else if self.site.replica_states.of(place) != Some(meanwhile) {
@@ -131,6 +134,8 @@ impl Node {
     /// Called when all pages of a place have been pulled and are durable.
     pub(super) fn on_pulled(&mut self, place: Place, aim: Aim) {
         self.check_moves_soon();
+        let has_lost_disk = self.boots.has_regressed();
+        self.rebuild.doubts.on_pulled(place, has_lost_disk, &mut self.site);
         if aim == Aim::FirstCopy || self.site.replica_states.is_complete(place) {
             self.moves.copied.insert(place);
             return;

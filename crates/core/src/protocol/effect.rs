@@ -150,6 +150,9 @@ pub enum Notice {
         /// `None` for the cluster group.
         bucket: Option<crate::base::id::BucketId>,
     },
+    /// A rebuild or a move has found too few complete replicas of a partition. This node has all that they could read,
+    /// but acknowledged writes may be missing.
+    SourcesIncomplete { bucket: crate::base::id::BucketId },
     /// This node's replica of a bucket is being rebuilt.
     Rebuilding { bucket: crate::base::id::BucketId },
     /// This node's replica of a bucket is complete again.

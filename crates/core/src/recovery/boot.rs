@@ -5,6 +5,8 @@
 //! restored within one boot shows by its GC *generations*: the numbered rounds of tombstone GC that it has promised
 //! (*pinned*) in each *place*, one partition of one bucket.
 
+mod announced;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::{BucketId, NodeId, PartitionId, Place, Token};
@@ -14,6 +16,7 @@ use crate::base::time::Time;
 use crate::model::storage::{BootState, CleanMarker, Generation, Meta, PeerMemory, ReplicaState, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::{Boot, BootReply, Generations, Message};
+use crate::recovery::boot::announced::AnnouncedBoots;
 use crate::site::Site;
 
 /// How long a cleanly stopped node waits for confirmations before it is ready, in milliseconds.
@@ -29,6 +32,10 @@ pub(crate) struct Boots {
     incarnation: u64,
     /// Nonces of this directory's last boots, this one at the end.
     lineage: Vec<u64>,
+    announced: AnnouncedBoots,
+    /// The peers that have accepted this boot.
+    accepted_by: BTreeSet<NodeId>,
+    has_regressed: bool,
     /// The write that records on disk what a peer has detected: that this disk has forgotten earlier boots.
     settling: Option<Token>,
     /// True once the write of `settling` is durable.
@@ -80,6 +87,9 @@ impl Boots {
             kept_since: kept.into_iter().map(since).collect(),
             incarnation: state.incarnation,
             lineage: state.lineage.clone(),
+            announced: AnnouncedBoots::new(state, site.id),
+            accepted_by: BTreeSet::new(),
+            has_regressed: false,
             settling: None,
             settled: false,
             learning: false,
@@ -125,6 +135,7 @@ impl Boots {
     /// Says to a peer that this node has started, and asks what it remembers.
     pub(crate) fn greet(&mut self, peer: NodeId, site: &mut Site) {
         site.peers.set_accepting(peer, false);
+        self.announced.on_greeting(self.nonce(), site);
         self.say(peer, site);
     }
 
@@ -142,7 +153,7 @@ impl Boots {
         let boot = Boot {
             incarnation: self.incarnation,
             nonce: self.nonce(),
-            lineage: self.lineage.clone(),
+            lineage: self.announced.before(&self.lineage),
             settled: self.settled,
             asks: !site.peers.is_introduced(peer),
             must_learn: self.learning || self.asks_generations,
@@ -239,7 +250,11 @@ impl Boots {
                 site.new_actor_epoch("a peer has seen a later actor epoch of this node");
             }
             site.notice(Notice::Regressed);
+            self.has_regressed = true;
             return DiskFinding::Regressed;
+        }
+        if !reply.regressed {
+            self.on_accepted(from, site);
         }
         if let Some(marker) = self.marker
             && marker.incarnation == reply.highest_before
@@ -255,6 +270,20 @@ impl Boots {
             }
         }
         DiskFinding::Healthy
+    }
+
+    fn on_accepted(&mut self, by: NodeId, site: &mut Site) {
+        self.accepted_by.insert(by);
+        let mut members = site.routing.members().iter();
+        if members.all(|member| member.id == site.id || self.accepted_by.contains(&member.id)) {
+            self.announced.on_accepted_by_all(self.nonce(), site);
+        }
+    }
+
+    /// True if a peer has told this boot that its disk was wiped or restored.
+    #[must_use]
+    pub(crate) fn has_regressed(&self) -> bool {
+        self.has_regressed
     }
 
     /// True if this answers the current boot's greeting.
@@ -378,6 +407,7 @@ fn is_foreign(known: &PeerMemory, boot: &Boot) -> bool {
 mod tests {
     use super::*;
     use crate::base::id::Epoch;
+    use crate::model::storage::HEARD_MAX;
     use crate::site::tests::alone;
 
     fn boot(incarnation: u64, lineage: &[u64], settled: bool) -> Boot {
@@ -475,6 +505,14 @@ mod tests {
         assert!(is_old(7, 1));
         assert!(!is_old(7, 2), "it knows its promise");
         assert!(!is_old(8, 0), "it came later, and has promised nothing");
+    }
+
+    #[test]
+    fn more_old_copies_than_a_peer_can_remember_are_all_caught() {
+        let copies = (0..2 * HEARD_MAX as u64).map(|copy| (boot(3 + copy, &[1, 10 + copy], false), true));
+        after(&Vec::from_iter(
+            [(boot(2, &[1, 2], false), false)].into_iter().chain(copies),
+        ));
     }
 
     #[test]

@@ -4,8 +4,8 @@ use torc_core::base::id::NodeId;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
-use torc_core::model::storage::BootState;
-use torc_core::protocol::effect::Input;
+use torc_core::model::storage::{BootState, LINEAGE_MAX};
+use torc_core::protocol::effect::{Input, Notice};
 use torc_core::protocol::work::Work;
 use torc_core::recovery::rebuild::Shortfall;
 
@@ -179,4 +179,68 @@ fn a_rebuild_that_cannot_read_its_own_disk_begins_again() {
     cluster.run_for_ms(10_000);
     assert!(cluster.nodes[&c].rebuilding().is_empty());
     assert_eq!(cluster.disks[&c].records, cluster.disks[&a].records);
+}
+
+/// Boot number `incarnation` of a node's own disk, which names as many boots as a store does.
+fn later_boot(cluster: &Cluster, node: NodeId, incarnation: u64) -> BootState {
+    let nonces = Vec::from_iter((0..incarnation).map(|earlier| 1_000 * earlier + 99 + u64::from(node.0)));
+    let lineage = &nonces[nonces.len().saturating_sub(LINEAGE_MAX)..];
+    let disk = &cluster.disks[&node];
+    BootState {
+        peers: disk.peers.clone().into_iter().collect(),
+        logs: disk.logs.values().cloned().collect(),
+        ..boot(cluster, node, incarnation, lineage)
+    }
+}
+
+fn regressions(cluster: &Cluster) -> usize {
+    cluster
+        .notices
+        .iter()
+        .filter(|(_, notice)| *notice == Notice::Regressed)
+        .count()
+}
+
+/// Nodes that took one another's disks for restored ones would all give up their votes.
+#[test]
+fn nodes_that_have_all_failed_to_start_more_often_than_a_store_remembers_keep_their_disks() {
+    let mut cluster = Cluster::new(3);
+    for node in cluster.names.clone() {
+        cluster.cut(node);
+        cluster.restart(node, later_boot(&cluster, node, 3 * LINEAGE_MAX as u64));
+    }
+    cluster.repair();
+    cluster.run_for_ms(5_000);
+    assert_eq!(regressions(&cluster), 0);
+    cluster.decide(|_| torc_core::cluster::Command::Drop(DEFAULT));
+}
+
+#[test]
+fn a_peer_that_has_missed_more_boots_than_a_store_remembers_accepts_the_disk() {
+    let mut cluster = Cluster::new(3);
+    let (node, away) = (NodeId(1), NodeId(3));
+    for incarnation in 2..2 * LINEAGE_MAX as u64 {
+        if incarnation == 10 {
+            cluster.cut(away);
+        }
+        cluster.cut(node);
+        cluster.restart(node, later_boot(&cluster, node, incarnation));
+        cluster.bring_back(node);
+    }
+    cluster.bring_back(away);
+    cluster.run_until(|cluster| cluster.nodes[&away].is_reachable(node));
+    assert_eq!(regressions(&cluster), 0);
+}
+
+#[test]
+fn an_older_copy_is_caught_after_more_boots_than_a_store_remembers() {
+    let mut cluster = Cluster::new(3);
+    let node = NodeId(3);
+    let of_copy = later_boot(&cluster, node, 3 * LINEAGE_MAX as u64);
+    for (boot, expected) in [(later_boot(&cluster, node, 2), 0), (of_copy, 1)] {
+        cluster.cut(node);
+        cluster.restart(node, boot);
+        cluster.repair();
+        assert_eq!(regressions(&cluster), expected);
+    }
 }

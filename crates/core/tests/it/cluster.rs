@@ -16,7 +16,7 @@ use torc_core::model::outcome::{Found, Outcome};
 use torc_core::model::storage::{BootState, LogChange, ReplicaState, StoreOp};
 use torc_core::node::Node;
 use torc_core::protocol::anti_entropy::AntiEntropyMessage;
-use torc_core::protocol::effect::{Effect, Input, Outbox};
+use torc_core::protocol::effect::{Effect, Input, Notice, Outbox};
 use torc_core::protocol::message::{Envelope, Message};
 use torc_core::protocol::tombstone_gc::GcMessage;
 use torc_core::protocol::work::{PaceChange, Work};
@@ -85,6 +85,8 @@ pub struct Cluster {
     pub unheard: Vec<NodeId>,
     /// These hear nothing from the cluster group.
     pub uninformed: Vec<NodeId>,
+    /// What the nodes have told their operator.
+    pub notices: Vec<(NodeId, Notice)>,
 }
 
 impl Cluster {
@@ -155,6 +157,7 @@ impl Cluster {
             loses_comparisons: false,
             unheard: Vec::new(),
             uninformed: Vec::new(),
+            notices: Vec::new(),
         };
         for &id in &names {
             let log = if id == names[0] {
@@ -299,6 +302,7 @@ impl Cluster {
         };
         boot.change_log(log);
         self.disks.insert(id, Disk::default());
+        self.store(id, StoreOp::ChangeLog(Box::new(log.clone())));
         self.restart(id, boot);
     }
 
@@ -511,8 +515,8 @@ impl Cluster {
                         "a request is answered once"
                     );
                 }
-                Effect::Notice(_)
-                | Effect::Ring(_)
+                Effect::Notice(notice) => self.notices.push((id, notice)),
+                Effect::Ring(_)
                 | Effect::Reconnect { .. }
                 | Effect::Published { .. }
                 | Effect::Presence(_)

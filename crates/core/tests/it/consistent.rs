@@ -1,6 +1,7 @@
 //! Consistent buckets: failover, snapshot transfer, membership changes, rescue and blocking commands.
 
 mod damage;
+mod deletions;
 mod leaders;
 mod memory;
 mod quiescence;

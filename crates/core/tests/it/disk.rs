@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torc_core::base::id::GroupId;
+use torc_core::base::id::{GroupId, NodeId};
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, Corruption, GroupLog, Range, ScanPage, Scrubbed};
+use torc_core::model::storage::{AtHand, Corruption, GroupLog, PeerMemory, Range, ScanPage, Scrubbed};
 
 #[derive(Default)]
 pub struct Disk {
@@ -19,6 +19,7 @@ pub struct Disk {
     pub uncached: BTreeSet<RecordKey>,
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
+    pub peers: BTreeMap<NodeId, PeerMemory>,
 }
 
 impl Disk {

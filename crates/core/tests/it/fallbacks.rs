@@ -192,6 +192,40 @@ fn a_fallback_without_room_leaves_it_to_the_next() {
 }
 
 #[test]
+fn fallbacks_that_are_all_full_refuse_writes_and_keep_those_that_they_have_acknowledged() {
+    let (mut cluster, replicas, others) = without_replicas(DEFAULT);
+    written(cluster.ask(others[0], put(DEFAULT, "k", "kept", None, TWO)));
+    for node in cluster.nodes.values_mut() {
+        node.set_hint_limits(HintLimits {
+            bytes_max: node.hints().bytes(),
+            ..HintLimits::default()
+        });
+    }
+    failed(cluster.ask(others[0], put(DEFAULT, "k", "refused", None, TWO)));
+    back_together(&mut cluster);
+    assert_eq!(values(&cluster.get(replicas[0], DEFAULT, "k")), ["kept"]);
+}
+
+#[test]
+fn hints_beyond_their_age_stay_until_w_replicas_have_them() {
+    let (mut cluster, replicas, others) = without_replicas(DEFAULT);
+    let limits = HintLimits {
+        age_ms_max: 1_000,
+        ..HintLimits::default()
+    };
+    cluster.nodes.values_mut().for_each(|node| node.set_hint_limits(limits));
+    written(cluster.ask(others[0], put(DEFAULT, "k", "v", None, TWO)));
+    let has_hints = |cluster: &Cluster, node| cluster.nodes[node].hints().pending() > 0;
+    for &replica in &replicas[1..] {
+        cluster.run_for_ms(45_000);
+        assert!(others.iter().all(|node| has_hints(&cluster, node)));
+        cluster.bring_back(replica);
+    }
+    cluster.run_until(|cluster| !others.iter().any(|node| has_hints(cluster, node)));
+    assert!(replicas[1..].iter().all(|node| cluster.disks[node].records.len() == 1));
+}
+
+#[test]
 fn where_all_replicas_are_full_nobody_stands_in() {
     let mut cluster = Cluster::new(5);
     let (replicas, others) = cluster.preference_list(DEFAULT, "k");

@@ -25,6 +25,7 @@ mod fallbacks;
 mod full_disks;
 mod group;
 mod imports;
+mod incomplete_sources;
 mod large_commands;
 mod late_writes;
 mod load_traces;

@@ -3,7 +3,7 @@
 use torc_core::base::id::NodeId;
 use torc_core::consistent::records;
 use torc_core::model::causality::codec;
-use torc_core::model::storage::{StoreError, StoreOp, StoreReply};
+use torc_core::model::storage::{Meta, StoreError, StoreOp, StoreReply};
 
 use crate::cluster::Cluster;
 
@@ -63,6 +63,10 @@ impl Cluster {
                 StoreReply::Done
             }
             StoreOp::ReadLog { group, after, upto } => disk.logs[&group].read(after, upto),
+            StoreOp::PutMeta(Meta::Peer(node, memory)) => {
+                disk.peers.insert(node, memory);
+                StoreReply::Done
+            }
             StoreOp::PutMeta(_) => StoreReply::Done,
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(disk.scrub(&from, bytes_max)),
             StoreOp::Discard(corrupt) => {

@@ -536,9 +536,9 @@ fn draw_member_id(site: &mut Site) -> MemberId {
     MemberId { node, number }
 }
 
-/// True if head and entries are as this release writes them.
+/// True if head and entries are as this release writes them, and no entry is missing that the records reflect.
 pub(crate) fn can_read(log: &GroupLog) -> bool {
-    read(log).is_some()
+    read(log).is_some_and(|(_, head, entries)| head.committed <= head.start.at.index + entries.len() as u64)
 }
 
 /// The last entry that is certainly applied to the records.

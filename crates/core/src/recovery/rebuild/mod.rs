@@ -6,6 +6,7 @@
 //! read a local page ──▶ ask a replica for what else it has there ──▶ merge ──▶ … ──enough replicas read──▶ pulled
 //! ```
 
+mod doubts;
 mod link;
 mod sources;
 
@@ -21,6 +22,7 @@ use crate::model::causality::codec;
 use crate::model::hashes::{HashRange, fingerprint};
 use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
+use crate::recovery::rebuild::doubts::Doubts;
 use crate::recovery::rebuild::link::{Link, Trip};
 pub(crate) use crate::recovery::rebuild::sources::Aim;
 pub use crate::recovery::rebuild::sources::Shortfall;
@@ -98,6 +100,7 @@ pub struct Rebuild {
     empty: BTreeMap<Place, Range>,
     /// Places that are fully pulled.
     pulled: BTreeMap<Place, Aim>,
+    pub(crate) doubts: Doubts,
     begun: BTreeMap<BucketId, Begun>,
     /// Replicas that are not asked before then.
     refused: BTreeMap<NodeId, Time>,
@@ -130,6 +133,7 @@ impl Rebuild {
         self.forget(place);
         let (sources, at) = (Sources::new(place, aim, site), site.now.time);
         if sources.is_done() {
+            self.doubts.on_sources_read(place, sources.is_proven());
             return true;
         }
         if aim == Aim::Restore {
@@ -330,10 +334,15 @@ impl Rebuild {
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
             sources.note_read(share);
             sources.on_page(from, reply.partial, next);
+            if let Some(repetition) = sources.repetition(place, aim, site) {
+                *sources = repetition;
+                sources.rest(None, site.now.time.plus_ms(AGAIN_MS));
+            }
             if sources.is_done() {
                 if let Some(hole) = site.replica_states.hole(place).filter(|_| !sources.has_complete_copy) {
                     site.note_lost_range(place.1, hole.start.clone());
                 }
+                self.doubts.on_sources_read(place, sources.is_proven());
                 self.left.remove(&(aim, place));
                 self.pulled.insert(place, aim);
                 self.begun

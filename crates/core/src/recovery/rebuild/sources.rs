@@ -10,7 +10,7 @@ use crate::base::time::Time;
 use crate::site::Site;
 
 /// A leaving replica that fails to read a page this many times in a row has a damaged disk: the others are read
-/// instead.
+/// instead, and suffice if enough of them are complete.
 const FAILURES_MAX: u8 = 12;
 
 /// Why a place is read from other replicas, the most urgent first.
@@ -30,7 +30,7 @@ pub enum Aim {
 pub enum Shortfall {
     /// The replica is unreachable.
     Away,
-    /// The replica's own copy is not complete, so reading it does not prove that nothing is missing.
+    /// The replica's own copy is not complete or can't be read, so it does not prove that nothing is missing.
     Incomplete,
 }
 
@@ -58,13 +58,17 @@ impl Shortfall {
 pub(super) struct Sources {
     /// How many more complete copies are needed.
     needed: usize,
+    /// How many more complete copies would prove that no acknowledged write is missing. There may not be so many.
+    needed_for_proof: usize,
     /// How many copies are to be read if all goes well, and how much of that was read.
     copies: f64,
     read: f64,
     /// This replica is read before all others, and its complete copy is enough.
     leaver: Option<NodeId>,
-    /// Pages in a row that could not be read.
-    failures: u8,
+    /// The leaving replica was not read to its end, because its pages kept failing.
+    has_skipped_leaver: bool,
+    /// All sources were read before, and too few were complete.
+    is_repeated: bool,
     /// Replicas that have not been read to their end; one that is being read comes first.
     sources: SmallVec<[Source; 3]>,
     /// One of the replicas that were read was complete.
@@ -78,6 +82,8 @@ struct Source {
     next: Option<Bytes>,
     /// A page came from a copy that is not complete.
     is_partial: bool,
+    /// Pages in a row that could not be read.
+    failures: u8,
     /// The replica is not asked before this time.
     due: Time,
 }
@@ -95,24 +101,32 @@ impl Sources {
             others.extend(before.filter(|replica| site.peers.is_known(replica.node)));
         }
         others.sort_by_key(|replica| replica.dc != own_dc);
+        let w = site
+            .bucket(place.1)
+            .and_then(|bucket| bucket.w.need(&replicas, own_dc).ok());
+        let w = w.map_or(1, |need| usize::from(need.count()));
+        let meeting_all_writes = (replicas.len() + 1).saturating_sub(w).max(1);
+        let own_copies = usize::from(site.replica_states.is_complete(place));
+        let needed_for_proof = match aim {
+            // An operator who has removed replicas has accepted the loss of what only they held.
+            Aim::CatchUp => (meeting_all_writes - own_copies).min(others.len()),
+            Aim::Restore => meeting_all_writes,
+            Aim::FirstCopy => 0,
+        };
         let needed = match aim {
             Aim::CatchUp if active(Mutant::LostSourceUnread) => 1,
             Aim::CatchUp => others.len(),
-            Aim::Restore => {
-                let w = site
-                    .bucket(place.1)
-                    .and_then(|bucket| bucket.w.need(&replicas, own_dc).ok());
-                let w = w.map_or(1, |need| usize::from(need.count()));
-                (replicas.len() + 1).saturating_sub(w).max(1)
-            }
+            Aim::Restore => meeting_all_writes,
             Aim::FirstCopy => 1,
         };
         let source = site.routing.part(place).and_then(|part| part.change?.source);
         let leaver = source.filter(|node| aim == Aim::CatchUp && site.peers.is_known(*node));
         let needed = needed.min(others.len());
         Self {
-            failures: 0,
             needed,
+            needed_for_proof,
+            has_skipped_leaver: false,
+            is_repeated: false,
             copies: if leaver.is_some() { 1.0 } else { needed as f64 },
             read: 0.0,
             leaver,
@@ -124,6 +138,25 @@ impl Sources {
     /// True if enough was read, or all that there is.
     pub(crate) fn is_done(&self) -> bool {
         self.needed == 0 || self.sources.is_empty()
+    }
+
+    /// True if the copies that were read hold every acknowledged write.
+    pub(crate) fn is_proven(&self) -> bool {
+        self.needed_for_proof == 0
+    }
+
+    /// The plan to read all sources again, if a move has found too few complete copies. Incomplete sources get one more
+    /// chance, since they may be about to repair themselves. An unreadable leaver gets any number: after the move it
+    /// would delete records that may be intact, and the only copies.
+    pub(crate) fn repetition(&self, place: Place, aim: Aim, site: &Site) -> Option<Self> {
+        let may_find_more = self.has_skipped_leaver || !self.is_repeated;
+        if aim != Aim::CatchUp || !self.is_done() || self.is_proven() || !may_find_more {
+            return None;
+        }
+        Some(Self {
+            is_repeated: true,
+            ..Self::new(place, aim, site)
+        })
     }
 
     /// Records that this fraction of one copy was read.
@@ -155,21 +188,27 @@ impl Sources {
         let mut source = self.sources.remove(at);
         source.is_partial |= is_partial;
         source.next = next;
-        self.failures = 0;
+        source.failures = 0;
         if source.next.is_some() {
             return self.sources.insert(0, source);
         }
         self.has_complete_copy |= !source.is_partial;
         let is_leaver = self.leaver.take().is_some();
         if !source.is_partial {
-            self.needed = if is_leaver { 0 } else { self.needed - 1 };
+            let left_of = |needed: usize| if is_leaver { 0 } else { needed.saturating_sub(1) };
+            self.needed = left_of(self.needed);
+            self.needed_for_proof = left_of(self.needed_for_proof);
         }
     }
 
     /// A replica could not read a page.
     pub(crate) fn on_failed(&mut self, from: NodeId) {
-        self.failures = self.failures.saturating_add(1);
-        if self.leaver == Some(from) && self.failures >= FAILURES_MAX && self.sources.len() > 1 {
+        let Some(source) = self.sources.iter_mut().find(|source| source.node == from) else {
+            return;
+        };
+        source.failures = source.failures.saturating_add(1);
+        if self.leaver == Some(from) && source.failures >= FAILURES_MAX && self.sources.len() > 1 {
+            self.has_skipped_leaver = true;
             self.on_page(from, true, None);
         }
     }
@@ -195,7 +234,7 @@ impl Sources {
             if !site.peers.is_up(source.node) {
                 return Some((source.node, Shortfall::Away));
             }
-            source.is_partial.then_some((source.node, Shortfall::Incomplete))
+            (source.is_partial || source.failures > 0).then_some((source.node, Shortfall::Incomplete))
         };
         let lacking: Vec<_> = self.sources.iter().filter_map(lack).collect();
         if self.sources.len() < self.needed + lacking.len() {
@@ -212,6 +251,7 @@ impl Source {
             node,
             next: None,
             is_partial: false,
+            failures: 0,
             due: Time(0),
         }
     }

@@ -127,7 +127,7 @@ fn snapshot_transfers_of_many_groups_take_turns_with_their_pages() {
 }
 
 /// One follower is down. The other is stuck in a snapshot transfer, because its disk reads no page.
-fn writing_during_a_snapshot_transfer() -> (Cluster, [NodeId; 3]) {
+pub(super) fn writing_during_a_snapshot_transfer() -> (Cluster, [NodeId; 3]) {
     let (mut cluster, [leader, copying, down]) = Cluster::counting();
     cluster.limit_groups();
     cluster.cut(copying);

@@ -35,6 +35,11 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             "the leader lacks acknowledged writes that this node has, since a disk has gone back in time: they are \
              lost, and this node copies the leader's records"
         ),
+        Notice::SourcesIncomplete { bucket } => tracing::error!(
+            bucket = name_of(*bucket),
+            "too few complete replicas were left to fill this node's copy: it has all that they could read, but \
+             acknowledged writes may be missing; check the bucket, and restore what it lacks from a backup"
+        ),
         // Every new node begins with a rebuild (it copies its records from the other replicas), so this is no warning.
         // If data were lost, another line says so.
         Notice::Rebuilding { bucket } => tracing::info!(

@@ -1,0 +1,54 @@
+//! Reports replicas that may lack acknowledged writes, because too few of their sources were complete. Such a replica
+//! still counts as complete: it has all that is left, and replicas that waited for one another would never serve again.
+//! A *place* is one partition of one bucket.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::base::id::{BucketId, Place};
+use crate::base::time::Time;
+use crate::model::bucket::StorageClass;
+use crate::protocol::effect::Notice;
+use crate::site::Site;
+
+/// A bucket is reported at most this often, in milliseconds: one loss may touch thousands of its partitions.
+const REPORT_MS: u64 = 60_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Doubts {
+    /// Places whose last pull has found too few complete copies.
+    unproven: BTreeSet<Place>,
+    /// Places whose rebuild follows no known loss: they are new, or their bucket does not promise to survive the last
+    /// restart. All their replicas may be rebuilding at once.
+    routine: BTreeSet<Place>,
+    reported_at: BTreeMap<BucketId, Time>,
+}
+
+impl Doubts {
+    pub(crate) fn note_routine(&mut self, place: Place) {
+        self.routine.insert(place);
+    }
+
+    pub(super) fn on_sources_read(&mut self, place: Place, is_proven: bool) {
+        if is_proven {
+            self.unproven.remove(&place);
+        } else {
+            self.unproven.insert(place);
+        }
+    }
+
+    /// All pages of a place are durable. `has_lost_disk` says that a place which looks new may have had records.
+    pub(crate) fn on_pulled(&mut self, place: Place, has_lost_disk: bool, site: &mut Site) {
+        let is_unproven = self.unproven.remove(&place);
+        let is_routine = self.routine.remove(&place) && !has_lost_disk;
+        let (bucket, now) = (place.1, site.now.time);
+        if !is_unproven || is_routine || site.class_of(bucket) == StorageClass::Memory {
+            return;
+        }
+        self.reported_at.retain(|_, at| now < at.plus_ms(REPORT_MS));
+        if self.reported_at.contains_key(&bucket) {
+            return;
+        }
+        self.reported_at.insert(bucket, now);
+        site.notice(Notice::SourcesIncomplete { bucket });
+    }
+}
