@@ -12,6 +12,14 @@ groups:
           summary: "{{ $labels.instance }}: the node is up but not ready{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Wait if it is rebuilding. Otherwise mend what it names: its clock, its store, or the other nodes."
           manual: "docs/operations/monitoring.md#what-to-look-at-first"
+      - alert: TorcCrashLoop
+        expr: torc_finding{finding="crash_loop"} > 0
+        for: 0m
+        labels: { severity: page, finding: crash_loop }
+        annotations:
+          summary: "{{ $labels.instance }}: the node crashes or is restarted again and again{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Find what ends it: look at the end of each run in its log, at its supervisor's probes, and in the kernel's log for a lack of memory."
+          manual: "docs/operations/monitoring.md#restarts"
       - alert: TorcMemberSuspect
         expr: torc_finding{finding="member_down"} > 0
         for: 5m
@@ -52,6 +60,14 @@ groups:
           summary: "{{ $labels.instance }}: the node's clock is more than 2 s off the others'{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys."
           manual: "docs/internals/versions.md#clock-skew"
+      - alert: TorcRequestIdsRefused
+        expr: torc_finding{finding="request_ids_refused"} > 0
+        for: 1m
+        labels: { severity: page, finding: request_ids_refused }
+        annotations:
+          summary: "{{ $labels.instance }}: the node refuses writes with a request id in available buckets, since it can't tell whose clock is right{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Set the clocks of all nodes right, or bring back the nodes that are down."
+          manual: "docs/guide/conflicts.md#clocks-and-expiry"
       - alert: TorcGroupWithoutMajority
         expr: torc_finding{finding="no_majority"} > 0
         for: 5m
@@ -84,6 +100,22 @@ groups:
           summary: "a consistent bucket lacks a voter{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Start or replace the node that `torc cluster status` names, before another one fails."
           manual: "docs/operations/cluster-changes.md#consistent-buckets"
+      - alert: TorcBucketHalfLoaded
+        expr: max by (job, bucket) (torc_finding{finding="bucket_half_loaded"} > 0)
+        for: 15m
+        labels: { severity: page, finding: bucket_half_loaded }
+        annotations:
+          summary: "an etcd bucket has only a part of its keys, and serves no requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Wait if `torc load` is running. Otherwise run it again; if the source has changed since, drop the bucket and create it first."
+          manual: "docs/guide/etcd.md#move-from-an-etcd"
+      - alert: TorcDatabaseWithoutBucket
+        expr: max by (job, bucket) (torc_finding{finding="database_without_bucket"} > 0)
+        for: 5m
+        labels: { severity: ticket, finding: database_without_bucket }
+        annotations:
+          summary: "the bucket of a Redis database does not exist, so all commands on its keys fail{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Create or restore the bucket, or give the database another one: `torc cluster set-database NUMBER BUCKET`."
+          manual: "docs/reference/redis.md#databases"
       - alert: TorcSplitBlocked
         expr: max by (job, bucket) (torc_finding{finding="split_blocked"} > 0)
         for: 15m
@@ -212,6 +244,14 @@ groups:
           summary: "{{ $labels.instance }}: the node's store has failed, and takes no writes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "The log says why. Restart the node; if its data can't be opened, start it with `torc serve --rebuild`."
           manual: "docs/operations/recovery.md#a-node-that-cant-start"
+      - alert: TorcStoreFilesMissing
+        expr: torc_finding{finding="store_files_missing"} > 0
+        for: 0m
+        labels: { severity: page, finding: store_files_missing }
+        annotations:
+          summary: "{{ $labels.instance }}: files that the node needs to start are missing from its data directory, or were within the last hour{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Stop whatever deletes or changes files there, such as a job that cleans up `*.log`. Don't stop the node unless the cause says that all of them are saved."
+          manual: "docs/operations/recovery.md#deleted-files"
       - alert: TorcDiskFull
         expr: torc_finding{finding="disk_full"} > 0
         for: 1m
@@ -268,6 +308,14 @@ groups:
           summary: "{{ $labels.instance }}: corrupt records are not repaired yet{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "If this lasts, the other replicas are down or corrupt too, or there are none. Bring the other nodes back."
           manual: "docs/operations/recovery.md#what-is-not-repaired-automatically"
+      - alert: TorcRecordsLost
+        expr: torc_finding{finding="records_lost"} > 0
+        for: 0m
+        labels: { severity: page, finding: records_lost }
+        annotations:
+          summary: "{{ $labels.instance }}: records are corrupt on the node's disk, and no other replica has a good copy{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The log names the keys. Write them again, delete them, or restore them from a backup. Check the disks."
+          manual: "docs/operations/recovery.md#lost-records"
       - alert: TorcScrubOverdue
         expr: torc_finding{finding="scrub_overdue"} > 0
         for: 1h
@@ -300,6 +348,14 @@ groups:
           summary: "{{ $labels.instance }}: tombstone GC has been blocked for a day{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Bring the node back that blocks it, or let that deliver its hints."
           manual: "docs/internals/tombstone-gc.md"
+      - alert: TorcFoldFails
+        expr: torc_finding{finding="fold_fails"} > 0
+        for: 15m
+        labels: { severity: ticket, finding: fold_fails }
+        annotations:
+          summary: "{{ $labels.instance }}: the node keeps failing to fold the old shares of a counter, which refuses increments once it has too many{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Bring back or remove the nodes that are down, and let moves, rebuilds and repairs finish. The next increment then folds the counter."
+          manual: "docs/internals/counters.md#folds"
       - alert: TorcContextsTooLong
         expr: torc_finding{finding="context_too_long"} > 0
         for: 0m

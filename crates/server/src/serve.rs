@@ -69,7 +69,7 @@ fn start(config: Config, args: &ServeArgs, mut warnings: Vec<String>) -> anyhow:
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-    shell::serve(config, log, args.exit_with_parent, args.rebuild)
+    shell::serve(config, log, args)
 }
 
 /// What `--check` found: all of it at once.

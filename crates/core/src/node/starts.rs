@@ -14,6 +14,7 @@ use crate::model::key::RecordKey;
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::quorum::Replica;
 use crate::node::Node;
+use crate::site::failed_folds::FailedFold;
 use crate::site::local::{Origin, RunsAt};
 
 impl Node {
@@ -52,6 +53,17 @@ impl Node {
     /// Changes when the shares of counters are closed and folded: a simulated counter gets only a few.
     pub fn set_share_limits(&mut self, limits: ShareLimits) {
         self.site.share_limits = limits;
+    }
+
+    /// Some of the counters that this node has lately failed to fold.
+    pub fn failed_folds(&self) -> impl Iterator<Item = FailedFold> {
+        self.site.failed_folds.recent(self.site.now.time)
+    }
+
+    /// True while this node stamps no write with a new request id, because its clock may turn out to be slow.
+    #[must_use]
+    pub fn refuses_request_ids(&self) -> bool {
+        !self.site.can_date_request_ids()
     }
 
     pub(super) fn begin_fold(&mut self, key: RecordKey) {

@@ -16,6 +16,7 @@ mod collected;
 pub(crate) mod damage;
 pub(crate) mod deaths;
 pub(crate) mod event;
+pub mod failed_folds;
 pub(crate) mod forwards;
 pub(crate) mod handovers;
 pub(crate) mod key_locks;
@@ -61,6 +62,7 @@ use crate::site::collected::Collected;
 use crate::site::damage::Damage;
 use crate::site::deaths::Deaths;
 use crate::site::event::Event;
+use crate::site::failed_folds::FailedFolds;
 use crate::site::handovers::Handovers;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
 use crate::site::local::{Local, Origin, RunsAt};
@@ -172,6 +174,7 @@ pub struct Site {
     pub share_limits: ShareLimits,
     /// The counters whose shares this node is folding.
     pub(crate) folding: BTreeSet<RecordKey>,
+    pub(crate) failed_folds: FailedFolds,
     /// The last put that met a context above its bound.
     pub long_context: Option<LongContext>,
     /// This node's disk was restored from an older copy, and the node does not know yet what tombstone GC has collected
@@ -248,6 +251,7 @@ impl Site {
             context_limits: ContextLimits::default(),
             share_limits: ShareLimits::default(),
             folding: BTreeSet::new(),
+            failed_folds: FailedFolds::default(),
             long_context: None,
             is_unsettled: false,
             clock_healthy: true,

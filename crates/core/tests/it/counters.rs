@@ -267,6 +267,31 @@ fn a_counter_that_cannot_be_folded_refuses_at_its_limit_and_recovers_by_itself()
     assert_eq!(update(&mut cluster, a, by(1)), 1_001);
 }
 
+#[test]
+fn failed_folds_are_remembered_until_one_succeeds_or_none_is_tried() {
+    let (mut cluster, [a, b, _]) = cluster();
+    let failed = |cluster: &Cluster| Vec::from_iter(cluster.nodes[&a].failed_folds());
+    import(&mut cluster, VOTES, counter((1..=20).map(Hlc)));
+    cluster.cut(b);
+    update(&mut cluster, a, by(1));
+    cluster.run_for_ms(60_000);
+    update(&mut cluster, a, by(1));
+    let [fold] = failed(&cluster)[..] else {
+        panic!("one counter has failed")
+    };
+    assert_eq!((fold.bucket, fold.shares), (VOTES, 21));
+    assert!(fold.first_at.ms_until(fold.last_at) >= 50_000, "{fold:?}");
+
+    cluster.run_for_ms(610_000);
+    assert_eq!(failed(&cluster), []);
+    update(&mut cluster, a, by(1));
+    assert_eq!(failed(&cluster).len(), 1);
+    cluster.repair();
+    cluster.run_for_ms(5_000);
+    update(&mut cluster, a, by(1));
+    assert_eq!(failed(&cluster), []);
+}
+
 /// The two exports have the same share, with different steps.
 #[test]
 fn a_share_that_an_import_has_brought_back_is_not_extended() {

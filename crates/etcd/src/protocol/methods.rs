@@ -8,7 +8,8 @@ use crate::limits::JSON_VALUES_MAX;
 use crate::protocol::error::{Code, Error, Result};
 use crate::protocol::json::Json;
 use crate::protocol::messages::cluster::{
-    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, EmptyRequest, MemberListResponse, StatusResponse,
+    AlarmRequest, AlarmResponse, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, EmptyRequest,
+    MemberListResponse, StatusResponse,
 };
 use crate::protocol::messages::kv::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest, PutResponse, RangeRequest,
@@ -84,7 +85,7 @@ methods! {
     LeaseLeases = "Lease", ["lease/leases", "kv/lease/leases"], EmptyRequest => LeaseLeasesResponse;
     MemberList = "Cluster", ["cluster/member/list"], EmptyRequest => MemberListResponse;
     Status = "Maintenance", ["maintenance/status"], EmptyRequest => StatusResponse;
-    Alarm = "Maintenance", ["maintenance/alarm"], EmptyRequest => HeaderResponse;
+    Alarm = "Maintenance", ["maintenance/alarm"], AlarmRequest => AlarmResponse;
     Defragment = "Maintenance", ["maintenance/defragment"], EmptyRequest => HeaderResponse;
     Authenticate = "Auth", ["auth/authenticate"], AuthenticateRequest => AuthenticateResponse;
     AuthStatus = "Auth", ["auth/status"], EmptyRequest => AuthStatusResponse;

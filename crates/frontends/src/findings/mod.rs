@@ -4,12 +4,14 @@
 
 mod alerts;
 mod manual;
+mod published;
 pub mod table;
 
 use std::collections::BTreeMap;
 
 pub use alerts::alert_rules;
 pub use manual::manual_tables;
+pub use published::Published;
 
 use crate::http::api::{Finding, Severity};
 
@@ -95,6 +97,17 @@ impl Finding {
     #[must_use]
     pub fn is(&self, kind: &Kind) -> bool {
         self.name == kind.name
+    }
+
+    /// True if this finding says that a bucket, or one of its Raft groups, serves no requests.
+    #[must_use]
+    pub fn stops(&self, bucket: &str) -> bool {
+        let kinds = [
+            &table::BUCKET_STOPPED,
+            &table::GROUP_UNRECONCILED,
+            &table::BUCKET_HALF_LOADED,
+        ];
+        kinds.iter().any(|kind| self.is(kind)) && self.subject.get("bucket").is_some_and(|name| name == bucket)
     }
 }
 

@@ -44,6 +44,11 @@ table! {
         alert "TorcNotReady" after "10m":
         "the node is up but not ready",
         "Wait if it is rebuilding. Otherwise mend what it names: its clock, its store, or the other nodes.";
+    CRASH_LOOP = "crash_loop", Critical, Node, "operations/monitoring.md#restarts",
+        alert "TorcCrashLoop" after "0m":
+        "the node crashes or is restarted again and again",
+        "Find what ends it: look at the end of each run in its log, at its supervisor's probes, and in the kernel's \
+         log for a lack of memory.";
     MEMBER_DOWN = "member_down", Critical, Node, "operations/cluster-changes.md#remove-a-lost-node",
         alert "TorcMemberSuspect" after "5m":
         "gossip calls a member suspect or dead",
@@ -66,6 +71,10 @@ table! {
         alert "TorcClockOff" after "5m":
         "the node's clock is more than 2 s off the others'",
         "Repair its time service. Beyond 10 s the node neither stamps writes nor expires keys.";
+    REQUEST_IDS_REFUSED = "request_ids_refused", Critical, Node, "guide/conflicts.md#clocks-and-expiry",
+        alert "TorcRequestIdsRefused" after "1m":
+        "the node refuses writes with a request id in available buckets, since it can't tell whose clock is right",
+        "Set the clocks of all nodes right, or bring back the nodes that are down.";
     NO_MAJORITY = "no_majority", Warning, Node, "operations/recovery.md#rescue-the-cluster-group",
         alert "TorcGroupWithoutMajority" after "5m":
         "the node reaches no majority of the cluster group, so members, buckets and users can't change",
@@ -86,6 +95,15 @@ table! {
         alert "TorcBucketDegraded" after "15m":
         "a consistent bucket lacks a voter",
         "Start or replace the node that `torc cluster status` names, before another one fails.";
+    BUCKET_HALF_LOADED = "bucket_half_loaded", Critical, Cluster, "guide/etcd.md#move-from-an-etcd",
+        alert "TorcBucketHalfLoaded" after "15m":
+        "an etcd bucket has only a part of its keys, and serves no requests",
+        "Wait if `torc load` is running. Otherwise run it again; if the source has changed since, drop the bucket \
+         and create it first.";
+    DATABASE_WITHOUT_BUCKET = "database_without_bucket", Warning, Cluster, "reference/redis.md#databases",
+        alert "TorcDatabaseWithoutBucket" after "5m":
+        "the bucket of a Redis database does not exist, so all commands on its keys fail",
+        "Create or restore the bucket, or give the database another one: `torc cluster set-database NUMBER BUCKET`.";
     SPLIT_BLOCKED = "split_blocked", Warning, Cluster, "guide/split-buckets.md#splits",
         alert "TorcSplitBlocked" after "15m":
         "a group of a split bucket can't split, and may outgrow its disks",
@@ -231,6 +249,11 @@ table! {
         alert "TorcReapingBlocked" after "10m":
         "tombstone GC has been blocked for a day",
         "Bring the node back that blocks it, or let that deliver its hints.";
+    FOLD_FAILS = "fold_fails", Warning, Node, "internals/counters.md#folds",
+        alert "TorcFoldFails" after "15m":
+        "the node keeps failing to fold the old shares of a counter, which refuses increments once it has too many",
+        "Bring back or remove the nodes that are down, and let moves, rebuilds and repairs finish. The next \
+         increment then folds the counter.";
     CONTEXT_TOO_LONG = "context_too_long", Warning, Node, "internals/versions.md#bounds",
         alert "TorcContextsTooLong" after "0m":
         "a write has left a context above its bound within the last ten minutes",
@@ -349,6 +372,12 @@ table! {
         "nodes differ in a setting that all should share",
         "Give all nodes the same value, and restart them one by one. Until then the cluster's behaviour depends on \
          which node acts.";
+    RESTART_PENDING = "restart_pending", Notice, Doctor, "operations/monitoring.md#torc-doctor":
+        "a setting has changed in the node's file, and the node still runs with the old value",
+        "Restart the node, or undo the change. Otherwise it takes effect at the next start, whenever that is.";
+    BACKUP_ON_DATA_DISK = "backup_on_data_disk", Notice, Doctor, "operations/backup.md":
+        "the folder of backups is on the file system of the data, so one failure takes both",
+        "Mount another machine's disk there, or set backup.to to a bucket in S3.";
     NO_BACKUPS = "no_backups", Notice, Doctor, "operations/backup.md":
         "no node schedules backups",
         "Replicas don't undo a mistake. Set backups up with `torc setup --backup-to TARGET`.";

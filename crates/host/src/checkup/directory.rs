@@ -2,6 +2,7 @@
 //! `table`, with its cause and its remedy.
 
 use std::fs::{File, TryLockError};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use torc_frontends::findings::table;
@@ -25,7 +26,17 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     let unopened = problem.map(|problem| table::DIRECTORY_UNUSABLE.found(problem.to_string()));
     let kind = unsuitable_kind(there).filter(|_| config.storage == Storage::Disk);
     let unsuitable = kind.map(|kind| table::DISK_UNSUITABLE.found(format!("{dir} is on {kind}")));
-    unopened.or_else(unwritable).into_iter().chain(unsuitable).collect()
+    let findings = [unopened.or_else(unwritable), unsuitable, check_backup_disk(config)];
+    findings.into_iter().flatten().collect()
+}
+
+/// A finding if the folder of backups is on the data's file system, as it also is when its own is not mounted.
+fn check_backup_disk(config: &Config) -> Option<Finding> {
+    let folder = Some(Path::new(&config.backup.to)).filter(|_| config.backup.s3().is_none())?;
+    let device = |path: &Path| Some(path.metadata().ok()?.dev());
+    let is_shared = device(folder)? == device(nearest_existing(&config.dir.join("store")))?;
+    let cause = format!("the backups in {} are on the same disk as the data", folder.display());
+    is_shared.then(|| table::BACKUP_ON_DATA_DISK.found(cause))
 }
 
 /// Checks the free disk space for a node that is not running. A running node knows its needs better.

@@ -1,5 +1,5 @@
 //! State shared by all threads of a node. It is immutable except for the ring (the cluster's current state), the
-//! topology that Redis clients are told, counters, the peers' time, the client list and the shutdown stage.
+//! topology that Redis clients are told, findings, counters, the peers' time, the client list and the shutdown stage.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -10,6 +10,7 @@ use torc_core::base::id::NodeId;
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::Ring;
 use torc_core::model::seal::Seals;
+use torc_frontends::findings::Published;
 use torc_frontends::requests::RequestCounts;
 use torc_frontends::resp::{Discovery, HashCursors, KeyCounts};
 use torc_host::config::Config;
@@ -76,6 +77,7 @@ pub struct SharedState {
     peers_wall_at_start: AtomicU64,
     ring: watch::Sender<Arc<Ring>>,
     discovery: watch::Sender<Arc<Discovery>>,
+    full_peers: watch::Sender<Vec<NodeId>>,
     stage: watch::Sender<Stage>,
 }
 
@@ -127,6 +129,7 @@ impl SharedState {
             disk_bytes: AtomicU64::new(0),
             published_bytes: AtomicUsize::new(0),
             peers_wall_at_start: AtomicU64::new(0),
+            full_peers: watch::Sender::new(Vec::new()),
             stage: watch::Sender::new(Stage::Serving),
         }
     }
@@ -177,6 +180,25 @@ impl SharedState {
 
     pub fn set_discovery(&self, discovery: Arc<Discovery>) {
         self.discovery.send_replace(discovery);
+    }
+
+    /// The node's findings, as last published by its thread.
+    pub fn findings(&self) -> Arc<Published> {
+        self.clients.resp.findings()
+    }
+
+    /// True if the node is ready, as `TORC.READY` says it.
+    pub fn is_ready(&self) -> bool {
+        self.discovery().waits_for().is_none()
+    }
+
+    /// The other members in reach that refuse values for lack of space.
+    pub fn full_peers(&self) -> Vec<NodeId> {
+        self.full_peers.borrow().clone()
+    }
+
+    pub fn set_full_peers(&self, peers: Vec<NodeId>) {
+        self.full_peers.send_replace(peers);
     }
 
     /// Advances the shutdown, or goes back to serving.

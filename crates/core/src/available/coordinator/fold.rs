@@ -59,15 +59,20 @@ pub(crate) struct Folding {
 #[inline]
 pub(crate) fn ask_if_long(key: &RecordKey, record: &Record, site: &mut Site) {
     let Record::Lww(record) = record else { return };
-    if record.shares.as_slice().len() <= site.share_limits.folded_from || site.folding.len() >= FOLDS_MAX {
-        return;
+    let shares = record.shares.as_slice().len();
+    if shares <= site.share_limits.folded_from {
+        return site.failed_folds.forget(key);
     }
     let below = record.shares.closed_below(site.share_limits).min(old_below(site));
+    if site.folding.len() >= FOLDS_MAX || record.shares.fold_below(below).is_none() {
+        return;
+    }
     let place = site.routing.place_of(key);
-    let is_possible = record.shares.fold_below(below).is_some()
-        && site.routing.is_at_rest(place)
-        && hint_keepers(place, site).iter().all(|&node| site.is_reachable(node));
-    if is_possible && site.folding.insert(key.clone()) {
+    let is_possible =
+        site.routing.is_at_rest(place) && hint_keepers(place, site).iter().all(|&node| site.is_reachable(node));
+    if !is_possible {
+        site.failed_folds.note(key, shares, site.now.time);
+    } else if site.folding.insert(key.clone()) {
         site.local.push_back(Local::Fold(key.clone()));
     }
 }
@@ -118,7 +123,11 @@ impl Folding {
                 self.waiting.retain(|node| *node != from);
                 self.on_answer(&answer, site)
             }
-            Event::Deadline => OperationProgress::Done,
+            Event::Deadline => {
+                let shares = self.record.shares.as_slice().len();
+                site.failed_folds.note(&self.key, shares, site.now.time);
+                OperationProgress::Done
+            }
             _ => OperationProgress::Continue,
         };
         if progress == OperationProgress::Done {
@@ -189,6 +198,7 @@ impl Folding {
         let records = vec![(self.key.clone(), Arc::new(Record::Lww(record)))];
         site.ask_merge(&replicas(self.place, site), None, records, Space::NotNeeded);
         site.stats.folded_counters += 1;
+        site.failed_folds.forget(&self.key);
         OperationProgress::Done
     }
 }

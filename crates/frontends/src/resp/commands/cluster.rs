@@ -65,7 +65,7 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     match (subcommand.as_slice(), call.args.len()) {
         (b"keyslot", 3) => reply.integer(slot_of(call.args.at(2)).into()),
         (b"myid", 2) => reply.bulk_or_nil(discovery.own().map(|own| own.id.as_bytes())),
-        (b"info", 2) => reply.verbatim(&info(&discovery)),
+        (b"info", 2) => reply.verbatim(&info(&discovery, call.session.shared.findings().failed_slots())),
         (b"help", 2) => reply.lines(HELP),
         // Without a primary, reply with an error, which makes the client ask another node.
         (b"slots" | b"shards" | b"nodes", 2) if discovery.primary().is_none() => {
@@ -112,8 +112,9 @@ fn shards(discovery: &Discovery) -> Shards<'_> {
     shards
 }
 
-fn info(discovery: &Discovery) -> String {
-    let (state, ok) = discovery.primary().map_or(("fail", 0), |_| ("ok", SLOTS));
+fn info(discovery: &Discovery, failed_slots: u16) -> String {
+    let ok = discovery.primary().map_or(0, |_| SLOTS.saturating_sub(failed_slots));
+    let state = if ok == SLOTS { "ok" } else { "fail" };
     format!(
         "cluster_state:{state}\r\ncluster_slots_assigned:{SLOTS}\r\ncluster_slots_ok:{ok}\r\ncluster_slots_pfail:0\r\n\
          cluster_slots_fail:{}\r\ncluster_known_nodes:{}\r\ncluster_size:{}\r\ncluster_current_epoch:1\r\n\

@@ -60,6 +60,8 @@ fn wants(asked: &[Bytes], section: &str) -> bool {
 pub fn info_of_node(asked: &[Bytes], facts: &ServerFacts, shared: &Shared, size: Size, is_cluster: bool) -> String {
     let seconds = facts.uptime_seconds;
     let total = |total| shared.statistics.total(total).to_string();
+    let findings = shared.findings();
+    let status = |has_failed: bool| if has_failed { "err" } else { "ok" }.to_owned();
     let sections = [
         (
             "Server",
@@ -69,6 +71,7 @@ pub fn info_of_node(asked: &[Bytes], facts: &ServerFacts, shared: &Shared, size:
                 ("arch_bits", usize::BITS.to_string()),
                 ("torc_version", facts.version.clone()),
                 ("torc_node", facts.node.clone()),
+                ("torc_health", findings.health().to_owned()),
                 ("process_id", facts.process_id.to_string()),
                 ("run_id", facts.run_id.clone()),
                 ("tcp_port", facts.port.to_string()),
@@ -100,7 +103,12 @@ pub fn info_of_node(asked: &[Bytes], facts: &ServerFacts, shared: &Shared, size:
         ),
         (
             "Persistence",
-            vec![("loading", "0".to_owned()), ("aof_enabled", "1".to_owned())],
+            vec![
+                ("loading", "0".to_owned()),
+                ("rdb_last_bgsave_status", status(findings.do_backups_fail())),
+                ("aof_enabled", "1".to_owned()),
+                ("aof_last_write_status", status(findings.do_writes_fail())),
+            ],
         ),
         (
             "Stats",

@@ -215,6 +215,7 @@ impl Connection {
         ];
         let steps = LOCAL_STEPS * (numbers.len() + facts.clients.len());
         let mut text = format!("STAT version {VERSION}\r\nSTAT torc_version {}\r\n", facts.version);
+        let _ = write!(text, "STAT torc_health {}\r\n", self.session.shared.findings().health());
         for (name, number) in numbers {
             let _ = write!(text, "STAT {name} {number}\r\n");
         }

@@ -1,10 +1,12 @@
 //! What the Redis connections of a node share, on all its threads.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use crate::findings::Published;
 use crate::requests::RequestCounts;
 use crate::resp::host::redirects::Redirects;
 use crate::resp::mailbox::Mailboxes;
+use crate::resp::mutex::lock;
 use crate::resp::pubsub::channels::Channels;
 use crate::resp::statistics::Statistics;
 use crate::resp::tracking::Tracker;
@@ -18,6 +20,7 @@ pub struct Shared {
     /// The node's request counts, which the other protocols add to as well.
     pub requests: RequestCounts,
     pub tracker: Arc<Tracker>,
+    findings: Mutex<Arc<Published>>,
 }
 
 impl Shared {
@@ -30,6 +33,17 @@ impl Shared {
             statistics: Statistics::default(),
             requests: RequestCounts::default(),
             tracker: Arc::default(),
+            findings: Mutex::default(),
         }
+    }
+
+    /// The node's latest findings, which the other protocols read as well.
+    #[must_use]
+    pub fn findings(&self) -> Arc<Published> {
+        Arc::clone(&lock(&self.findings))
+    }
+
+    pub fn set_findings(&self, findings: Published) {
+        *lock(&self.findings) = Arc::new(findings);
     }
 }

@@ -1,26 +1,18 @@
 //! What etcd's API says of the cluster. Every node serves the bucket, so each is a member.
 
-use std::rc::Rc;
-
 use torc_core::access::Rights;
 use torc_core::cluster::Member as Node;
 use torc_etcd::client::Call;
 use torc_etcd::protocol::messages::cluster::{Member, MemberListResponse, StatusResponse};
 use torc_etcd::protocol::methods::VERSION;
-use torc_etcd::{Reply, Result, Summary};
+use torc_etcd::{Error, Reply, Result, Summary};
 use torc_frontends::http::NodeRequest;
 use torc_frontends::http::api::ClusterView;
 use torc_host::config::{PEER_PORT, join_host, split_address};
 
+use super::alarms;
 use super::bucket::{Bucket, member_id};
 use super::connection::Connection;
-use super::guard::Keyless;
-
-/// Fails unless the bucket has a leader that a majority follows.
-pub async fn health(connection: &Rc<Connection>) -> Result<()> {
-    let _admitted = Keyless::admit(connection)?;
-    Bucket::of(connection)?.summary().await.map(drop)
-}
 
 /// Lists the members from this node's view of the cluster, so it works without a leader. As in etcd, its header has no
 /// revision.
@@ -64,11 +56,17 @@ pub async fn status(connection: &Connection, bucket: &Bucket) -> Result<Reply> {
     let summary: Summary = bucket.call(call).await?.decode()?;
     // etcdctl divides by the size.
     let size = summary.bytes.max(1) as i64;
+    let leader = leader(connection).await;
+    let mut errors = Vec::from_iter(leader.is_none().then(|| Error::NO_LEADER.message.into_owned()));
+    for alarm in alarms::all(bucket) {
+        errors.push(format!("memberID:{} alarm:{}", alarm.member_id, alarm.name()));
+    }
     let status = StatusResponse {
         version: VERSION.into(),
         db_size: size,
         db_size_in_use: size,
-        leader: leader(connection).await.unwrap_or(0),
+        leader: leader.unwrap_or(0),
+        errors,
         header: None,
     };
     Ok(Reply::new(summary.revision, &status))

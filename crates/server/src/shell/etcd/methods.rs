@@ -20,7 +20,7 @@ use super::connection::{Connection, Held};
 use super::guard::{Guard, Keyless};
 use super::requests::Requests;
 use super::responses::{Answer, Encoded};
-use super::{cluster, watch};
+use super::{alarms, cluster, watch};
 use crate::shell::shared::Stage;
 
 /// The longest request of a client that has shown no key: a user's name and a key.
@@ -49,8 +49,9 @@ pub async fn answer(connection: &Rc<Connection>, headers: &HeaderMap, mut reques
         Method::RangeStream => return Ok(range_stream(bucket, Ranging::streamed(&request)?, guard, requests.held)),
         Method::MemberList => cluster::member_list(connection),
         Method::Status => Box::pin(cluster::status(connection, &bucket)).await?,
-        // Torc raises no alarms, and needs no defragmentation.
-        Method::Alarm | Method::Defragment => Reply::new(bucket.summary().await?.revision, &()),
+        Method::Alarm => Box::pin(alarms::answer(&bucket, request)).await?,
+        // Torc needs no defragmentation.
+        Method::Defragment => Reply::new(bucket.summary().await?.revision, &()),
         Method::AuthStatus => {
             let enabled = connection.shard.shared.security.is_secured();
             Reply::new(0, &AuthStatusResponse { header: None, enabled })

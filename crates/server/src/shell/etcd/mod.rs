@@ -1,11 +1,13 @@
 //! The ports that serve etcd's API. hyper speaks HTTP/2 and HTTP/1.1 there, and the crate `torc-etcd` makes jobs of the
 //! requests. A request of the JSON gateway is translated into protobuf, and then goes the way of one of gRPC.
 
+mod alarms;
 mod bucket;
 mod cluster;
 mod connection;
 mod guard;
 mod methods;
+mod probes;
 mod requests;
 mod responses;
 mod watch;
@@ -23,10 +25,9 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::conn::auto;
-use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::sleep;
-use torc_etcd::protocol::methods::{Method, VERSION};
+use torc_etcd::protocol::methods::Method;
 use torc_etcd::{Code, Error, Result};
 use torc_frontends::http::refuse_foreign;
 use torc_frontends::requests::{Operation, Verdict};
@@ -120,11 +121,14 @@ async fn answer(connection: Rc<Connection>, request: Request<Incoming>) -> Respo
     let shard = Rc::clone(&connection.shard);
     let content_type = head.headers.get(CONTENT_TYPE).map(|value| value.as_bytes());
     let is_grpc = head.version == Version::HTTP_2 && content_type.is_some_and(|it| it.starts_with(b"application/grpc"));
+    if is_grpc && probes::is_grpc_probe(head.uri.path()) {
+        return Box::pin(probes::answer_grpc(&connection, head.uri.path(), body)).await;
+    }
     let (codec, method) = if is_grpc {
         (Codec::Grpc, Method::of_grpc(head.uri.path()))
     } else if let Err(error) = refuse_pages(&shard, &mut head) {
         (Codec::Json, Err(error))
-    } else if let Some(response) = probe(&connection, &head).await {
+    } else if let Some(response) = probes::answer_http(&connection, &head.uri).await {
         return response;
     } else if head.method != http::Method::POST && head.uri.path().starts_with("/v3") {
         (
@@ -163,18 +167,4 @@ fn refuse_pages(shard: &Shard, head: &mut Parts) -> Result<()> {
         Some(problem) => Err(Error::new(Code::PermissionDenied, problem.message)),
         None => Ok(()),
     }
-}
-
-/// Answers the paths that need no key: the version, and the probes of health.
-async fn probe(connection: &Rc<Connection>, head: &Parts) -> Option<Response<Responses>> {
-    let (status, document) = match head.uri.path() {
-        "/version" => (200, json!({"etcdserver": VERSION, "etcdcluster": VERSION})),
-        "/livez" => (200, json!({"health": "true"})),
-        "/health" | "/readyz" => match cluster::health(connection).await {
-            Ok(()) => (200, json!({"health": "true", "reason": ""})),
-            Err(error) => (503, json!({"health": "false", "reason": format!("{:?}", error.code)})),
-        },
-        _ => return None,
-    };
-    Some(Responses::document(status, &document))
 }

@@ -9,10 +9,11 @@ use tokio::time::timeout;
 use torc_frontends::findings::table;
 use torc_frontends::http::api::CheckupView;
 use torc_host::config::Config;
+use torc_host::config::flags::ServeArgs;
 use torc_host::files::secrets;
 use torc_host::{archive, checkup};
 
-use super::on_thread;
+use super::{on_thread, settings};
 use crate::shell::state::Shell;
 use crate::shell::state::health::{CheckupResult, RunningCheckup};
 
@@ -52,7 +53,7 @@ pub async fn answer(shell: &Shell) -> CheckupView {
     let config = &shell.shared.config;
     let is_current = |running: &RunningCheckup| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
     let current = shell.health.borrow_mut().checkup.take().filter(is_current);
-    let mut running = current.unwrap_or_else(|| begin(config.clone()));
+    let mut running = current.unwrap_or_else(|| begin(config.clone(), shell.health.borrow().args.clone()));
     shell.health.borrow_mut().checkup = Some(running.clone());
     drop(timeout(ANSWER_WITHIN, running.wait_for(Option::is_some)).await);
     let checked = running.borrow().clone();
@@ -69,13 +70,15 @@ pub async fn answer(shell: &Shell) -> CheckupView {
     }
 }
 
-fn begin(config: Config) -> RunningCheckup {
+fn begin(config: Config, args: Option<ServeArgs>) -> RunningCheckup {
     let (done, running) = watch::channel(None);
     tokio::task::spawn_local(async move {
         let work = move || {
             let key_id = archive::keys(&config.backup).ok().map(|keys| keys.id());
+            let mut findings = checkup::machine(&config);
+            findings.extend(args.iter().flat_map(|args| settings::check(&config, args)));
             (
-                checkup::machine(&config),
+                findings,
                 key_id.map(|id| id.map_or("none".into(), |id| format!("key {id}"))),
             )
         };
@@ -94,8 +97,8 @@ fn begin(config: Config) -> RunningCheckup {
 
 fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
     let (config, security) = (&shell.shared.config, &shell.shared.security);
-    let all = serde_json::to_value(config).unwrap_or_default();
-    let value = |name: &str| name.split('.').fold(&all, |table, field| &table[field]).to_string();
+    let all = settings::by_name(config);
+    let value = |name: &str| all.get(name).cloned().unwrap_or_default().to_string();
     let mut settings = BTreeMap::from_iter(SHARED.map(|name| (name.to_owned(), value(name))));
     // The cluster's random secret salts the fingerprints, so they can't be used to guess a password.
     let ring = shell.shared.ring();

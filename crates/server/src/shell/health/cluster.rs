@@ -29,6 +29,10 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         );
         report.add(table::CLOCK_OFF.found(format!("the clock is {seconds} s {side} the other nodes'")));
     }
+    if node.refuses_request_ids() {
+        let cause = "writes with a request id are refused: clocks are over a minute apart, and no majority agrees";
+        report.add(table::REQUEST_IDS_REFUSED.found(cause));
+    }
     if !node.liveness_view().can_decide() {
         let cause = "no majority of the cluster group is in reach: members, buckets and users can't change";
         report.add(table::NO_MAJORITY.found(cause));

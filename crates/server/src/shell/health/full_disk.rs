@@ -7,7 +7,7 @@
 use torc_core::model::storage::DiskSpace;
 use torc_frontends::findings::table;
 use torc_host::checkup::low_space;
-use torc_store::StoreStats;
+use torc_store::{Budget, StoreStats};
 
 use super::Report;
 use crate::shell::state::Shell;
@@ -25,15 +25,23 @@ pub fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
         DiskSpace::Gone => "nothing is written",
     };
     let full = |lacking: &str| table::DISK_FULL.found(format!("{lacking}: {still_passes}"));
-    // The disk lacks space, or the store can't write for another reason, or memory buckets have outgrown their share.
-    report.add(if free < needed {
-        let (free, needed) = (free >> 20, needed >> 20);
-        full(&format!("{free} MiB are free on the disk, and {needed} MiB are needed"))
-    } else if health.space == DiskSpace::Gone {
-        full("the store can't write for now (the log says why)").with_remedy(table::DISK_SLOW.remedy)
-    } else {
+    // Each cause is tested for itself, since both may hold, or neither. The store ends a shortage only a sixteenth of
+    // `free_space_min` above its mark, so that much must be freed.
+    let config = &shell.shared.config;
+    let needed = needed.saturating_add(config.free_space_min.0 / 16);
+    let is_disk_full = free < needed;
+    let is_memory_full = store.memory_bytes > Budget::split(config.memory_max.0).record_cache;
+    if is_disk_full {
+        let (free, needed) = (free >> 20, needed.div_ceil(1 << 20));
+        report.add(full(&format!(
+            "{free} MiB are free on the disk, and {needed} MiB are needed"
+        )));
+    } else if health.space == DiskSpace::Gone || !is_memory_full {
+        report.add(full("the store can't write for now (the log says why)").with_remedy(table::DISK_SLOW.remedy));
+    }
+    if is_memory_full {
         let held = store.memory_bytes >> 20;
-        full(&format!("memory buckets hold {held} MiB, more than half of memory_max"))
-            .with_remedy("Delete keys of memory buckets, raise memory_max, or add nodes.")
-    });
+        let finding = full(&format!("memory buckets hold {held} MiB, more than half of memory_max"));
+        report.add(finding.with_remedy("Delete keys of memory buckets, raise memory_max, or add nodes."));
+    }
 }

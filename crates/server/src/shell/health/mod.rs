@@ -2,16 +2,21 @@
 //! remedy. `/v1/status`, the metrics and `torc doctor` show them. `torc_frontends::findings` has the table of all
 //! kinds.
 //!
-//! Most findings are derived from the node's state when somebody asks. Those about counters and the backup target come
-//! from periodic tasks.
+//! Most findings are derived from the node's state when somebody asks. Those about counters, loads and the backup
+//! target come from periodic tasks.
 
 mod backups;
+mod buckets;
 pub mod checkup;
 mod cluster;
 mod counters;
 mod disk;
+mod etcd_loads;
 mod full_disk;
+mod publishing;
 pub mod readiness;
+pub mod restarts;
+mod settings;
 mod splits;
 
 use std::collections::BTreeSet;
@@ -56,24 +61,30 @@ impl Report {
 
 /// Starts the periodic checks, which run as long as the node.
 pub fn start(shell: &Rc<Shell>) {
+    tokio::task::spawn_local(publishing::keep_reporting(Rc::clone(shell)));
+    tokio::task::spawn_local(etcd_loads::watch(Rc::clone(shell)));
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }
 
-/// The node's current findings. They name a record's key only if `rights` allow reading its bucket.
+/// The node's current findings. They name a record's key only if `rights` allow reading its bucket. They are also
+/// published, so that no protocol's health call lags behind a status that somebody has seen.
 pub fn report(shell: &Shell, rights: &Rights) -> Report {
     let mut report = Report::default();
     cluster::check(shell, &mut report);
     disk::check(shell, rights, &mut report);
     backups::check(shell, &mut report);
+    buckets::check(shell, &mut report);
     check_ports(shell, &mut report);
     check_security(shell, &mut report);
     report.extend(shell.health.borrow().counters.findings(now(shell).time));
+    report.extend(restarts::finding(&shell.health.borrow().restarts, uptime_ms(shell)));
     if !shell.faults.borrow().is_healed() {
         let warning = "faults are in force: POST {} to /v1/faults to heal";
         report.add_worded(warning.into(), table::FAULTS_INJECTED.found("faults are in force"));
     }
     report.findings.sort_by_key(|finding| finding.severity.rank());
+    publishing::publish(shell, &report.findings);
     report
 }
 

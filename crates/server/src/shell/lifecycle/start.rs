@@ -15,7 +15,7 @@ use torc_core::cluster::ring::Ring;
 use torc_core::metadata;
 use torc_core::node::Node;
 use torc_core::protocol::effect::Outbox;
-use torc_host::config::flags::Rebuild;
+use torc_host::config::flags::ServeArgs;
 use torc_host::config::{Config, HTTP_PORT, RESP_PORT};
 use torc_store::Opened;
 
@@ -34,6 +34,7 @@ use crate::shell::resp::scripts::Scripts;
 use crate::shell::security::Security;
 use crate::shell::shared::{SharedState, StartFacts};
 use crate::shell::state::Shell;
+use crate::shell::state::health::Health;
 use crate::shell::state::relays::Relays;
 use crate::shell::system::clock::Clock;
 #[cfg(target_os = "linux")]
@@ -48,13 +49,13 @@ use crate::shell::{admin, autoscaler, backups, clients, listeners, metrics};
 ///
 /// # Errors
 /// Why it can't start, in one line that says what to do.
-pub fn serve(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
+pub fn serve(config: Config, log: Log, args: &ServeArgs) -> anyhow::Result<ExitCode> {
     let runtime = LocalRuntime::new().context("cannot start the runtime")?;
-    runtime.block_on(run(config, log, ends_with_parent, rebuild))
+    runtime.block_on(run(config, log, args))
 }
 
-async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<Rebuild>) -> anyhow::Result<ExitCode> {
-    let mut stop = Stop::listen(ends_with_parent)?;
+async fn run(config: Config, log: Log, args: &ServeArgs) -> anyhow::Result<ExitCode> {
+    let mut stop = Stop::listen(args.exit_with_parent)?;
     clients::raise_files_limit();
     allocator::tune(config.memory_max.0);
     tokio::task::spawn_local(log.reopen_at(signal(SignalKind::hangup())?));
@@ -63,7 +64,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
     // under a new identity (an actor epoch), which adds an entry to the version vectors of the keys that it writes.
     let mut ports = Ports::bind(&config)?;
     let completions = Arc::new(Completions::default());
-    let mut opened = open_store::open(&config, &completions, rebuild)?;
+    let mut opened = open_store::open(&config, &completions, args.rebuild)?;
     open_store::hide_store(&config);
     ports.clients.open_admin_socket(&config)?;
     systemd::started();
@@ -78,7 +79,7 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
             None => return Ok(ExitCode::SUCCESS),
         }
     }
-    let shell = assemble(config, security, opened, &ports)?;
+    let shell = assemble(config, args, security, opened, &ports)?;
     spawn(&shell, async move |shell| completions.deliver(&shell.engine).await);
     serve_until_stopped(&shell, ports, stop).await
 }
@@ -86,11 +87,17 @@ async fn run(config: Config, log: Log, ends_with_parent: bool, rebuild: Option<R
 /// Builds the core from a store that knows its cluster, and everything that drives it.
 fn assemble(
     config: Config,
+    args: &ServeArgs,
     security: Arc<Security>,
     Opened { store, boot }: Opened,
     ports: &Ports,
 ) -> anyhow::Result<Rc<Shell>> {
     let clock = Clock::new(config.clock.offset_ms);
+    let health = Health {
+        args: Some(args.clone()),
+        restarts: health::restarts::record(&config.dir, &boot, clock.now().wall),
+        ..Health::default()
+    };
     let mut out = Outbox::new();
     let scripts = Rc::new(Scripts::default());
     let redis = torc_redis::Redis {
@@ -135,7 +142,7 @@ fn assemble(
         shared,
         engine: RefCell::new(engine),
         faults: RefCell::default(),
-        health: RefCell::default(),
+        health: RefCell::new(health),
         history: RefCell::default(),
         scaling: RefCell::default(),
         join_warning,

@@ -75,7 +75,7 @@ impl Startup {
 async fn http(stream: &mut Stream, words: String) -> anyhow::Result<()> {
     let service = service_fn(|request| {
         let reply = match request.uri().path() {
-            "/healthz" => HttpReply::healthy(),
+            "/healthz" | "/livez" => HttpReply::healthy(),
             _ => Problem::new(Code::Unavailable, words.clone()).reply(),
         };
         std::future::ready(Ok::<_, Infallible>(respond(reply.for_method(request.method()))))

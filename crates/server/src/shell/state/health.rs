@@ -1,11 +1,15 @@
 //! The results of the background health checks. They are kept until somebody asks for the node's findings: the problems
 //! that are shown to operators.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use torc_core::base::id::BucketId;
 use torc_frontends::http::api::Finding;
+use torc_host::config::flags::ServeArgs;
 
 use crate::shell::measures::trends;
 
@@ -20,6 +24,21 @@ pub struct Health {
     /// Why ports that the settings ask for are not open.
     pub closed_ports: Vec<String>,
     pub checkup: Option<RunningCheckup>,
+    /// The node's command line, with which its configuration can be read again.
+    pub args: Option<ServeArgs>,
+    /// The node's latest restarts, the oldest first. The last one began this run.
+    pub restarts: Vec<Restart>,
+    /// The etcd buckets that `torc load` has begun to fill, and has not finished.
+    pub half_loaded: BTreeSet<BucketId>,
+}
+
+/// A start of the node other than its first.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Restart {
+    /// In milliseconds since 1970.
+    pub at_ms: u64,
+    /// The run before it did not stop cleanly.
+    pub follows_crash: bool,
 }
 
 /// What the last checks of the backup target, the folder or S3 bucket that holds the backups, have found.

@@ -166,6 +166,45 @@ fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
     await_healthy(&cluster[0]);
 }
 
+#[test]
+fn it_names_the_settings_that_wait_for_a_restart_and_a_file_that_would_prevent_one() {
+    let mut cluster = Cluster::configure(&small(1));
+    let node = &mut cluster[0];
+    node.start_with(&["--machine", "of-the-flag"]);
+    node.await_ready();
+    let from_afar = |node: &Node| doctor_with(node, &["--addr", &node.http_address()], "yes");
+    node.set("machine", "\"overridden\"");
+    node.set("partitions", "32");
+    node.set("backup.keep_days", "30");
+    node.set("secret", "\"a secret that nobody may see\"");
+    let report = from_afar(node);
+    let pending = causes(&report, &table::RESTART_PENDING);
+    let names = Vec::from_iter(pending.lines().filter_map(|line| line.split('`').nth(1)));
+    assert_eq!(names, ["backup.keep_days", "secret"]);
+    assert!(!report.to_string().contains("nobody may see"), "{report}");
+
+    node.set("slow_ms", "true");
+    assert!(causes(&from_afar(node), &table::CONFIG_INVALID).contains("slow_ms"));
+    restart_with(node, &[("slow_ms", "")]);
+    assert!(!await_healthy(node).to_string().contains("restart_pending"));
+}
+
+#[test]
+fn it_names_backups_on_the_disk_of_the_data_also_behind_a_link() {
+    let cluster = Cluster::configure(&crate::harness::Settings {
+        below: Path::new("/var/tmp"),
+        ..small(1)
+    });
+    let (node, elsewhere) = (&cluster[0], tempfile::tempdir_in("/dev/shm").expect("a folder"));
+    node.set("backup.to", &format!("{:?}", elsewhere.path()));
+    assert_eq!(doctor(node)["notices"], serde_json::json!([]));
+
+    let link = elsewhere.path().join("link");
+    std::os::unix::fs::symlink(cluster.dir.path(), &link).expect("a link");
+    node.set("backup.to", &format!("{link:?}"));
+    causes(&doctor(node), &table::BACKUP_ON_DATA_DISK);
+}
+
 /// Root can read and write all, so its own rights show nothing.
 #[test]
 fn root_checks_with_the_rights_of_the_account_that_owns_the_data() {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use torc_frontends::findings::table;
 
 use super::{WAIT, aging, come, come_while, finding_of, restart_with, small};
-use crate::harness::{Cluster, Settings, done, err, eventually, on_a_terminal, torc};
+use crate::harness::{Cluster, Http, Settings, done, err, eventually, on_a_terminal, torc};
 
 #[test]
 fn a_node_that_has_stopped_cleanly_is_down_and_not_slow() {
@@ -157,6 +157,42 @@ fn a_clock_that_is_off_is_found_before_it_stops_the_node() {
     assert!(off.cause(0).ends_with(" s behind the other nodes'"), "{}", off.cause(0));
     restart_with(&mut cluster[1], &[("clock.offset_ms", "")]);
     off.go(&cluster[1]);
+}
+
+/// The node with the earlier clock refused these writes, and found only that a member is down.
+#[test]
+fn a_node_that_refuses_request_ids_is_found() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster[1].stop();
+    cluster[1].set("clock.offset_ms", "600000");
+    cluster[1].start();
+    eventually("n2 listens", WAIT, || Http::connect(&cluster[1].http_address()).is_ok());
+    let off = come(&cluster[1], &[&table::CLOCK_OFF]);
+    cluster[2].stop();
+    let refusing = come(&cluster[0], &[&table::REQUEST_IDS_REFUSED]);
+    let put = |cluster: &Cluster| cluster[0].ask("PUT", "/v1/kv/default/k", &[("torc-request-id", "once")], b"v");
+    put(&cluster).expect(503);
+    restart_with(&mut cluster[1], &[("clock.offset_ms", "")]);
+    off.go(&cluster[1]);
+    refusing.go(&cluster[0]);
+    eventually("the id is taken", WAIT, || put(&cluster).status == 204);
+}
+
+/// Its supervisor brought it back before any alert fired, and it was called healthy.
+#[test]
+fn a_node_that_keeps_crashing_is_found_and_clean_stops_are_no_crashes() {
+    let mut cluster = Cluster::start(&small(1));
+    let node = &mut cluster[0];
+    for _ in 0..3 {
+        restart_with(node, &[]);
+        assert_eq!(finding_of(node, &table::CRASH_LOOP), None);
+        node.kill();
+        node.start();
+        node.await_ready();
+    }
+    let crashing = come(node, &[&table::CRASH_LOOP]);
+    assert!(crashing.cause(0).contains(" 3 times "), "{}", crashing.cause(0));
+    crashing.go_in_time(node);
 }
 
 #[test]

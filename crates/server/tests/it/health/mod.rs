@@ -2,6 +2,7 @@
 
 mod backlogs;
 mod backups;
+mod buckets;
 mod clients;
 mod disk;
 mod doctor;
@@ -9,6 +10,7 @@ mod machines;
 mod members;
 mod old_disks;
 mod outcomes;
+mod protocols;
 mod security;
 mod splits;
 mod store_files;
@@ -145,17 +147,20 @@ fn restart_with(node: &mut Node, settings: &[(&str, &str)]) {
 fn every_kind_of_finding_is_provoked_by_a_test() {
     let sources = [
         include_str!("backups.rs"),
+        include_str!("buckets.rs"),
         include_str!("clients.rs"),
         include_str!("disk.rs"),
         include_str!("doctor.rs"),
         include_str!("machines.rs"),
         include_str!("members.rs"),
         include_str!("old_disks.rs"),
+        include_str!("protocols.rs"),
         include_str!("security.rs"),
         include_str!("splits.rs"),
         include_str!("store_files.rs"),
         include_str!("../backups/s3_faults.rs"),
         include_str!("../damage.rs"),
+        include_str!("../merging/data.rs"),
     ];
     let words = sources.iter().flat_map(|source| source.split("&table::").skip(1));
     let named = words.filter_map(|rest| rest.split(|c: char| !c.is_ascii_uppercase() && c != '_').next());

@@ -8,9 +8,11 @@ use serde_json::{Value, json};
 use torc_core::base::id::NodeId;
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{LwwRecord, Record, Share, Shares, Timestamp, codec};
+use torc_frontends::findings::table;
 
 use crate::backups::{Target, assert_has, back_up, listed, refused, run};
 use crate::harness::{Cluster, Node, Reply, Resp, Settings, done, err, eventually, torc, torc_with};
+use crate::health::come_while;
 
 /// Every replica has each write before it is acknowledged, so an inspection shows the same at all.
 const MERGE: &str = r#"{"conflict":"merge","w":"all"}"#;
@@ -164,6 +166,26 @@ fn the_fold_of_old_shares_is_counted_and_shown() {
     });
     assert_eq!(counter()["total"], "201");
     assert_eq!(node.get("/metrics").metric("torc_folded_counters_total"), 1.0);
+}
+
+/// Nothing told of such a counter until it refused increments. There are more of them than a node remembers, and
+/// some are folded in the end by the node that was away.
+#[test]
+fn counters_that_cannot_be_folded_are_found() {
+    let mut cluster = with_votes(3);
+    let keys = Vec::from_iter((0..70).map(|number| format!("n{number}")));
+    for key in &keys {
+        merge_shares(&cluster[0], key, (1..=20).map(|second| Wall(1_000 * second)));
+    }
+    run(&cluster, "bucket set votes --w quorum");
+    cluster[2].stop();
+    cluster[0].faults(r#"{"age_seconds":60}"#);
+    let mut redis = using(&cluster[0], "votes");
+    let mut count = || keys.iter().for_each(|key| drop(redis.call(&format!("INCR {key}"))));
+    let failing = come_while(&cluster[0], &[&table::FOLD_FAILS], &mut count);
+    assert_eq!(failing.findings[0]["subject"]["bucket"], "votes");
+    cluster[2].start();
+    failing.go_while(&cluster[0], count);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use http::{StatusCode, header};
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use torc_core::access::Rights;
+use torc_core::model::bucket::TABLES_BUCKET;
 use torc_dynamodb::limits::REQUEST_BYTES_MAX;
 use torc_dynamodb::{Error, ErrorKind, Response};
 use torc_frontends::dynamodb as frontend;
@@ -67,8 +68,14 @@ pub(super) async fn answer(
         }
         (None, Asked::Operation) => operation(shard, client, head, body).await,
         (None, Asked::Nothing) => Answer::unread(with_status(Refused::NoSuchPath.into(), 404), body, false),
-        (None, Asked::Health) => probe(format!("healthy: {}", host(head)), body, needs_key),
-        (None, Asked::Preflight) => probe(String::new(), body, needs_key),
+        (None, Asked::Health) => probe(health(shard, host(head)), body, needs_key),
+        (None, Asked::Preflight) => {
+            let empty = Response {
+                status: 200,
+                body: Vec::new(),
+            };
+            probe(empty, body, needs_key)
+        }
     };
     let mut reply = reply(response, || shard.random()).for_method(&head.method);
     if is_open {
@@ -104,13 +111,26 @@ fn host(head: &Parts) -> &str {
     (head.headers.get(header::HOST)).map_or("", |host| host.to_str().unwrap_or_default())
 }
 
+/// The answer to `GET /`. A node with a full or damaged store still serves, so a load balancer must keep it.
+fn health(shard: &Shard, host: &str) -> Response {
+    let findings = shard.shared.findings();
+    let (status, word) = if !shard.shared.is_ready() || findings.is_stopped(TABLES_BUCKET) {
+        (503, "unavailable")
+    } else if findings.do_writes_fail() || findings.is_store_damaged() {
+        (200, "degraded")
+    } else {
+        (200, "healthy")
+    };
+    let body = format!("{word}: {host}").into_bytes();
+    Response { status, body }
+}
+
 /// Answers a health check or a CORS preflight, which need no key. An unauthenticated connection is then closed, before
 /// its timer for authentication cuts it.
-fn probe(text: String, rest: Incoming, is_unauthenticated: bool) -> Answer {
-    let body = text.into_bytes();
+fn probe(response: Response, rest: Incoming, is_unauthenticated: bool) -> Answer {
     let is_last = is_unauthenticated || !rest.is_end_stream();
     Answer {
-        response: Response { status: 200, body },
+        response,
         ending: is_last.then_some(Ending::Unread { rest, is_begun: false }),
     }
 }
