@@ -8,15 +8,22 @@
 
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::fs::Access;
 
 use crate::api::error::OpenError;
 use crate::api::options::StoreOptions;
-use crate::disk::files::open;
+use crate::base;
+use crate::disk::errors::is_absent;
+use crate::disk::files::{create, is_displaced, is_shared, open, sync_parent};
+use crate::disk::missing::Missing;
+use crate::disk::replace::{move_aside, replace};
 use crate::wal::format::Salt;
+use crate::wal::reserve;
 
 /// The newest version of the on-disk format that this release reads and writes. A start replays the cluster group's
 /// log, so new rules of that group need a new format too, to which a directory must rise before it logs by them.
@@ -32,6 +39,7 @@ const BEGINNING: &str = "torc-store\nformat ";
 const UNFINISHED: &str = "identity.new";
 /// The name of a changed identity file until it replaces the old one.
 const RAISED: &str = "identity.raised";
+const LOCK: &str = "lock";
 const STORE: &str = "store";
 
 pub(crate) fn log_dir(dir: &Path) -> PathBuf {
@@ -46,7 +54,9 @@ pub(crate) fn tables_dir(dir: &Path) -> PathBuf {
 #[derive(Debug)]
 pub(crate) struct Directory {
     dir: PathBuf,
-    _lock: Lock,
+    lock: Lock,
+    /// The lines of the identity file between the format and the checksum.
+    owner: String,
     /// The directory held no store, so one is being created.
     pub is_new: bool,
     pub salt: Salt,
@@ -72,14 +82,15 @@ impl Directory {
         if format_of(&dir).is_some_and(|format| !(FIRST_FORMAT..=FORMAT).contains(&format)) {
             salt_if_ours(options)?;
         }
-        let _lock = lock(&dir)?;
+        let lock = lock(&dir)?;
         let (salt, is_new) = match salt_if_ours(options)? {
             Some(salt) => (salt, false),
             None => (create_identity(options).map_err(OpenError::io(&dir))?, true),
         };
         Ok(Self {
             dir,
-            _lock,
+            lock,
+            owner: owner_lines(options, salt),
             is_new,
             salt,
         })
@@ -102,6 +113,60 @@ impl Directory {
         Ok(Format::new(&self.dir, format_of(&self.dir).unwrap_or(FIRST_FORMAT)))
     }
 
+    /// The directory and the folders down to the log and the trees, each before those within it.
+    pub(crate) fn folders(&self) -> [PathBuf; 4] {
+        let dir = &self.dir;
+        [dir.clone(), dir.join(STORE), log_dir(dir), tables_dir(dir)]
+    }
+
+    /// The lock and the identity file, if another program has deleted or changed them.
+    pub(crate) fn missing(&self, format: &Format) -> Vec<Missing> {
+        let lock = self.lacks_lock().then_some(LOCK);
+        let names = lock.into_iter().chain(self.lacks_identity(format).then_some(IDENTITY));
+        names.map(|name| Missing::savable(self.dir.join(name))).collect()
+    }
+
+    /// Fails if the directory's path now leads to another store or another disk, where nothing may be saved.
+    pub(crate) fn ensure_same_place(&self) -> io::Result<()> {
+        let identity = std::fs::read_to_string(self.dir.join(IDENTITY)).unwrap_or_default();
+        if self.lacks_lock() && without_sum(&identity).is_some_and(|whole| !whole.ends_with(&self.owner)) {
+            return Err(io::Error::other("another store is in the directory's place"));
+        }
+        let nearest = self.dir.ancestors().find_map(|part| part.metadata().ok());
+        let lock = self.lock.0.metadata()?;
+        if self.lacks_lock() && lock.nlink() > 0 && nearest.is_some_and(|nearest| nearest.dev() != lock.dev()) {
+            return Err(io::Error::other("the directory's disk is no longer mounted there"));
+        }
+        Ok(())
+    }
+
+    /// Puts back what is [missing](Self::missing). Fails if another process has locked the directory meanwhile.
+    pub(crate) fn save(&mut self, format: &Format) -> io::Result<()> {
+        if self.lacks_lock() {
+            self.lock = lock(&self.dir).map_err(io::Error::other)?;
+        }
+        let _no_raising = base::lock::lock(&format.writing);
+        if self.lacks_identity(format) {
+            let (path, text) = (self.dir.join(IDENTITY), identity_text(format.number(), &self.owner));
+            move_aside(&path)?;
+            replace(&path, |file| file.write_all_at(text.as_bytes(), 0))?;
+        }
+        Ok(())
+    }
+
+    fn lacks_lock(&self) -> bool {
+        is_displaced(&self.lock.0, &self.dir.join(LOCK))
+    }
+
+    fn lacks_identity(&self, format: &Format) -> bool {
+        // The format may just be being raised.
+        let mut formats = format.number()..=FORMAT;
+        match std::fs::read(self.dir.join(IDENTITY)) {
+            Ok(found) => !formats.any(|format| found == identity_text(format, &self.owner).as_bytes()),
+            Err(error) => is_absent(&error) || error.kind() == ErrorKind::IsADirectory,
+        }
+    }
+
     /// Undoes [`Self::complete`]: the next start creates a new store, for any cluster and node.
     pub(crate) fn disown(&self) -> io::Result<()> {
         std::fs::rename(self.dir.join(IDENTITY), self.dir.join(UNFINISHED))?;
@@ -115,6 +180,8 @@ pub(crate) struct Format {
     dir: PathBuf,
     is_wanted: AtomicBool,
     is_raised: AtomicBool,
+    /// Held while the identity file is replaced.
+    writing: Mutex<()>,
 }
 
 impl Format {
@@ -123,6 +190,7 @@ impl Format {
             dir: dir.to_owned(),
             is_wanted: AtomicBool::new(false),
             is_raised: AtomicBool::new(found == FORMAT),
+            writing: Mutex::default(),
         }
     }
 
@@ -132,12 +200,21 @@ impl Format {
         self.is_raised.load(Ordering::Acquire)
     }
 
+    fn number(&self) -> u32 {
+        if self.is_raised.load(Ordering::Acquire) {
+            FORMAT
+        } else {
+            FIRST_FORMAT
+        }
+    }
+
     pub(crate) fn is_due(&self) -> bool {
         self.is_wanted.load(Ordering::Relaxed) && !self.is_raised.load(Ordering::Acquire)
     }
 
     /// Replaces the identity file atomically.
     pub(crate) fn raise(&self) -> io::Result<()> {
+        let _alone = base::lock::lock(&self.writing);
         let text = std::fs::read_to_string(self.dir.join(IDENTITY))?;
         let rest = without_sum(&text).and_then(|whole| whole.strip_prefix(BEGINNING)?.split_once('\n'));
         let (_, rest) = rest.ok_or_else(|| io::Error::other("the identity file is damaged"))?;
@@ -151,23 +228,28 @@ impl Format {
 
 /// `rest` is the lines between the format and the checksum.
 fn write_identity(path: &Path, format: u32, rest: &str) -> io::Result<()> {
-    let mut file = File::create(path)?;
-    file.write_all(with_sum(&format!("{BEGINNING}{format}\n{rest}")).as_bytes())?;
+    let mut file = create(path)?;
+    file.write_all(identity_text(format, rest).as_bytes())?;
     file.sync_all()
+}
+
+fn identity_text(format: u32, rest: &str) -> String {
+    with_sum(&format!("{BEGINNING}{format}\n{rest}"))
+}
+
+fn owner_lines(options: &StoreOptions, salt: Salt) -> String {
+    format!("{}\n{}\n{salt:016x}", options.cluster, options.node)
 }
 
 /// Removes what an interrupted start has left, and writes a new identity file under its temporary name.
 fn create_identity(options: &StoreOptions) -> io::Result<Salt> {
-    let StoreOptions { dir, cluster, node, .. } = options;
-    if dir.join(STORE).exists() {
-        std::fs::remove_dir_all(dir.join(STORE))?;
+    let dir = &options.dir;
+    for left in [log_dir(dir), tables_dir(dir)].iter().filter(|left| left.exists()) {
+        std::fs::remove_dir_all(left)?;
+        sync_parent(left)?;
     }
     let salt = getrandom::u64()?;
-    write_identity(
-        &dir.join(UNFINISHED),
-        FIRST_FORMAT,
-        &format!("{cluster}\n{node}\n{salt:016x}"),
-    )?;
+    write_identity(&dir.join(UNFINISHED), FIRST_FORMAT, &owner_lines(options, salt))?;
     File::open(dir)?.sync_all().map(|()| salt)
 }
 
@@ -203,8 +285,8 @@ pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let work = || -> io::Result<()> {
         std::fs::create_dir(&aside)?;
         // The identity moves first: after a crash, data without an identity are refused, and never taken for another
-        // node's.
-        for name in [IDENTITY, STORE, OLD_ENGINE] {
+        // node's. A stray unfinished identity would have them deleted, so it goes even earlier.
+        for name in [UNFINISHED, IDENTITY, STORE, OLD_ENGINE] {
             match std::fs::rename(dir.join(name), aside.join(name)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
                 Ok(()) | Err(_) => {}
@@ -217,14 +299,28 @@ pub fn set_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     Ok(aside)
 }
 
+/// Frees a part of the space that the store in `dir` holds for a start on a full disk. False if none is left.
+#[must_use]
+pub fn spend_reserve(dir: &Path) -> bool {
+    let Some(piece) = reserve::piece(&log_dir(dir)) else {
+        return false;
+    };
+    let is_spent = std::fs::remove_file(&piece).is_ok();
+    // Some file systems give the space out only once the deletion is durable.
+    let _ = sync_parent(&piece);
+    is_spent
+}
+
 pub(crate) fn next_aside(dir: &Path) -> PathBuf {
     let mut places = (1_u32..).map(|number| dir.join(format!("damaged-{number}")));
-    places.find(|aside| !aside.exists()).expect("not all numbers are taken")
+    places
+        .find(|aside| aside.symlink_metadata().is_err())
+        .expect("not all numbers are taken")
 }
 
 pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
-    let path = dir.join("lock");
-    let mut file = open(&path).map_err(OpenError::io(&path))?;
+    let path = dir.join(LOCK);
+    let file = open(&path).map_err(OpenError::io(&path))?;
     file.try_lock().map_err(|error| match error {
         TryLockError::WouldBlock => {
             let holder = io::read_to_string(&file).unwrap_or_default();
@@ -234,20 +330,44 @@ pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
         }
         TryLockError::Error(error) => OpenError::io(&path)(error),
     })?;
-    let named = file
+    let mut lock = Lock(file);
+    if is_displaced(&lock.0, &path) {
+        return Err(OpenError::NotOurs(
+            dir.into(),
+            "is being opened by another process".into(),
+        ));
+    }
+    if is_shared(&path) {
+        // A copy of hard links gets the old file to itself, so that it can be opened beside this directory.
+        lock = Lock(replace(&path, |own| Ok(own.try_lock()?)).map_err(OpenError::io(&path))?);
+    }
+    // The name only serves the message above, and a full disk may have no room for it.
+    let _ = lock
+        .0
         .set_len(0)
-        .and_then(|()| writeln!(file, "process {}", std::process::id()));
-    named.map_err(OpenError::io(path)).map(|()| Lock(file))
+        .and_then(|()| writeln!(lock.0, "process {}", std::process::id()));
+    Ok(lock)
+}
+
+/// True if the store in `dir` was never completed, so that it may be deleted. Its unfinished identity was durable
+/// before anything else was written, and it has never flushed a record.
+fn is_unfinished(dir: &Path) -> bool {
+    let identity = std::fs::read_to_string(dir.join(UNFINISHED)).unwrap_or_default();
+    let tables = std::fs::read_dir(tables_dir(dir).join("records/tables"));
+    without_sum(&identity).is_some() && tables.into_iter().flatten().next().is_none()
 }
 
 /// The salt if the directory holds this node's data, `None` if it holds none.
 fn salt_if_ours(options: &StoreOptions) -> Result<Option<Salt>, OpenError> {
-    let has = |name| options.dir.join(name).exists();
+    let dir = &options.dir;
+    let has_data = [log_dir(dir), tables_dir(dir), dir.join(OLD_ENGINE)]
+        .iter()
+        .any(|part| part.is_dir());
     let file = options.dir.join(IDENTITY);
     match std::fs::read(&file) {
         Ok(found) => compare(&found, options).map(Some),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(OpenError::io(file)(error)),
-        Err(_) if has(UNFINISHED) || !has(STORE) && !has(OLD_ENGINE) => Ok(None),
+        Err(_) if !has_data || is_unfinished(dir) => Ok(None),
         Err(_) => Err(OpenError::damaged(file, "there are data, but nothing says whose")),
     }
 }

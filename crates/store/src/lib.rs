@@ -27,11 +27,14 @@ mod wal;
 
 pub use api::completions::Completions;
 pub use api::error::OpenError;
+pub use api::missing_files::{FilesState, MissingFiles};
 pub use api::options::{Budget, FsyncFault, StoreOptions};
 pub use api::stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
 pub use base::priority::give_way;
 pub use damage::salvage::salvage;
-pub use directory::{FORMAT, check, format_of, set_aside};
+pub use directory::{FORMAT, check, format_of, set_aside, spend_reserve};
+pub use disk::replace::unshare;
 pub use store::{Opened, Store};
 pub use tables::error::is_guarded;
+pub use tables::held_files::held_files_max;
 pub use tables::trees::OPEN_FILES_MAX;

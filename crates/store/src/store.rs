@@ -20,6 +20,7 @@ use torc_core::model::storage::{
 
 use crate::api::completions::Completions;
 use crate::api::error::OpenError;
+use crate::api::missing_files::{FilesState, MissingFiles};
 use crate::api::options::{Budget, Faults, StoreOptions};
 use crate::api::stats::StoreStats;
 use crate::base::lock::lock;
@@ -27,9 +28,12 @@ use crate::base::priority::give_way;
 use crate::boot::boot;
 use crate::commit::raft_logs::{FLUSHED, RaftLogs};
 use crate::commit::writer::Writer;
+use crate::damage::keeper::{Keeper, keep};
 use crate::damage::prober::probe;
+use crate::damage::salvage;
 use crate::damage::scrub::Scrubber;
-use crate::directory::{Directory, log_dir, tables_dir};
+use crate::directory::{Directory, log_dir, spend_reserve, tables_dir};
+use crate::disk::errors::is_full;
 use crate::disk::page_cache::Wait;
 use crate::maintenance::health::watch;
 use crate::maintenance::{compaction, flush};
@@ -41,6 +45,7 @@ use crate::reads::scan::Scan;
 use crate::shared::state::Shared;
 use crate::tables::trees::Tables;
 use crate::wal::recovery::recover;
+use crate::wal::segment::Segment;
 use crate::wal::unflushed::IndexedSegment;
 
 /// The token of the commits that replace damaged records with their cached copies. The core does not use it.
@@ -87,7 +92,7 @@ pub struct Store {
     cache_misses: u64,
     records_written: u64,
     // The last field, so that the directory's lock is released after everything else is dropped.
-    directory: Directory,
+    keeper: Arc<Mutex<Keeper>>,
 }
 
 impl Store {
@@ -96,11 +101,21 @@ impl Store {
     /// # Errors
     /// [`OpenError`] says what is in the way and what to do.
     pub fn open(options: StoreOptions, completions: Arc<dyn Completions>) -> Result<Opened, OpenError> {
+        loop {
+            match Self::try_open(&options, Arc::clone(&completions)) {
+                Err(OpenError::Io(_, error)) if is_full(&error) && spend_reserve(&options.dir) => {}
+                opened => return opened,
+            }
+        }
+    }
+
+    fn try_open(options: &StoreOptions, completions: Arc<dyn Completions>) -> Result<Opened, OpenError> {
         let dir = &options.dir;
-        let directory = Directory::claim(&options)?;
+        let directory = Directory::claim(options)?;
         let budget = Budget::split(options.memory_bytes_max);
         let found = recover(&log_dir(dir), directory.salt)?;
         let tables_dir = tables_dir(dir);
+        salvage::conclude(&tables_dir).map_err(OpenError::io(&tables_dir))?;
         let has_tables = Tables::exist(&tables_dir).map_err(OpenError::io(&tables_dir))?;
         if !directory.is_new && (found.segments.is_empty() || !has_tables) {
             return Err(OpenError::damaged(dir, "the log or the list of tables is missing"));
@@ -117,6 +132,8 @@ impl Store {
         let mut writer = writer.map_err(OpenError::io(dir))?;
         let boot = boot(dir, &shared, &mut raft_logs, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
+        shared.log.fill_reserve();
+        let keeper = Arc::new(Mutex::new(Keeper::new(directory, &shared.tables)));
         let mut store = Self {
             shared,
             scrubber: Arc::default(),
@@ -135,7 +152,7 @@ impl Store {
             cache_hits: 0,
             cache_misses: 0,
             records_written: 0,
-            directory,
+            keeper,
         };
         store.fit_cache();
         let begun = store.start_threads(options.clone(), writer, full_segments);
@@ -157,6 +174,8 @@ impl Store {
         self.spawn("torc-merger", move |shared| compaction::merge(shared, &flushed))?;
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
         self.spawn("torc-prober", probe)?;
+        let keeper = Arc::clone(&self.keeper);
+        self.spawn("torc-keeper", move |shared| keep(shared, &keeper))?;
         for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
@@ -286,10 +305,12 @@ impl Store {
     /// does not notice a stop while it only drops records.
     ///
     /// # Errors
-    /// `OutOfService`: the store had failed, or fails now. No marker was written, so the next boot is like one after a
-    /// crash.
+    /// `OutOfService`: the store had failed, fails now, or lacks files that it could not save. No marker was written,
+    /// so the next boot is at best like one after a crash.
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
-        let mut writer = self.close().ok_or(StoreError::OutOfService)?;
+        let writer = self.close();
+        let has_all_files = lock(&self.keeper).check(&self.shared);
+        let mut writer = writer.filter(|_| has_all_files).ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
             let fact = metadata::stored_marker(&marker, trees);
             let written = writer.write_now(|batch| fact.write(batch));
@@ -303,8 +324,28 @@ impl Store {
     ///
     /// # Errors
     /// If the file system fails.
-    pub fn abandon(self) -> io::Result<()> {
-        self.directory.disown()
+    pub fn abandon(mut self) -> io::Result<()> {
+        self.close();
+        lock(&self.keeper).directory.disown()
+    }
+
+    /// The files that were last found missing, if any were since the store was opened.
+    #[must_use]
+    pub fn missing_files(&self) -> Option<MissingFiles> {
+        lock(&self.shared.missing_files).clone()
+    }
+
+    /// What is known to keep the store from being opened again now.
+    #[must_use]
+    pub fn why_no_restart(&self) -> Option<String> {
+        if let Some(missing) = self
+            .missing_files()
+            .filter(|missing| missing.state != FilesState::Saved)
+        {
+            return Some(missing.to_string());
+        }
+        let is_damaged = self.shared.log.bytes_of(Segment::is_damaged) > 0;
+        is_damaged.then(|| "a damaged segment of the log is not replaced yet, and may prevent a start".into())
     }
 
     #[must_use]
@@ -603,7 +644,7 @@ impl Drop for Store {
     fn drop(&mut self) {
         self.close();
         for thread in self.threads.drain(..) {
-            // Wake the health watchdog and the prober from their pauses.
+            // Wake the health watchdog, the prober and the keeper from their pauses.
             thread.thread().unpark();
             thread.join().expect("no panic");
         }

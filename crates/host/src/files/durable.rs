@@ -10,7 +10,9 @@ use std::path::Path;
 /// If the file system fails.
 pub fn replace_file(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let unfinished = dir.join(format!("{name}.new"));
-    let mut file = File::create(&unfinished)?;
+    // What a crash has left under that name may have a second hard link, in a copy of the directory.
+    let _ = std::fs::remove_file(&unfinished);
+    let mut file = File::create_new(&unfinished)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     std::fs::rename(unfinished, dir.join(name))?;

@@ -57,6 +57,8 @@ impl Log {
 }
 
 fn open(path: &Path) -> anyhow::Result<File> {
+    // A copy of hard links keeps its log as it is. If the disk has no room for that, the start matters more.
+    let _ = torc_store::unshare(path);
     let file = OpenOptions::new().create(true).append(true).open(path);
     file.with_context(|| format!("cannot open the log {}", path.display()))
 }

@@ -141,3 +141,30 @@ fn a_small_disk_that_is_full_refuses_writes_and_takes_them_again_and_loses_nothi
     let never = cluster[2].get(&never).expect(404);
     assert!(never.header("torc-context").is_none(), "what was refused was written");
 }
+
+/// Each start needs a new segment of the log, and none is flushed meanwhile.
+#[test]
+fn a_node_starts_again_and_again_on_a_disk_that_another_program_keeps_full() {
+    let Some(disk) = SmallDisk::mount(1_024) else { return };
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        below: &disk.path,
+        ..Settings::default()
+    });
+    let keys = ["/v1/kv/default/k", "/v1/kv/strong/k"];
+    for key in keys {
+        cluster[0].ask("PUT", key, &[], b"v").expect(204);
+    }
+    let filler = std::fs::File::create(disk.path.join("filler")).expect("writable");
+    for _ in 0..8 {
+        cluster.kill_all();
+        for bytes in [16 << 20, 4 << 10] {
+            let end = || filler.metadata().expect("open").len();
+            while rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), end(), bytes).is_ok() {}
+        }
+        cluster.start_all();
+        for key in keys {
+            eventually(key, Duration::from_secs(30), || cluster[0].get(key).body == b"v");
+        }
+    }
+}

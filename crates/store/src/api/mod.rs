@@ -2,5 +2,6 @@
 
 pub(crate) mod completions;
 pub(crate) mod error;
+pub(crate) mod missing_files;
 pub(crate) mod options;
 pub(crate) mod stats;

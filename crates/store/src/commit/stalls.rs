@@ -26,12 +26,23 @@ pub(super) fn wait(shared: &Shared, batch_bytes: usize) {
     }
     let begun = Instant::now();
     std::thread::sleep(delay);
-    while must_stall() && !shared.queue.is_closed() {
+    while must_stall() && may_wait(shared) {
         std::thread::sleep(STALL_STEP);
     }
     let mut stats = lock(&shared.stats);
     stats.stalls += 1;
     stats.stalled_us += begun.elapsed().as_micros() as u64;
+}
+
+/// Waits while files are missing, since a restart would lose what is acknowledged meanwhile.
+pub(super) fn wait_for_files(shared: &Shared) {
+    while shared.must_hold_commits() && may_wait(shared) {
+        std::thread::sleep(STALL_STEP);
+    }
+}
+
+fn may_wait(shared: &Shared) -> bool {
+    !shared.queue.is_closed() && !shared.is_out_of_service()
 }
 
 fn delay(runs: usize, batch_bytes: usize) -> Duration {

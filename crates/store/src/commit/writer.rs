@@ -4,7 +4,6 @@
 //! of service, because what the disk holds is unknown.
 
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -16,11 +15,13 @@ use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
 use crate::commit::stalls;
 use crate::disk::errors::is_out_of_resources;
+use crate::disk::files::has_room;
 use crate::shared::state::Shared;
 use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Item, Position, read_items};
 use crate::wal::markers::{Marker, is_marker};
 use crate::wal::memtable::Memtable;
 use crate::wal::raft_items::is_raft_item;
+use crate::wal::reserve::ROOM_BYTES_MIN;
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
 use crate::wal::unflushed::IndexedSegment;
 
@@ -34,6 +35,9 @@ const RETRY_PERIOD: Duration = Duration::from_millis(100);
 const FORMAT_RETRY_PERIOD: Duration = Duration::from_secs(60);
 /// The attempts at a write that fails for another reason than lack of space.
 const TRIES_MAX: u32 = 30;
+/// What a node may commit after its start without waiting for flushes. Each start adds a segment, and on a full disk
+/// none is flushed; but Raft groups must still store their votes before they serve reads.
+const START_BYTES: usize = 128 << 10;
 /// How far ahead a new file is filled with zeros. A sync that extends a file waits for the disk a second time, for
 /// block allocation; one that overwrites zeros does not, as in PostgreSQL (`wal_init_zero`).
 const ZEROS_BYTES: u64 = 512 << 10;
@@ -51,6 +55,8 @@ pub(crate) struct Writer {
     written: Position,
     /// The log has been synced up to here.
     durable: Position,
+    /// Up to here the log is written however far flushes and merges are behind.
+    unstalled_until: Position,
     /// When the first commit that is not synced yet was written.
     unsynced_since: Option<Instant>,
     /// When the last commit was written; `None` once an empty batch (see `MARK_AFTER`) has recorded it as durable.
@@ -79,10 +85,11 @@ impl Writer {
             shared: Arc::clone(shared),
             sync_interval,
             memtable_bytes_max,
-            file_bytes: segment.file.metadata()?.len(),
+            file_bytes: segment.file().metadata()?.len(),
             segment,
             written: begin,
             durable: begin,
+            unstalled_until: begin.plus(START_BYTES),
             unsynced_since: None,
             unmarked_since: None,
             held_back: Vec::new(),
@@ -128,7 +135,10 @@ impl Writer {
     fn commit(&mut self, batch: &mut Batch) {
         // For the health watchdog a stall counts as part of the batch, since nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
-        stalls::wait(&self.shared, batch.bytes.len());
+        if batch.end() > self.unstalled_until {
+            stalls::wait(&self.shared, batch.bytes.len());
+        }
+        stalls::wait_for_files(&self.shared);
         let begun = Instant::now();
         let written = self.try_to(|writer| writer.write(batch));
         let took = begun.elapsed();
@@ -198,7 +208,7 @@ impl Writer {
             self.held_back
                 .push((batch.at, std::mem::replace(head, [0; BATCH_HEAD_BYTES])));
         }
-        self.retry(|writer| writer.segment.file.write_all_at(&batch.bytes, batch.at.offset()))?;
+        self.retry(|writer| writer.segment.write_at(&batch.bytes, batch.at.offset()))?;
         self.written = batch.end();
         self.file_bytes = self.file_bytes.max(self.written.offset());
         self.unmarked_since = has_commits.then_some(begun);
@@ -259,9 +269,9 @@ impl Writer {
     /// Writes the headers that were held back, and syncs, regardless of injected faults.
     fn sync_really(&mut self) -> io::Result<()> {
         for (at, head) in self.held_back.drain(..) {
-            self.segment.file.write_all_at(&head, at.offset())?;
+            self.segment.write_at(&head, at.offset())?;
         }
-        self.segment.file.sync_data()?;
+        self.segment.file().sync_data()?;
         self.durable = self.written;
         let durable_bytes = &self.segment.durable_bytes;
         durable_bytes.store(self.durable.offset(), Ordering::Release);
@@ -274,7 +284,7 @@ impl Writer {
             self.sync_really()?;
         }
         self.segment = self.retry(|writer| begin(&writer.shared, writer.written, writer.memtable_bytes_max))?;
-        self.file_bytes = self.retry(|writer| writer.segment.file.metadata())?.len();
+        self.file_bytes = self.retry(|writer| writer.segment.file().metadata())?.len();
         self.written = Position::first_of(self.segment.number);
         self.durable = self.written;
         Ok(())
@@ -283,27 +293,30 @@ impl Writer {
     /// Retries a failed write. Each attempt must write all its bytes again, since the kernel may have dropped them
     /// after an error.
     fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
-        let mut tries = 0;
+        let (mut tries, mut is_reported) = (0, false);
         loop {
-            tries += 1;
             let may_wait = self.may_wait && !self.shared.queue.is_closed();
-            match attempt(self) {
-                Err(error) if may_wait && (is_out_of_resources(&error) || tries < TRIES_MAX) => {
-                    if tries == 1 {
-                        tracing::error!(%error, "the log can't be written for now: commits wait");
-                    }
-                    std::thread::sleep(RETRY_PERIOD);
-                }
+            let error = match attempt(self) {
+                Err(error) if may_wait => error,
                 result => return result,
+            };
+            let may_pass = is_out_of_resources(&error) || self.shared.must_hold_commits();
+            tries += u32::from(!may_pass);
+            if tries == TRIES_MAX || self.shared.is_out_of_service() {
+                return Err(error);
             }
+            if !std::mem::replace(&mut is_reported, true) {
+                tracing::error!(%error, "the log can't be written for now: commits wait");
+            }
+            std::thread::sleep(RETRY_PERIOD);
         }
     }
 
     /// Fills the file with zeros ahead of the writer. A failure costs only speed.
     fn preallocate(&mut self) {
         let wanted = (self.written.offset() + ZEROS_BYTES).min(SEGMENT_BYTES);
-        while self.file_bytes < wanted {
-            if let Err(error) = self.segment.file.write_all_at(&ZEROS, self.file_bytes) {
+        while self.file_bytes < wanted && has_room(&self.segment.file(), ROOM_BYTES_MIN) {
+            if let Err(error) = self.segment.write_at(&ZEROS, self.file_bytes) {
                 tracing::debug!(%error, "no zeros are laid ahead in the log");
                 return;
             }
@@ -336,6 +349,23 @@ mod tests {
         writer.segment = Arc::new(Segment::new(1, full.expect("as on every Linux")));
         let error = writer.write_now(|batch| batch.remove(b"a")).expect_err("no space");
         assert!(is_out_of_resources(&error), "{error}");
+    }
+
+    #[test]
+    fn only_failures_other_than_lack_of_space_use_up_the_tries_of_a_write() {
+        let (_dir, _, mut writer) = new_log();
+        writer.may_wait = true;
+        let mut attempts = 0;
+        let written = writer.retry(|_| -> io::Result<()> {
+            attempts += 1;
+            let kind = if attempts <= 3 {
+                io::ErrorKind::StorageFull
+            } else {
+                io::ErrorKind::TimedOut
+            };
+            Err(kind.into())
+        });
+        assert_eq!((written.is_err(), attempts), (true, 3 + TRIES_MAX));
     }
 
     /// Commits twice with a pause between. Returns `batch_since` as it was after the pause, and the extent of the

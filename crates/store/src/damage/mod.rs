@@ -1,5 +1,6 @@
 //! Finding damaged files, and salvaging what is left in them.
 
+pub(crate) mod keeper;
 pub(crate) mod prober;
 pub(crate) mod salvage;
 pub(crate) mod scrub;

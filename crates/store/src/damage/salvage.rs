@@ -1,21 +1,25 @@
 //! Salvage: the last resort for damaged tables whose records no other node has. It copies what can still be read into
 //! new tables. An operator must ask for it, since it loses the other records.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::storage::BootState;
 
 use crate::api::error::OpenError;
 use crate::directory::{lock, next_aside, tables_dir};
+use crate::disk::files::sync_parent;
 use crate::disk::read_errors::{PERSISTENT_AFTER, PROBE_PERIOD};
 use crate::tables::trees::Tables;
 
 const CACHE_BYTES: u64 = 8 << 20;
+const RECORDS: &str = "records";
+/// The folder beside [`RECORDS`] in which the copy is made.
+const UNFINISHED: &str = "salvage.unfinished";
+/// The complete copy. It counts from the moment at which the old tables have moved away.
+const COMPLETE: &str = "salvage.complete";
 
 /// Replaces damaged tables with a copy of their readable records. The store must have been opened, giving `boot`, and
 /// then dropped without a clean stop, so that the next start numbers its writes under a new identity (actor epoch).
@@ -31,7 +35,7 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     if !old.needs_salvage() {
         return Ok(None);
     }
-    let new = Tables::open(&aside, CACHE_BYTES)?;
+    let new = Tables::open(&tables.join(UNFINISHED), CACHE_BYTES)?;
     let replace = || -> io::Result<usize> {
         let unread = old.copy_readable(&new)?;
         // A partition's head record holds the time of its last FLUSHDB, and a node that joins later learns of the flush
@@ -47,15 +51,39 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
              that loses its head may show deleted fields again, and a consistent bucket may be incomplete or out of \
              date"
         );
-        let [old, new] = [&tables, &aside].map(|dir| dir.join("records"));
-        renameat_with(CWD, old, CWD, new, RenameFlags::EXCHANGE)?;
-        for changed in [dir, &aside, &tables] {
-            File::open(changed)?.sync_all()?;
-        }
+        rename(&tables.join(UNFINISHED).join(RECORDS), &tables.join(COMPLETE))?;
+        std::fs::create_dir(&aside)?;
+        sync_parent(&aside)?;
+        rename(&tables.join(RECORDS), &aside.join(RECORDS))?;
         Ok(unread)
     };
-    let unread = replace().map_err(OpenError::io(&aside))?;
+    let replaced = replace();
+    let concluded = conclude(&tables);
+    let unread = replaced.map_err(OpenError::io(&tables))?;
+    concluded.map_err(OpenError::io(&tables))?;
     Ok(Some((aside, unread)))
+}
+
+/// Ends a salvage in the folder `tables`, wherever it was interrupted. If the old tables have moved away, the copy
+/// takes their place. Otherwise it is deleted.
+pub(crate) fn conclude(tables: &Path) -> io::Result<()> {
+    let (complete, records) = (tables.join(COMPLETE), tables.join(RECORDS));
+    if complete.is_dir() && !records.try_exists()? {
+        rename(&complete, &records)?;
+    }
+    for copy in [complete, tables.join(UNFINISHED)] {
+        if copy.is_dir() && records.is_dir() {
+            std::fs::remove_dir_all(&copy)?;
+            sync_parent(&copy)?;
+        }
+    }
+    Ok(())
+}
+
+fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::rename(from, to)?;
+    sync_parent(to)?;
+    sync_parent(from)
 }
 
 /// Waits until each file has either been read completely, or is known to have persistent I/O errors.

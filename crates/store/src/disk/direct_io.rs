@@ -43,10 +43,32 @@ impl DiskReader {
         if !self.is_direct {
             drop_cached(&self.file, offset);
         }
-        let count = self.file.read_at(&mut self.buffer[start..start + READ_BYTES], offset)?;
+        let (file, buffer) = (&self.file, &mut self.buffer[start..start + READ_BYTES]);
+        let count = read_beyond(skipped, |done| {
+            // At the end of the file, a further read would be refused as unaligned.
+            if done > 0 && offset + done as u64 >= file.metadata()?.len() {
+                return Ok(0);
+            }
+            file.read_at(&mut buffer[done..], offset + done as u64)
+        })?;
         self.ahead = start + skipped.min(count)..start + count;
         Ok(())
     }
+}
+
+/// Reads until more than `skipped` bytes have come or the file ends: a short read must not pass for its end. `read_on`
+/// is given how many have come so far.
+fn read_beyond(skipped: usize, mut read_on: impl FnMut(usize) -> io::Result<usize>) -> io::Result<usize> {
+    let mut done = 0;
+    while done <= skipped {
+        match read_on(done) {
+            Ok(0) => break,
+            Ok(count) => done += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(done)
 }
 
 impl BufRead for DiskReader {
@@ -107,6 +129,13 @@ fn drop_cached(_: &File, _: u64) {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn neither_a_short_read_nor_an_interrupted_one_is_the_end_of_the_file() {
+        let mut reads = [Ok(60), Err(ErrorKind::Interrupted.into()), Ok(40), Ok(1), Ok(7), Ok(0)].into_iter();
+        let mut read = || read_beyond(100, |_| reads.next().expect("no read after the end")).ok();
+        assert_eq!([read(), read()], [Some(101), Some(7)]);
+    }
 
     #[test]
     fn a_file_is_read_from_any_offset_to_its_end() -> io::Result<()> {

@@ -7,9 +7,20 @@ use rustix::io::Errno;
 
 /// True if the system ran out of disk space or file descriptors, which may pass.
 pub(crate) fn is_out_of_resources(error: &io::Error) -> bool {
-    let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
     // These are ENFILE and EMFILE, which have no `ErrorKind`.
-    is_full || matches!(error.raw_os_error(), Some(23 | 24))
+    is_full(error) || matches!(error.raw_os_error(), Some(23 | 24))
+}
+
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+}
+
+/// True if a path leads to nothing.
+pub(crate) fn is_absent(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::StaleNetworkFileHandle
+    )
 }
 
 /// True if the device or the file system can't deliver these bytes. Lack of memory or file descriptors says nothing

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use torc_core::model::storage::{DiskSpace, StoreHealth};
 
+use crate::api::missing_files::FilesState;
 use crate::api::options::{Budget, StoreOptions};
 use crate::base::lock::lock;
 use crate::shared::state::Shared;
@@ -52,7 +53,9 @@ struct FreeSpace {
 }
 
 fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> DiskSpace {
-    if shared.tables.are_full() || lock(&shared.batch_since).is_some_and(|since| since.elapsed() > WAIT_MAX) {
+    let files = shared.files_state();
+    let is_stuck = lock(&shared.batch_since).is_some_and(|since| since.elapsed() > WAIT_MAX);
+    if is_stuck || shared.tables.are_full() || matches!(files, FilesState::Unsaved(_) | FilesState::Lost) {
         if before != DiskSpace::Gone {
             tracing::error!("nothing can be written for now: earlier errors in this log say why");
         }
@@ -72,7 +75,7 @@ fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> Disk
     shared.is_space_short.store(now != DiskSpace::Enough, Relaxed);
     let memory_is_full = stats.memory_bytes > Budget::split(options.memory_bytes_max).record_cache;
     match now {
-        DiskSpace::Enough if memory_is_full => DiskSpace::Scarce,
+        DiskSpace::Enough if memory_is_full || files == FilesState::AwaitingRepair => DiskSpace::Scarce,
         now => now,
     }
 }

@@ -5,8 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use crate::api::completions::Completions;
+use crate::api::missing_files::{FilesState, MissingFiles};
 use crate::api::options::Faults;
 use crate::api::stats::StoreStats;
+use crate::base::lock::lock;
 use crate::directory::Format;
 use crate::disk::read_latency::ReadLatency;
 use crate::shared::readers::Readers;
@@ -46,7 +48,9 @@ pub(crate) struct Shared {
     pub tombstones_passed: AtomicU64,
     /// Disk space is so short that some or all writes are refused.
     pub is_space_short: AtomicBool,
-    /// Set by the writer when a write or sync has failed for good. It stays set until the store is reopened.
+    /// What the keeper has last found missing.
+    pub missing_files: Mutex<Option<MissingFiles>>,
+    /// Set when a write or sync has failed for good, or the log was cut. It stays set until the store is reopened.
     pub out_of_service: AtomicBool,
 }
 
@@ -76,8 +80,21 @@ impl Shared {
             batch_since: Mutex::default(),
             tombstones_passed: AtomicU64::new(0),
             is_space_short: AtomicBool::new(false),
+            missing_files: Mutex::default(),
             out_of_service: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn files_state(&self) -> FilesState {
+        let missing = lock(&self.missing_files);
+        missing
+            .as_ref()
+            .map_or(FilesState::Saved, |missing| missing.state.clone())
+    }
+
+    /// True while a restart would lose all commits, and no repair needs any.
+    pub(crate) fn must_hold_commits(&self) -> bool {
+        !matches!(self.files_state(), FilesState::Saved | FilesState::AwaitingRepair)
     }
 
     pub(crate) fn is_out_of_service(&self) -> bool {

@@ -72,7 +72,7 @@ impl Tables {
     pub(crate) fn mend(&self, now: Instant, is_in_log: &dyn Fn(&[u8]) -> bool) -> bool {
         self.forget_replaced();
         let bad_files = &self.read_errors.bad_files;
-        let Some((file, verdict)) = bad_files.next(now) else {
+        let Some((file, verdict)) = bad_files.next(now).filter(|_| !self.await_saving()) else {
             return false;
         };
         let begun = Instant::now();

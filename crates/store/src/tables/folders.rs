@@ -1,5 +1,6 @@
 //! The folders in which a tree keeps its numbered files.
 
+use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 
@@ -11,7 +12,13 @@ pub(super) const FOLDERS: [&str; 2] = ["tables", "blobs"];
 /// The numbers by which the files in `folder` are named. Files with other names are skipped.
 pub(super) fn numbers_in(folder: &Path) -> io::Result<Vec<u64>> {
     let entries = std::fs::read_dir(folder)?;
-    entries
-        .filter_map_ok(|entry| entry.file_name().to_str()?.parse().ok())
-        .collect()
+    entries.filter_map_ok(|entry| number_of(&entry.file_name())).collect()
+}
+
+/// The number of a file that is named exactly as a tree names its own: `007` has none.
+pub(super) fn number_of(name: &OsStr) -> Option<u64> {
+    let name = name.to_str()?;
+    name.parse()
+        .ok()
+        .filter(|_| name == "0" || !name.starts_with(['0', '+']))
 }

@@ -18,6 +18,7 @@ use lsm_tree::{AbstractTree, AnyTree, Checksum, Table, TableId};
 use twox_hash::XxHash3_128;
 
 use crate::disk::errors::damaged;
+use crate::disk::files::create;
 use crate::tables::error::unusable;
 
 /// The file that names the manifest in force.
@@ -120,18 +121,24 @@ pub(super) fn switch_to(dir: &Path, number: u64) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
+/// False if the manifest `number` surely has no table or value file with the number `file`.
+pub(super) fn may_list(dir: &Path, number: u64, file: u64) -> io::Result<bool> {
+    let manifest = std::fs::read(path(dir, number))?;
+    Ok(manifest.windows(8).any(|bytes| bytes == file.to_le_bytes()))
+}
+
 fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("v{number}"))
 }
 
 fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = File::create(path)?;
+    let mut file = create(path)?;
     file.write_all(bytes)?;
     file.sync_all()
 }
 
 /// Verifies the manifest whose number and checksum are in the file `name`, and returns the number.
-fn verify_named(dir: &Path, name: &str) -> io::Result<u64> {
+pub(super) fn verify_named(dir: &Path, name: &str) -> io::Result<u64> {
     let wrong = || damaged("the list of tables does not have its sum");
     let current = std::fs::read(dir.join(name))?;
     let (number, sum) = current.split_first_chunk().ok_or_else(wrong)?;

@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
 use lsm_tree::compaction::filter::Context;
-use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
+use lsm_tree::compaction::{CompactionFilter, ItemAccessor, Verdict};
 
 use crate::base::priority::rest_if_due;
 
@@ -37,16 +37,6 @@ impl MergeControl {
     pub(crate) fn must_end(&self) -> bool {
         let gives_way = self.may_wait.load(Relaxed) && self.is_behind.load(Relaxed);
         gives_way || self.must_stop.load(Relaxed) || self.is_closed.load(Relaxed)
-    }
-}
-
-impl Factory for MergeControl {
-    fn name(&self) -> &'static str {
-        "brake"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(self.clone())
     }
 }
 

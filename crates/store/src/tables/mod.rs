@@ -4,6 +4,7 @@
 
 mod blob_links;
 mod blob_pointer;
+mod blob_sync;
 mod checksums;
 mod damage;
 mod data_blocks;
@@ -11,7 +12,9 @@ pub(crate) mod error;
 pub(crate) mod files;
 mod filter;
 mod folders;
+mod foreign;
 pub(crate) mod garbage;
+pub(crate) mod held_files;
 mod incremental_sync;
 mod levels;
 mod lookup;
@@ -21,6 +24,7 @@ pub(crate) mod read_ahead;
 mod repair;
 mod rewrite;
 mod runs;
+mod saving;
 mod space;
 mod table_sizes;
 #[cfg(test)]

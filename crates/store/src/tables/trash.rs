@@ -48,16 +48,22 @@ pub(super) fn bytes(dir: &Path) -> u64 {
 
 /// Deletes the trash of an earlier process, before new files reuse its numbers.
 pub(super) fn remove(dir: &Path) {
-    let _ = std::fs::remove_dir_all(dir.join(TRASH));
+    for (_, link) in linked(dir) {
+        let _ = std::fs::remove_file(link);
+    }
 }
 
 /// The links whose originals are gone.
 fn unread(dir: &Path) -> impl Iterator<Item = PathBuf> {
-    let linked = FOLDERS.into_iter().flat_map(move |folder| {
+    linked(dir).filter_map(|(original, link)| (!original.try_exists().ok()?).then_some(link))
+}
+
+/// The [`paths`] of all files in the trash.
+fn linked(dir: &Path) -> impl Iterator<Item = (PathBuf, PathBuf)> {
+    FOLDERS.into_iter().flat_map(move |folder| {
         let numbers = numbers_in(&dir.join(TRASH).join(folder)).unwrap_or_default();
         numbers.into_iter().map(move |number| paths(dir, folder, number))
-    });
-    linked.filter_map(|(original, link)| (!original.try_exists().ok()?).then_some(link))
+    })
 }
 
 /// The numbers of a snapshot's files, for each of [`FOLDERS`].

@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::{Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use lsm_tree::config::{
@@ -26,8 +26,11 @@ use crate::base::lock::lock;
 use crate::disk::errors::is_out_of_resources;
 use crate::disk::read_errors::ReadErrors;
 use crate::tables::blob_links::BlobLinks;
+use crate::tables::blob_sync::SyncingFilter;
 use crate::tables::error::{guard, unusable};
 use crate::tables::folders::numbers_in;
+use crate::tables::foreign;
+use crate::tables::held_files::HeldFiles;
 use crate::tables::lookup::NEWEST;
 use crate::tables::manifest::{self, BEFORE, CURRENT, Replacement};
 use crate::tables::merge_control::MergeControl;
@@ -73,6 +76,8 @@ pub(super) struct Tree {
     pub numbers: SequenceNumberCounter,
     pub control: MergeControl,
     current: RwLock<Arc<TreeSnapshot>>,
+    /// The files of `current`. One that is replaced under its own name gets its old contents back.
+    pub held: Mutex<HeldFiles>,
     /// Incremented after each replacement of `current`.
     pub changes: AtomicU64,
     /// Each scan holds a clone of this `Arc`, so its reference count tells whether scans are running.
@@ -114,13 +119,15 @@ impl Tree {
         filter_bytes_max: u64,
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
-        if exists(dir)? {
-            manifest::verify(dir)?;
-        }
+        let _hidden = match exists(dir)? {
+            true => Some(foreign::hide(dir, manifest::verify(dir)?)?),
+            false => None,
+        };
         trash::remove(dir);
         let numbers = SequenceNumberCounter::default();
         let control = MergeControl::default();
-        let (path, counter, filter) = (dir.to_owned(), numbers.clone(), Arc::new(control.clone()));
+        let (path, counter) = (dir.to_owned(), numbers.clone());
+        let filter = Arc::new(SyncingFilter::new(&control, dir));
         let open = move |parts, block_bytes| {
             let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
             let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
@@ -130,12 +137,14 @@ impl Tree {
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         let mut links = BlobLinks::default();
         links.follow(tree.current_version().iter_tables());
+        let current = TreeSnapshot::new(tree, None, filter_bytes_max, errors);
         Ok(Self {
-            dir: tree.tree_config().path.clone(),
+            dir: current.tree.tree_config().path.clone(),
             open: Box::new(open),
             numbers,
             control,
-            current: RwLock::new(TreeSnapshot::new(tree, None, filter_bytes_max, errors)),
+            held: Mutex::new(HeldFiles::of(&current)),
+            current: RwLock::new(current),
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
             has_earlier_scans: AtomicBool::new(false),
@@ -212,6 +221,7 @@ impl Tree {
             &self.errors,
         );
         lock(&self.links).follow(now.tables());
+        lock(&self.held).follow(&now);
         self.control.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         self.control.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
         let before = std::mem::replace(&mut *self.current.write().unwrap_or_else(PoisonError::into_inner), now);
@@ -223,9 +233,13 @@ impl Tree {
         drop_last(before);
     }
 
+    pub(crate) fn prevent_reopening(&self) -> RwLockReadGuard<'_, ()> {
+        self.writing.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Frees the space of replaced files that nobody reads any more. It does so gradually while merges may rest.
     pub(crate) fn empty_trash(&self) {
-        let _no_reopening = self.writing.read().unwrap_or_else(PoisonError::into_inner);
+        let _no_reopening = self.prevent_reopening();
         if Arc::strong_count(&lock(&self.scans)) == 1 {
             self.has_earlier_scans.store(false, Relaxed);
         }
@@ -305,7 +319,7 @@ impl Tree {
 
     fn reopen(&self) -> io::Result<()> {
         self.has_earlier_scans.store(true, Relaxed);
-        manifest::verify(&self.dir)?;
+        let _hidden = foreign::hide(&self.dir, manifest::verify(&self.dir)?)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let numbers = numbers_in(&self.dir.join("blobs"))?;
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);

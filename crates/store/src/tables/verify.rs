@@ -103,6 +103,10 @@ impl FileVerifier {
 /// Examines a file that has failed its verification, and returns the key ranges of its damaged blocks, for the node.
 /// There are none for a value file, or for a table whose entries are all intact: the store rewrites those by itself.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
+    if tables.await_saving() {
+        tables.read_errors.bad_files.note(&file.path, Verdict::Suspected);
+        return Vec::new();
+    }
     let has_intact_parts = checksums::verify_all(&file.path).is_ok();
     // A merge may have replaced the file meanwhile.
     if !tables.files().contains_key(&number) {

@@ -1,6 +1,5 @@
 //! The two ways in which one LSM tree gets new tables: a flush and a merge (compaction). A *name* is a storage key.
 
-use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
@@ -10,6 +9,7 @@ use lsm_tree::{AbstractTree, AnyTree, InternalValue, ValueType};
 
 use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
+use crate::tables::blob_sync::sync_blobs;
 use crate::tables::error::{guard, unusable};
 use crate::tables::incremental_sync::with_incremental_sync;
 use crate::tables::lookup::NEWEST;
@@ -34,11 +34,7 @@ pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::
     let merged = tree.write(|tree| {
         let before = tree.current_version().id();
         with_incremental_sync(&tree.tree_config().path, || compact(tree))?;
-        let is_merged = tree.current_version().id() != before;
-        if is_merged {
-            sync_blobs(tree)?;
-        }
-        Ok(is_merged)
+        Ok(tree.current_version().id() != before)
     });
     tree.empty_trash();
     match merged {
@@ -87,14 +83,9 @@ pub(super) fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Resul
     tree.write(|tree| {
         if let Some((tables, blobs)) = with_incremental_sync(&tree.tree_config().path, || tree.flush_to_tables(values))?
         {
-            sync_blobs(tree)?;
+            sync_blobs(&tree.tree_config().path)?;
             tree.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)?;
         }
         Ok(())
     })
-}
-
-/// `lsm-tree` syncs the files that hold long values outside the tables, but not their directory.
-fn sync_blobs(tree: &AnyTree) -> io::Result<()> {
-    File::open(tree.tree_config().path.join("blobs"))?.sync_all()
 }

@@ -10,7 +10,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use crate::base::lock::lock;
-use crate::disk::files::open;
+use crate::disk::files::{is_shared, open};
+use crate::disk::replace::unshare;
 use crate::wal::format::{Batch, Position, Salt};
 use crate::wal::segment::Segment;
 
@@ -20,12 +21,14 @@ pub(crate) struct Log {
     pub(super) dir: PathBuf,
     pub salt: Salt,
     /// The log's directory, kept open so that it can be synced even when file descriptors have run out.
-    pub(super) directory: File,
+    pub(super) directory: Mutex<Arc<File>>,
     /// The oldest first.
     pub(super) segments: Mutex<VecDeque<Arc<Segment>>>,
     /// A file kept for the next segment. Overwriting a file is cheaper than creating one: a sync need not wait for
     /// block allocation.
     pub(super) spare: Mutex<Option<PathBuf>>,
+    /// Held while segments are released.
+    pub(super) releasing: Mutex<()>,
 }
 
 impl Log {
@@ -35,31 +38,36 @@ impl Log {
         let path = Segment::path(&self.dir, number);
         if !path.try_exists()?
             && let Some(spare) = lock(&self.spare).take()
-            && std::fs::rename(&spare, &path).is_err()
+            && (is_shared(&spare) || std::fs::rename(&spare, &path).is_err())
         {
             // A new file will do instead. Delete the spare, since nothing else would.
             let _ = std::fs::remove_file(spare);
         }
         // If an earlier attempt has left the file, it is reused: the previous segment may already point to it.
+        unshare(&path)?;
         let file = open(&path)?;
-        self.mark(&file, Position::new(number, 0), end_before)?;
+        file.write_all_at(&self.mark(Position::new(number, 0), end_before), 0)?;
         file.sync_all()?;
-        self.directory.sync_all()?;
+        self.directory().sync_all()?;
         let segment = Arc::new(Segment::new(number, file));
         if let Some(before) = self.segment(number - 1) {
             // With this mark at the end of the previous segment, recovery notices if the new file is lost.
-            self.mark(&before.file, end_before, Position::first_of(number))?;
-            before.file.sync_data()?;
+            before.write_at(&self.mark(end_before, Position::first_of(number)), end_before.offset())?;
+            before.file().sync_data()?;
         }
         lock(&self.segments).push_back(Arc::clone(&segment));
         Ok(segment)
     }
 
-    /// Writes a mark, an empty batch that says that the log was durable up to `durable`. At a segment's start it says
+    /// Makes a mark, an empty batch that says that the log was durable up to `durable`. At a segment's start it says
     /// where the previous segment ended, or 0 if that one has been released. At a segment's end it says that the next
     /// one has begun.
-    fn mark(&self, file: &File, at: Position, durable: Position) -> io::Result<()> {
-        file.write_all_at(Batch::default().begin(at).seal(durable, self.salt), at.offset())
+    fn mark(&self, at: Position, durable: Position) -> Vec<u8> {
+        Batch::default().begin(at).seal(durable, self.salt).to_vec()
+    }
+
+    pub(super) fn directory(&self) -> Arc<File> {
+        Arc::clone(&lock(&self.directory))
     }
 
     /// The segment with this number, unless it has been released.
@@ -101,7 +109,8 @@ impl Log {
     /// each durably: an older one that came back after a crash would write old records over newer ones.
     ///
     /// Returns the files that it has deleted. Their space is free once they are closed.
-    pub(crate) fn release(&self) -> io::Result<Vec<File>> {
+    pub(crate) fn release(&self) -> io::Result<Vec<Arc<File>>> {
+        let _alone = lock(&self.releasing);
         let is_free = |segment: &&Arc<Segment>| segment.is_flushed() && Arc::strong_count(segment) == 1;
         let oldest_if_free = || {
             let segments = lock(&self.segments);
@@ -116,29 +125,31 @@ impl Log {
             // If this fails, no later segment may be released: recovery refuses a log with a gap.
             let is_kept = self.retire(number)?;
             let segment = lock(&self.segments).pop_front().and_then(Arc::into_inner);
-            deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file));
+            deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file()));
         }
         Ok(deleted)
     }
 
     /// Deletes a segment's file, or keeps it as the spare and returns true. May be called again if it fails.
     fn retire(&self, number: u32) -> io::Result<bool> {
-        // First mark the next segment as the oldest. That needs its own file handle: the kernel reports a failed write
-        // once per handle, and the writer must get that report.
-        let next = File::options().write(true).open(Segment::path(&self.dir, number + 1))?;
-        self.mark(&next, Position::new(number + 1, 0), Position::default())?;
-        next.sync_data()?;
+        let segment = self.segment(number).expect("it is listed until it is retired");
+        let next = self.segment(number + 1).expect("the newest segment is never flushed");
+        // First mark the next segment as the oldest.
+        let mark = self.mark(Position::new(next.number, 0), Position::default());
+        next.replace_first_mark(&self.path(next.number), &mark)?;
         let path = Segment::path(&self.dir, number);
         let spare = self.dir.join(format!("{number:08x}.spare"));
-        let is_damaged = self.segment(number).is_some_and(|segment| segment.is_damaged());
+        let is_damaged = segment.is_damaged();
         let is_kept = lock(&self.spare).is_none() && !is_damaged;
-        let gone = if is_kept {
+        let gone = if segment.is_displaced(&path) {
+            Ok(())
+        } else if is_kept {
             std::fs::rename(&path, &spare)
         } else {
             std::fs::remove_file(&path)
         };
         gone.or_else(|error| if path.try_exists()? { Err(error) } else { Ok(()) })?;
-        self.directory.sync_all()?;
+        self.directory().sync_all()?;
         if !is_damaged {
             lock(&self.spare).get_or_insert(spare);
         }
@@ -156,7 +167,7 @@ impl Log {
         let segments = lock(&self.segments);
         let counted = segments.iter().filter(|segment| counts(segment));
         counted
-            .filter_map(|segment| Some(segment.file.metadata().ok()?.len()))
+            .filter_map(|segment| Some(segment.file().metadata().ok()?.len()))
             .sum()
     }
 

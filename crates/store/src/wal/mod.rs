@@ -14,6 +14,8 @@ pub(crate) mod memtable;
 pub(crate) mod queue;
 pub(crate) mod raft_items;
 pub(crate) mod recovery;
+pub(crate) mod reserve;
+mod saving;
 pub(crate) mod segment;
 #[cfg(test)]
 mod tests;

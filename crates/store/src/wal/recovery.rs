@@ -5,14 +5,16 @@
 //! - damage: something is gone that a later batch or segment says was durable. The store is not opened.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, BufRead};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use crate::api::error::OpenError;
-use crate::disk::files::open;
+use crate::disk::direct_io::DiskReader;
+use crate::disk::files::{has_room, is_shared, open};
+use crate::disk::replace::copy_to;
 use crate::wal::format::{
     ALIGNMENT, BATCH_HEAD_BYTES, Extent, Item, Position, Salt, StoredBatch, read_batch, read_items,
 };
@@ -20,7 +22,8 @@ use crate::wal::log::Log;
 use crate::wal::markers::{Marker, is_marker};
 use crate::wal::memtable::{Memtable, Name};
 use crate::wal::raft_items::{RaftItems, is_raft_item, note_durable};
-use crate::wal::segment::Segment;
+use crate::wal::reserve::{self, ROOM_BYTES_MIN};
+use crate::wal::segment::{Segment, begins_segment};
 use crate::wal::unflushed::IndexedSegment;
 
 pub(crate) struct Recovered {
@@ -38,7 +41,7 @@ pub(crate) struct Recovered {
 /// `Damaged`, with file and offset, or the file system's error.
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
-    let numbers = numbers_in(dir).map_err(OpenError::io(dir))?;
+    let numbers = numbers_in(dir, salt).map_err(OpenError::io(dir))?;
     let (mut segments, mut raft_items) = (Vec::<IndexedSegment>::new(), RaftItems::new());
     // Where the part of the log that has been read so far ends, and up to where it says that it was durable.
     let (mut end, mut durable) = (Position::default(), Position::default());
@@ -70,26 +73,30 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         if is_newest && durable > end {
             return Err(damaged(number, end.offset(), "the segment after it is missing"));
         }
-        let file = open(&path).map_err(OpenError::io(&path))?;
-        if is_newest {
-            // After a failed sync the page cache may show what the disk does not hold. So the newest segment is
-            // rewritten and synced before anything relies on it.
-            let whole = &bytes[..end.offset() as usize];
-            let written = file.write_all_at(whole, 0).and_then(|()| file.set_len(end.offset()));
-            let written = written.and_then(|()| file.sync_all());
-            written.map_err(OpenError::io(&path))?;
-        }
+        let file = match is_newest {
+            true => settle(&path, &bytes[..end.offset() as usize]),
+            false => open(&path),
+        };
+        let file = file.map_err(OpenError::io(&path))?;
         let (segment, memtable) = (Arc::new(Segment::new(number, file)), found.memtable);
         segment.durable_bytes.store(end.offset(), Ordering::Release);
         note_durable(&mut raft_items, found.raft_items, &segment);
         segments.push(IndexedSegment { segment, memtable });
     }
+    // The last segment gets an end mark, also if a file that was never begun follows it.
+    let last_path = Segment::path(dir, end.segment());
+    if let Some(last) = segments.last().filter(|_| is_shared(&last_path)) {
+        last.segment.own(&last_path).map_err(OpenError::io(&last_path))?;
+    }
+    let directory = File::open(dir).map_err(OpenError::io(dir))?;
+    let spare = reserve::piece(dir).filter(|_| !has_room(&directory, ROOM_BYTES_MIN));
     let log = Log {
         dir: dir.to_owned(),
         salt,
-        directory: File::open(dir).map_err(OpenError::io(dir))?,
+        directory: Mutex::new(Arc::new(directory)),
         segments: Mutex::new(segments.iter().map(|indexed| Arc::clone(&indexed.segment)).collect()),
-        spare: Mutex::default(),
+        spare: Mutex::new(spare),
+        releasing: Mutex::default(),
     };
     Ok(Recovered {
         log,
@@ -99,20 +106,64 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     })
 }
 
-/// The numbers of the segments in `dir`, in order. Spare files are deleted.
-fn numbers_in(dir: &Path) -> io::Result<Vec<u32>> {
-    let mut numbers = Vec::new();
+/// Opens the newest segment, and makes `whole` its durable contents.
+fn settle(path: &Path, whole: &[u8]) -> io::Result<File> {
+    let (file, bytes) = (open(path)?, whole.len() as u64);
+    if is_shared(path) {
+        return copy_to(path, &file, bytes);
+    }
+    // After a failed sync the page cache may show what the disk does not hold, so the segment is written again. On a
+    // file system that copies on write that takes space. So if there is none, the disk is asked first.
+    if has_room(&file, bytes + ROOM_BYTES_MIN) || !is_on_disk(path, whole).unwrap_or(false) {
+        file.write_all_at(whole, 0)?;
+    }
+    file.set_len(bytes)?;
+    file.sync_all()?;
+    Ok(file)
+}
+
+/// True if the file begins with these bytes when it is read past the page cache.
+fn is_on_disk(path: &Path, mut expected: &[u8]) -> io::Result<bool> {
+    let mut reader = DiskReader::open(path, 0)?;
+    while !expected.is_empty() {
+        let piece = reader.fill_buf()?;
+        let count = piece.len().min(expected.len());
+        if count == 0 || piece[..count] != expected[..count] {
+            return Ok(false);
+        }
+        reader.consume(count);
+        expected = &expected[count..];
+    }
+    Ok(true)
+}
+
+/// The numbers of the segments in `dir`, in order. Spare files are deleted, and foreign files left alone.
+fn numbers_in(dir: &Path, salt: Salt) -> io::Result<Vec<u32>> {
+    let (mut numbers, mut begun) = (Vec::new(), Vec::new());
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        if let Some(number) = name.strip_suffix(".log") {
-            numbers.extend(u32::from_str_radix(number, 16));
-        } else if name.ends_with(".spare") {
+        if let Some(number) = number_of(&path, ".log") {
+            numbers.push(number);
+            if begins_segment(&File::open(&path)?, number, salt)? {
+                begun.push(number);
+            }
+        } else if number_of(&path, ".spare").is_some() {
             std::fs::remove_file(&path)?;
         }
     }
+    // A foreign `20240131.log` has a segment's name. If a real one is left out here, its neighbour's mark reveals that.
+    if let Some((&first, &last)) = begun.iter().min().zip(begun.iter().max()) {
+        numbers.retain(|number| (first..=last + 1).contains(number));
+    }
     numbers.sort_unstable();
     Ok(numbers)
+}
+
+/// The number of a file that is named exactly as the log names its own.
+fn number_of(path: &Path, ending: &str) -> Option<u32> {
+    let digits = path.file_name()?.to_str()?.strip_suffix(ending)?;
+    let number = u32::from_str_radix(digits, 16).ok()?;
+    (digits == format!("{number:08x}") && !path.is_dir()).then_some(number)
 }
 
 /// What a segment holds, up to the first offset without a valid batch.

@@ -41,6 +41,8 @@ impl Log {
         // Try twice: the release of the previous segment may just be rewriting this one's first, empty batch.
         let reached = match check().or_else(|_| check()) {
             Ok(reached) => Some(reached),
+            // What was read is another program's file, which the keeper will replace.
+            Err(error) if segment.is_displaced(&self.path(segment.number)) => return Err(error),
             Err(error) if is_media_error(&error) => None,
             Err(error) if matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) => None,
             Err(error) => return Err(error),

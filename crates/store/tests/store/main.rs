@@ -2,10 +2,12 @@
 
 mod applying;
 mod crash;
+mod foreign_files;
 mod groups;
 mod harness;
 mod loads;
 mod log;
+mod missing_files;
 mod model;
 mod opening;
 mod records;

@@ -3,6 +3,7 @@
 use torc_store::{OpenError, check};
 
 use crate::harness::{Dir, damage, key, put, record};
+use crate::missing_files::{filled, holds_all, shell};
 
 #[test]
 fn a_directory_of_another_process_cluster_or_node_is_refused_and_left_as_it_is() {
@@ -73,5 +74,40 @@ fn a_store_that_lacks_a_part_is_refused_unless_its_creation_was_interrupted() {
             assert_eq!(dir.open().boot.incarnation, 1);
             assert!(dir.join("other").exists(), "other files may live there");
         }
+    }
+}
+
+/// The store of an interrupted creation is deleted. No other may pass for one.
+#[test]
+fn a_stray_unfinished_identity_has_no_data_deleted() {
+    let dir = filled().stop();
+    for stray in ["touch identity.new", "cp kept identity.new"] {
+        shell(&dir, &format!("mv identity kept; {stray}"));
+        dir.refuses("nothing says whose");
+        shell(&dir, "mv kept identity");
+        holds_all(&mut dir.open());
+    }
+}
+
+/// The next manifest would omit the value files, and they would be deleted once the folder is back.
+#[test]
+fn a_store_without_its_folder_of_values_is_refused() {
+    let dir = filled().stop();
+    shell(&dir, "mv store/tables/records/blobs kept");
+    dir.refuses("is damaged");
+    shell(&dir, "mv -T kept store/tables/records/blobs");
+    holds_all(&mut dir.open());
+}
+
+#[test]
+fn a_start_concludes_a_salvage_wherever_that_was_interrupted() {
+    let dir = filled().stop();
+    for left in ["true", "mkdir salvage.complete", "mv records salvage.complete"] {
+        shell(
+            &dir,
+            &format!("cd store/tables; mkdir -p salvage.unfinished/facts; {left}"),
+        );
+        holds_all(&mut dir.open());
+        assert_eq!(dir.files("store/tables").len(), 2, "{left}");
     }
 }

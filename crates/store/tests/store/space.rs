@@ -7,7 +7,7 @@ use bytes::Bytes;
 use torc_core::model::bucket::Durability;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{Corruption, DiskSpace, StoreOp};
+use torc_core::model::storage::{Corruption, DiskSpace, StoreOp, StoreReply};
 use torc_store::Store;
 
 use crate::harness::{BUCKET, Dir, IN_MEMORY, TIMEOUT, all_of, commit, key, put, record, scan, write};
@@ -104,21 +104,36 @@ fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
     let value = |number: u64| number.to_le_bytes().to_vec();
     for part in ["records", "facts"] {
         let mut tested = Dir::new().open();
-        let tables = tested.dir.join("store/tables").join(part).join("tables");
-        let aside = tables.with_extension("aside");
-        std::fs::rename(&tables, &aside).expect("renamed");
-        // A file stands in place of the directory.
-        std::fs::write(&tables, b"").expect("writable");
+        // A directory has the name of the next manifest.
+        let obstacle = tested.dir.join("store/tables").join(part).join("v1");
+        std::fs::create_dir(&obstacle).expect("made");
         tested.fill(0..8_000, value);
         std::thread::sleep(Duration::from_millis(1_200));
         assert_eq!(tested.store.stats().flushes, 0);
         let written = tested.dir.files("store/tables/records/tables");
         assert!(written.len() <= 1, "one segment is full");
-        std::fs::remove_file(&tables).expect("removed");
-        std::fs::rename(&aside, &tables).expect("renamed");
+        std::fs::remove_dir(obstacle).expect("removed");
         tested.until(|store| store.stats().flushes > 0);
         tested.fill(8_000..8_100, value);
         tested.holds(0..8_100, value);
         tested.end().open().holds(0..8_100, value);
     }
+}
+
+/// Each start adds a segment. Beyond three unflushed ones the writer stalls, but a node's first commits must pass.
+#[test]
+fn starts_without_a_flush_in_between_commit_a_little_and_then_wait() {
+    let dir = Dir::in_memory().open().stop();
+    let obstacle = dir.join("store/tables/facts/v1");
+    std::fs::create_dir(&obstacle).expect("made");
+    for number in 0..5 {
+        dir.open().fill(number..number + 1, |_| vec![1]);
+    }
+    let mut tested = dir.open();
+    let token = tested.submit(put(key(9), record(&[1; 200_000])));
+    tested.tells(|health| health.slow);
+    assert_eq!(tested.store.stats().commits, 0);
+    std::fs::remove_dir(obstacle).expect("removed");
+    assert_eq!(tested.wait(token), StoreReply::Done);
+    tested.holds(0..5, |_| vec![1]);
 }

@@ -41,6 +41,7 @@ pub fn connections_max(config: &Config, members: usize, before: Option<usize>) -
         .current
         .map_or(usize::MAX, |files| files as usize);
     let kept = torc_store::OPEN_FILES_MAX
+        + torc_store::held_files_max()
         + NODE_FILES
         + FILES_OF_A_SHARD * usize::from(config.shards())
         + FILES_OF_A_PEER * members

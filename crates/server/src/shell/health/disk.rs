@@ -8,7 +8,7 @@ use torc_core::node::SWEEP;
 use torc_core::protocol::work::Work;
 use torc_frontends::findings::table;
 use torc_frontends::http::{percent_encode_into, rfc3339};
-use torc_store::StoreStats;
+use torc_store::{FilesState, MissingFiles, StoreStats};
 
 use super::{Report, age_ms, now, uptime_ms};
 use crate::shell::engine::notices::name;
@@ -16,6 +16,8 @@ use crate::shell::health::full_disk::check_space;
 use crate::shell::state::Shell;
 
 const DAY_MS: u64 = 86_400_000;
+/// Files that were missing and are saved stay a finding for so long, since whatever took them may come again.
+const SAVED_MS: u64 = 3_600_000;
 /// A backlog may grow for so long before that is a finding.
 const GROWTH_MS_MAX: u64 = 3_600_000;
 /// The remedy for a backlog of the expiry sweep, which unlike other background work can be neither paused nor paced.
@@ -27,7 +29,18 @@ const SCRUB_TIME_MS: u64 = 3 * DAY_MS;
 
 pub(super) fn check(shell: &Shell, rights: &Rights, report: &mut Report) {
     let store = shell.engine.borrow().store().stats();
-    check_space(shell, &store, report);
+    let missing = shell.engine.borrow().store().missing_files();
+    // A store that lacks files refuses writes as a full one does, whatever space it has.
+    let lacks_files = missing
+        .as_ref()
+        .is_some_and(|missing| missing.state != FilesState::Saved);
+    if !lacks_files || store.free_bytes < store.free_bytes_min {
+        check_space(shell, &store, report);
+    }
+    let is_recent = |missing: &MissingFiles| missing.seen_at.elapsed().as_millis() as u64 + age_ms(shell) < SAVED_MS;
+    if let Some(missing) = missing.filter(|missing| lacks_files || is_recent(missing)) {
+        report.add(table::STORE_FILES_MISSING.found(missing.to_string()));
+    }
     check_errors(shell, &store, report);
     check_contexts(shell, rights, report);
     check_work(shell, report);

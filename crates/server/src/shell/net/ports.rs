@@ -148,7 +148,14 @@ impl Listeners {
         let Some(path) = config.admin_socket() else {
             return Ok(());
         };
-        let opened = AdminSocket::open(&path).with_context(|| {
+        let is_full = |error: &anyhow::Error| {
+            error.downcast_ref().map(std::io::Error::kind) == Some(std::io::ErrorKind::StorageFull)
+        };
+        let mut opened = AdminSocket::open(&path);
+        while opened.as_ref().is_err_and(is_full) && torc_store::spend_reserve(&config.dir) {
+            opened = AdminSocket::open(&path);
+        }
+        let opened = opened.with_context(|| {
             let path = path.display();
             format!("cannot listen on {path}; set `admin_socket` to a free path of at most 100 bytes")
         });

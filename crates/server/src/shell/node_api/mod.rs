@@ -10,8 +10,8 @@ use torc_core::access::{Need, Rights, allows};
 use torc_core::protocol::work::Work;
 use torc_frontends::http::api::PartitionsView;
 use torc_frontends::http::{
-    BucketView, ClusterView, HttpReply, NodeRequest, PaceView, Problem, RingView, inspect_context, machine_may_stop,
-    may_stop,
+    BucketView, ClusterView, Code, HttpReply, NodeRequest, PaceView, Problem, RingView, inspect_context,
+    machine_may_stop, may_stop,
 };
 
 use crate::shell::admin::{self, users};
@@ -35,8 +35,10 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             let name = &shell.shared.config.cluster;
             HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
         }
-        NodeRequest::MayStop => may_stop(shell.engine.borrow().node()),
-        NodeRequest::MachineMayStop => machine_may_stop(shell.engine.borrow().node()),
+        NodeRequest::MayStop => refusal_to_stop(shell).unwrap_or_else(|| may_stop(shell.engine.borrow().node())),
+        NodeRequest::MachineMayStop => {
+            refusal_to_stop(shell).unwrap_or_else(|| machine_may_stop(shell.engine.borrow().node()))
+        }
         // Boxed, or every request of every client would carry this large future.
         NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
             .await
@@ -97,4 +99,11 @@ fn pace(shell: &Shell, work: Work) -> HttpReply {
         node.is_run_going(work),
         node.backlog(work),
     ))
+}
+
+/// Refuses a stop after which the node could not start again. The code is one that makes a rollout wait.
+fn refusal_to_stop(shell: &Shell) -> Option<HttpReply> {
+    let why = shell.engine.borrow().store().why_no_restart()?;
+    let name = &shell.shared.config.name;
+    Some(Problem::new(Code::Unavailable, format!("{name} must keep running: {why}")).reply())
 }

@@ -161,7 +161,7 @@ fn a_replaced_table_stays_open_no_longer() {
         let files = handles.filter_map(|handle| std::fs::read_link(handle.path()).ok());
         files.filter(|file| file.starts_with(dir.path())).count()
     };
-    assert_eq!(open_tables(), 1);
+    assert_eq!(open_tables(), 2, "one handle for look-ups, and one to save the file");
     assert!(merge(&tables.records, PullDown(0, 6)).expect("merged"));
-    assert_eq!(open_tables(), 0);
+    assert_eq!(open_tables(), 1, "only the new table is held");
 }

@@ -1,6 +1,7 @@
 //! Tests of the tables, each in its own directory: damage, system faults and disk space.
 
 mod lookup;
+mod missing;
 mod rewrite;
 mod trash;
 mod values;

@@ -1,0 +1,172 @@
+//! Holds the tables and value files of a tree open, so that one that is deleted, renamed or replaced can be put back.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use lsm_tree::{AbstractTree, AnyTree};
+use rustix::process::{Resource, getrlimit};
+
+use crate::disk::errors::is_absent;
+use crate::disk::files::is_displaced;
+use crate::disk::missing::{Missing, Prospect};
+use crate::disk::replace::{copy_to, link_to, move_aside};
+use crate::tables::runs::TreeSnapshot;
+
+/// A tree holds this many files under any limit. They are part of [`crate::OPEN_FILES_MAX`].
+const HELD_FILES_MIN: usize = 8;
+
+/// How many files a store holds open beyond [`crate::OPEN_FILES_MAX`], to save them if they are deleted: an eighth of
+/// what the process may open beyond the customary 1,024.
+#[must_use]
+pub fn held_files_max() -> usize {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    (limit.saturating_sub(1_024) / 8) as usize
+}
+
+#[derive(Clone, Copy)]
+enum FileId {
+    Table(u64),
+    Values(u64),
+}
+
+struct HeldFile {
+    id: FileId,
+    /// The file's length when it was first seen.
+    bytes: Option<u64>,
+    handle: Option<Arc<File>>,
+}
+
+pub(super) struct HeldFiles {
+    files: BTreeMap<PathBuf, HeldFile>,
+    handles_max: usize,
+    /// The version of the tree that `files` lists.
+    version_id: Option<u64>,
+}
+
+impl HeldFiles {
+    pub(crate) fn of(snapshot: &TreeSnapshot) -> Self {
+        Self::bounded(snapshot, HELD_FILES_MIN + held_files_max())
+    }
+
+    pub(crate) fn bounded(snapshot: &TreeSnapshot, handles_max: usize) -> Self {
+        let mut held = Self {
+            files: BTreeMap::new(),
+            handles_max,
+            version_id: None,
+        };
+        held.follow(snapshot);
+        held
+    }
+
+    /// Opens the files that are new, and closes those that the tree has replaced.
+    pub(crate) fn follow(&mut self, snapshot: &TreeSnapshot) {
+        if self.version_id.replace(snapshot.version_id) == Some(snapshot.version_id) {
+            return;
+        }
+        let tables = (snapshot.tables()).map(|table| (table.path.to_path_buf(), FileId::Table(table.id())));
+        let values = (snapshot.blob_files.iter()).map(|file| (file.path().to_path_buf(), FileId::Values(file.id())));
+        let mut before = std::mem::take(&mut self.files);
+        for (path, id) in tables.chain(values) {
+            let known = before.remove(&path);
+            let file = known.unwrap_or_else(|| HeldFile::new(&path, id, &snapshot.tree));
+            self.files.insert(path, file);
+        }
+        let handles = self.files.values().filter(|file| file.handle.is_some()).count();
+        let closed = self.files.iter_mut().filter(|(_, file)| file.handle.is_none());
+        for (path, file) in closed.take(self.handles_max.saturating_sub(handles)) {
+            file.handle = File::open(path).ok().map(Arc::new);
+        }
+    }
+
+    /// The files that are not in their places. Those that can't be saved get the prospect `otherwise`.
+    pub(crate) fn missing(&self, tree: &AnyTree, otherwise: Prospect) -> Vec<Missing> {
+        let missing = self.files.iter().filter(|(path, file)| file.is_missing(path, tree));
+        let missing = missing.map(|(path, file)| Missing {
+            path: path.clone(),
+            prospect: file.whole(tree).map_or(otherwise, |_| Prospect::Savable),
+        });
+        missing.collect()
+    }
+
+    /// Puts back the missing files that are still open. Each is closed before the next is copied, so room for one is
+    /// enough.
+    pub(crate) fn save(&mut self, tree: &AnyTree) -> io::Result<()> {
+        let mut saved = Ok(());
+        for (path, file) in &mut self.files {
+            if file.is_missing(path, tree) {
+                saved = saved.and(file.save(path, tree));
+            }
+        }
+        saved
+    }
+}
+
+impl HeldFile {
+    fn new(path: &Path, id: FileId, tree: &AnyTree) -> Self {
+        let found = path.metadata().ok().or_else(|| id.cached(tree)?.metadata().ok());
+        Self {
+            id,
+            bytes: found.map(|found| found.len()),
+            handle: None,
+        }
+    }
+
+    /// If the original is gone, another file of its length may be an operator's copy. The scrub judges that.
+    fn is_missing(&self, path: &Path, tree: &AnyTree) -> bool {
+        match path.metadata() {
+            Ok(found) if self.bytes.is_some_and(|bytes| bytes != found.len()) => true,
+            Ok(_) => self.handle.as_ref().is_some_and(|own| is_displaced(own, path)) && self.whole(tree).is_some(),
+            Err(error) => is_absent(&error),
+        }
+    }
+
+    /// A handle through which all of the file can be read.
+    fn whole(&self, tree: &AnyTree) -> Option<Arc<File>> {
+        let handle = self.handle.clone().or_else(|| self.id.cached(tree))?;
+        (handle.metadata().ok()?.len() >= self.bytes?).then_some(handle)
+    }
+
+    fn save(&mut self, path: &Path, tree: &AnyTree) -> io::Result<()> {
+        let Some((original, bytes)) = self.whole(tree).zip(self.bytes) else {
+            return Ok(());
+        };
+        move_aside(path)?;
+        if original.metadata()?.len() > bytes || link_to(path, &original).is_err() {
+            let copy = copy_to(path, &original, bytes)?;
+            if let Some(handle) = &mut self.handle {
+                *handle = Arc::new(copy);
+            }
+        }
+        self.id.close_cached(tree);
+        Ok(())
+    }
+}
+
+/// The handles that reads have left open. Look-ups keep theirs under the complement of the tree's id.
+impl FileId {
+    fn cached(self, tree: &AnyTree) -> Option<Arc<File>> {
+        let handles = tree.tree_config().descriptor_table.as_ref()?;
+        match self {
+            Self::Table(id) => [!tree.id(), tree.id()]
+                .into_iter()
+                .find_map(|owner| handles.access_for_table(&(owner, id).into())),
+            Self::Values(id) => handles.access_for_blob_file(&(tree.id(), id).into()),
+        }
+    }
+
+    fn close_cached(self, tree: &AnyTree) {
+        let Some(handles) = &tree.tree_config().descriptor_table else {
+            return;
+        };
+        match self {
+            Self::Table(id) => {
+                handles.remove_for_table(&(tree.id(), id).into());
+                handles.remove_for_table(&(!tree.id(), id).into());
+            }
+            Self::Values(id) => handles.remove_for_blob_file(&(tree.id(), id).into()),
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds the trees' files that another program has deleted, renamed, replaced or cut, and saves those that it can.
+
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+
+use lsm_tree::{AbstractTree, AnyTree};
+
+use crate::base::lock::lock;
+use crate::disk::errors::is_absent;
+use crate::disk::missing::{Missing, Prospect};
+use crate::tables::error::guard;
+use crate::tables::folders::FOLDERS;
+use crate::tables::lookup::NEWEST;
+use crate::tables::manifest::{self, CURRENT};
+use crate::tables::tree::Tree;
+use crate::tables::trees::Tables;
+
+impl Tables {
+    /// The folders of both trees, each before those within it.
+    pub(crate) fn folders(&self) -> Vec<PathBuf> {
+        let mut folders = Vec::new();
+        for tree in [&self.records, &self.facts] {
+            folders.push(tree.dir.clone());
+            folders.extend(FOLDERS.map(|folder| tree.dir.join(folder)));
+        }
+        folders
+    }
+
+    /// The files that a start would miss.
+    pub(crate) fn missing(&self) -> Vec<Missing> {
+        let mut missing = Vec::new();
+        for (tree, otherwise) in [(&self.records, Prospect::Repairable), (&self.facts, Prospect::Lost)] {
+            // A reopening deletes files before it says so. Only a suspicion is worth waiting for its end.
+            if !missing_of(tree, otherwise).is_empty() {
+                let _no_reopening = tree.prevent_reopening();
+                missing.extend(missing_of(tree, otherwise));
+            }
+        }
+        missing
+    }
+
+    /// True while missing files can still be put back. Until then, a file that can't be read is not judged.
+    pub(super) fn await_saving(&self) -> bool {
+        self.missing().iter().any(|file| file.prospect == Prospect::Savable)
+    }
+
+    /// Puts back the missing files that can be saved. Their folders must exist.
+    pub(crate) fn save(&self) -> io::Result<()> {
+        save(&self.facts).and(save(&self.records))
+    }
+}
+
+fn missing_of(tree: &Tree, otherwise: Prospect) -> Vec<Missing> {
+    let engine = tree.read().tree.clone();
+    let mut missing = lock(&tree.held).missing(&engine, otherwise);
+    if lacks_manifest(&engine) {
+        missing.push(Missing::savable(tree.dir.join(CURRENT)));
+    }
+    missing
+}
+
+fn save(tree: &Tree) -> io::Result<()> {
+    let _no_reopening = tree.prevent_reopening();
+    let engine = tree.read().tree.clone();
+    let saved = lock(&tree.held).save(&engine);
+    if lacks_manifest(&engine) {
+        // Any change, even this empty one, writes a whole manifest from memory.
+        guard(|| engine.register_tables(&[], None, None, &[], NEWEST))?;
+    }
+    saved
+}
+
+/// True if the manifest on the disk is gone, broken, or older than the one in memory.
+fn lacks_manifest(engine: &AnyTree) -> bool {
+    let version = || guard(|| Ok(engine.current_version().id())).ok();
+    let Some(before) = version() else { return false };
+    let is_lacking = match manifest::verify_named(&engine.tree_config().path, CURRENT) {
+        Ok(number) => number < before,
+        Err(error) => is_absent(&error) || matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::IsADirectory),
+    };
+    // A change in between has deleted the old manifest, and written a new one.
+    is_lacking && version() == Some(before)
+}
