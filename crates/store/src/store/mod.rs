@@ -2,6 +2,8 @@
 //! operation is answered at once if nothing blocks. Otherwise, as when a commit must become durable first, the answer
 //! comes through [`Completions`], under the token that the caller gave the operation.
 
+mod at_hand;
+
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::{Receiver, channel};
@@ -14,7 +16,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    Apply, AtHand, BootState, CleanMarker, Direction, Kept, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
+    Apply, AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
     TableUsage, Write,
 };
 
@@ -566,76 +568,6 @@ impl Store {
         lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
         writer.filter(|_| !self.shared.is_out_of_service())
-    }
-}
-
-impl AtHand for Store {
-    fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
-        if class == StorageClass::Memory {
-            return Some(self.memory.get(key));
-        }
-        if self.shared.is_out_of_service() {
-            return None;
-        }
-        if let Some(entry) = self.cache.get(key) {
-            self.cache_hits += 1;
-            self.lent = entry;
-            return Some(self.lent.as_ref());
-        }
-        if self.loads.is_under_way(key) {
-            return None;
-        }
-        self.lent = self.inline.load(&self.shared, key)?;
-        self.cache_misses += 1;
-        if self.cache.admits(key) {
-            self.cache.fill(key, self.lent.as_ref());
-        }
-        Some(self.lent.as_ref())
-    }
-
-    #[inline]
-    fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
-        if class == StorageClass::Memory {
-            return Some(self.memory.get(key).map(|record| Kept::Decoded(record)));
-        }
-        let kept = self.cache.kept(key).filter(|_| !self.shared.is_out_of_service())?;
-        self.cache_hits += 1;
-        Some(kept)
-    }
-
-    fn look_ahead(&self, keys: &[RecordKey]) {
-        self.cache.look_ahead(keys);
-        let uncached = keys.iter().filter(|key| !self.cache.has(key));
-        self.inline.read_ahead(&self.shared, uncached);
-    }
-
-    fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
-        if self.shared.is_out_of_service() || self.loads.is_under_way(key) {
-            return None;
-        }
-        if let Some(entry) = self.cache.take(key) {
-            self.cache_hits += 1;
-            return Some(entry);
-        }
-        let record = self.inline.load(&self.shared, key)?;
-        self.cache_misses += 1;
-        Some(record)
-    }
-
-    fn forget(&mut self, key: &RecordKey) {
-        self.cache.remove(key);
-    }
-
-    /// Each side may take what the other leaves, and half of the budget in any case. The tables always leave the cache
-    /// some room, or it could never show that it wants more.
-    fn share_cache(&mut self, tables: TableUsage) -> u64 {
-        if std::mem::replace(&mut self.leader_tables, tables).bytes != tables.bytes {
-            self.cache.set_bytes_max(self.cache_bytes_max());
-        }
-        let whole = self.caches_bytes_max;
-        whole
-            .saturating_sub(self.cache.bytes() + whole / CACHE_PARTS)
-            .max(whole / 2)
     }
 }
 

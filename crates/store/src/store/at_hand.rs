@@ -1,0 +1,80 @@
+//! The reads that the core may make within a step, since they don't wait for the disk.
+
+use std::sync::Arc;
+
+use torc_core::model::bucket::StorageClass;
+use torc_core::model::causality::Record;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{AtHand, Kept, TableUsage};
+
+use super::{CACHE_PARTS, Store};
+
+impl AtHand for Store {
+    fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
+        if class == StorageClass::Memory {
+            return Some(self.memory.get(key));
+        }
+        if self.shared.is_out_of_service() {
+            return None;
+        }
+        if let Some(entry) = self.cache.get(key) {
+            self.cache_hits += 1;
+            self.lent = entry;
+            return Some(self.lent.as_ref());
+        }
+        if self.loads.is_under_way(key) {
+            return None;
+        }
+        self.lent = self.inline.load(&self.shared, key)?;
+        self.cache_misses += 1;
+        if self.cache.admits(key) {
+            self.cache.fill(key, self.lent.as_ref());
+        }
+        Some(self.lent.as_ref())
+    }
+
+    #[inline]
+    fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
+        if class == StorageClass::Memory {
+            return Some(self.memory.get(key).map(|record| Kept::Decoded(record)));
+        }
+        let kept = self.cache.kept(key).filter(|_| !self.shared.is_out_of_service())?;
+        self.cache_hits += 1;
+        Some(kept)
+    }
+
+    fn look_ahead(&self, keys: &[RecordKey]) {
+        self.cache.look_ahead(keys);
+        let uncached = keys.iter().filter(|key| !self.cache.has(key));
+        self.inline.read_ahead(&self.shared, uncached);
+    }
+
+    fn take(&mut self, key: &RecordKey) -> Option<Option<Arc<Record>>> {
+        if self.shared.is_out_of_service() || self.loads.is_under_way(key) {
+            return None;
+        }
+        if let Some(entry) = self.cache.take(key) {
+            self.cache_hits += 1;
+            return Some(entry);
+        }
+        let record = self.inline.load(&self.shared, key)?;
+        self.cache_misses += 1;
+        Some(record)
+    }
+
+    fn forget(&mut self, key: &RecordKey) {
+        self.cache.remove(key);
+    }
+
+    /// Each side may take what the other leaves, and half of the budget in any case. The tables always leave the cache
+    /// some room, or it could never show that it wants more.
+    fn share_cache(&mut self, tables: TableUsage) -> u64 {
+        if std::mem::replace(&mut self.leader_tables, tables).bytes != tables.bytes {
+            self.cache.set_bytes_max(self.cache_bytes_max());
+        }
+        let whole = self.caches_bytes_max;
+        whole
+            .saturating_sub(self.cache.bytes() + whole / CACHE_PARTS)
+            .max(whole / 2)
+    }
+}
