@@ -47,6 +47,21 @@ pub fn name_of(key: &RecordKey) -> Name {
     [&key.hash64().to_be_bytes(), key.sort_key()].concat().into()
 }
 
+/// The key of a bucket's root record. Without it the bucket would seem empty, and give out its revisions and fencing
+/// tokens again, so it is never removed for being damaged.
+pub(crate) fn root_of(bucket: BucketId) -> RecordKey {
+    key_of(bucket, &torc_txn::names::ROOT)
+}
+
+pub(crate) fn is_root(key: &RecordKey) -> bool {
+    *key == root_of(key.bucket())
+}
+
+/// The range that has only this key.
+pub(crate) fn bounds_of(key: &RecordKey) -> (Bytes, Bytes) {
+    (key.to_bytes(), [key.as_bytes(), &[0]].concat().into())
+}
+
 /// The range of a bucket's keys in the store. Its end is excluded.
 pub fn bounds(bucket: BucketId) -> (Bytes, Bytes) {
     let next = BucketId(bucket.0 + 1);

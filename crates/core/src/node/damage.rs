@@ -78,7 +78,8 @@ impl Node {
         let (name, now) = (key.to_bytes(), self.site.now.time);
         let may_change = self.consistent.can_copy(&name, &name) || self.site.damage.is_loss_accepted(&key);
         if !may_change || !self.site.damage.take_fetch(&key, now) {
-            let token = records::get(key.clone(), &mut self.site);
+            // A get would cache the record, perhaps while an entry that changes it is being applied.
+            let token = records::scan(key.bucket(), records::bounds_of(&key), 1, &mut self.site);
             self.unrepairable.checks.insert(token, key);
         } else if self.consistent.fetch(&key, &mut self.site) {
             self.site.damage.on_repaired(&key, Repaired::ReplicaMissing, now);
@@ -92,9 +93,13 @@ impl Node {
         let Some(key) = self.unrepairable.checks.remove(&token) else {
             return false;
         };
+        let is_only_copy =
+            self.site.damage.is_known(&key) && !self.consistent.can_copy(&key.to_bytes(), key.as_bytes());
         let repaired = match reply {
-            StoreReply::Record(_) => Repaired::Readable,
-            StoreReply::Failed(StoreError::Damaged) if self.site.damage.is_known(&key) => {
+            StoreReply::Page(page) if page.damaged.is_empty() => Repaired::Readable,
+            StoreReply::Page(_) | StoreReply::Failed(StoreError::Damaged)
+                if is_only_copy || self.site.damage.is_lost(&key) =>
+            {
                 self.site.note_lost(&key);
                 Repaired::Lost
             }
@@ -111,6 +116,8 @@ impl Node {
         for range in std::mem::take(&mut self.site.corrupt) {
             files.entry(range.file.clone()).or_default().push(range);
         }
+        // A second order could be taken for the answer to a later report, whose ranges are not marked.
+        files.retain(|file, _| !self.scrub.is_discarding_file(file));
         for (file, ranges) in files {
             let has_others = |range: &Corruption| {
                 scrub::touched(range, &self.site).1 && self.consistent.can_copy(&range.first, &range.last)
@@ -137,7 +144,12 @@ impl Node {
     pub(super) fn drop_lost(&mut self) {
         self.site.damage.accept_losses();
         for ranges in std::mem::take(&mut self.unrepairable.files).into_values() {
-            self.give_up(&ranges);
+            let has_root = |range: &Corruption| self.consistent.has_only_root(&range.first, &range.last);
+            if ranges.iter().any(has_root) {
+                self.site.corrupt.extend(ranges);
+            } else {
+                self.give_up(&ranges);
+            }
         }
     }
 

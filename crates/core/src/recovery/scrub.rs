@@ -67,7 +67,7 @@ enum Discard {
     /// The rebuilding marks are not durable yet; this waits for the last of them.
     Marking(Corruption, Vec<Place>),
     /// The store is discarding the file.
-    Discarding(Vec<Place>),
+    Discarding(Corruption, Vec<Place>),
 }
 
 #[derive(Debug)]
@@ -223,7 +223,7 @@ impl Scrub {
                 Ok(Vec::new())
             }
             // Discarded or not, the copies are marked, and pulling them harms nothing.
-            Some(Discard::Marking(_, places) | Discard::Discarding(places)) => Ok(places),
+            Some(Discard::Marking(_, places) | Discard::Discarding(_, places)) => Ok(places),
             None => Err(reply),
         }
     }
@@ -231,8 +231,8 @@ impl Scrub {
     /// Discards the file. These places are already durably marked as rebuilding.
     pub(crate) fn discard(&mut self, corrupt: Corruption, places: Vec<Place>, site: &mut Site) {
         site.stats.discarded_files += 1;
-        let token = site.ask_store(StoreOp::Discard(corrupt));
-        self.discards.insert(token, Discard::Discarding(places));
+        let token = site.ask_store(StoreOp::Discard(corrupt.clone()));
+        self.discards.insert(token, Discard::Discarding(corrupt, places));
     }
 
     /// Discards the file once the marks of these places are durable; `token` is that of the last mark.
@@ -246,11 +246,17 @@ impl Scrub {
         !self.discards.is_empty()
     }
 
+    pub(crate) fn is_discarding_file(&self, file: &str) -> bool {
+        self.discards.values().any(|discard| match discard {
+            Discard::Marking(corrupt, _) | Discard::Discarding(corrupt, _) => corrupt.file == file,
+        })
+    }
+
     /// True while a place waits for a file to be discarded; it must not be pulled before.
     #[must_use]
     pub(crate) fn is_discarding(&self, place: Place) -> bool {
         self.discards.values().any(|discard| match discard {
-            Discard::Marking(_, places) | Discard::Discarding(places) => places.contains(&place),
+            Discard::Marking(_, places) | Discard::Discarding(_, places) => places.contains(&place),
         })
     }
 

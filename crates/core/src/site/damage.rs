@@ -30,6 +30,9 @@ const CONFIRM_MS: u64 = 1_000;
 /// How often a member of a Raft group asks the others for a lost record again, in milliseconds. It can't lead meanwhile.
 const FETCH_AGAIN_MS: u64 = 600_000;
 
+/// How long such a member fetches no record after one that only an absent voter may have, in milliseconds.
+const FETCH_PAUSE_MS: u64 = 10_000;
+
 /// The result of a repair.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Repaired {
@@ -66,6 +69,8 @@ pub struct Damage {
     lost: BTreeMap<RecordKey, Loss>,
     /// The losses that no damaged record stands for, each by the storage key at which it begins.
     lost_ranges: BTreeSet<Bytes>,
+    /// Until when no record of these consistent buckets is fetched.
+    paused: BTreeMap<BucketId, Time>,
     being_repaired: usize,
     /// Something was found or repaired since `take_due` last ran.
     is_pressing: bool,
@@ -123,7 +128,8 @@ impl Damage {
         self.found += 1;
         if self.records.len() == DAMAGED_MAX {
             // Lost records must not keep the others from being repaired.
-            let Some((lost, _)) = self.lost.pop_first() else {
+            let open = self.lost.extract_if(.., |_, loss| *loss != Loss::Accepted).next();
+            let Some((lost, _)) = open else {
                 self.has_overflowed = true;
                 return true;
             };
@@ -180,12 +186,24 @@ impl Damage {
 
     /// True if a member of a Raft group is to ask the others for this record now.
     pub(crate) fn take_fetch(&mut self, key: &RecordKey, now: Time) -> bool {
+        if self.is_paused(key.bucket(), now) {
+            return false;
+        }
         match self.lost.get_mut(key) {
             Some(Loss::Open(due)) if *due > now => return false,
             Some(Loss::Open(due)) => *due = now.plus_ms(FETCH_AGAIN_MS),
             Some(Loss::Accepted) | None => {}
         }
         true
+    }
+
+    pub(crate) fn pause_fetches(&mut self, bucket: BucketId, now: Time) {
+        self.paused.retain(|_, until| *until > now);
+        self.paused.insert(bucket, now.plus_ms(FETCH_PAUSE_MS));
+    }
+
+    fn is_paused(&self, bucket: BucketId, now: Time) -> bool {
+        self.paused.get(&bucket).is_some_and(|until| *until > now)
     }
 
     /// Leaves a lost record as it is, even if its loss was accepted.
@@ -196,7 +214,10 @@ impl Damage {
     }
 
     /// A record of the bucket that waits to be repaired or removed.
-    pub(crate) fn next_in(&self, bucket: BucketId) -> Option<RecordKey> {
+    pub(crate) fn next_in(&self, bucket: BucketId, now: Time) -> Option<RecordKey> {
+        if self.is_paused(bucket, now) {
+            return None;
+        }
         let waits = |key: &&RecordKey| key.bucket() == bucket && (!self.is_lost(key) || self.is_loss_accepted(key));
         self.records.keys().find(waits).cloned()
     }
@@ -366,7 +387,7 @@ mod tests {
         assert!(damage.take_overflow() && !damage.take_overflow());
         damage.note(&key(DAMAGED_MAX));
         assert_eq!(
-            (damage.next_in(BucketId(1)), damage.losses()),
+            (damage.next_in(BucketId(1), Time(0)), damage.losses()),
             (Some(key(DAMAGED_MAX)), DAMAGED_MAX)
         );
     }

@@ -10,10 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
+
+/// The pause after a failed step of a repair doubles within these bounds, since each try may copy many tables.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(600);
 
 /// What is known of a file, from the least to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -30,6 +34,7 @@ struct BadFile {
     verdict: Verdict,
     /// When the next step of its repair is due.
     due: Instant,
+    pause: Duration,
     /// The ranges of storage keys that its repair loses, as reported to the node. The repair waits for the node's
     /// order to discard them.
     reported: Vec<NameRange>,
@@ -49,6 +54,7 @@ impl BadFiles {
         let file = files.entry(path.to_owned()).or_insert_with(|| BadFile {
             verdict: Verdict::Suspected,
             due: Instant::now(),
+            pause: PAUSE_MIN,
             reported: Vec::new(),
         });
         if verdict <= file.verdict {
@@ -68,18 +74,19 @@ impl BadFiles {
         }
     }
 
-    /// Takes the reported ranges for a discard. If the file outlasts it, its repair goes on at `due`.
-    pub(crate) fn take_report(&self, path: &Path, due: Instant) -> Vec<NameRange> {
-        self.postpone(path, due);
+    /// Takes the reported ranges for a discard. If the file outlasts it, its repair goes on after a pause.
+    pub(crate) fn take_report(&self, path: &Path, now: Instant) -> Vec<NameRange> {
+        self.postpone(path, now);
         let mut files = lock(&self.files);
         files
             .get_mut(path)
             .map_or(Vec::new(), |file| std::mem::take(&mut file.reported))
     }
 
-    pub(crate) fn postpone(&self, path: &Path, due: Instant) {
+    pub(crate) fn postpone(&self, path: &Path, now: Instant) {
         if let Some(file) = lock(&self.files).get_mut(path) {
-            file.due = due;
+            file.due = now + file.pause;
+            file.pause = PAUSE_MAX.min(2 * file.pause);
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use itertools::Itertools;
@@ -27,9 +27,6 @@ use crate::tables::trees::Tables;
 use crate::tables::verify::FileVerifier;
 use crate::tables::writes::{Item, flush, merge};
 use crate::wal::format::NO_RECORD;
-
-/// A step of a repair that has failed is tried again after ten times as long as it took, and at least this long.
-const RETRY_PAUSE_MIN: Duration = Duration::from_secs(10);
 
 impl Tables {
     /// Records damage that a merge (compaction) or `probe` has found. The scrub, the background check for damage,
@@ -70,6 +67,9 @@ impl Tables {
     /// Verifies a suspected file, or takes a step of a rewrite. False if nothing is due. `is_in_log` says whether the
     /// WAL has a newer version of a name.
     pub(crate) fn mend(&self, now: Instant, is_in_log: &dyn Fn(&[u8]) -> bool) -> bool {
+        let Ok(_alone) = self.repairing.try_lock() else {
+            return false;
+        };
         self.forget_replaced();
         let bad_files = &self.read_errors.bad_files;
         let Some((file, verdict)) = bad_files.next(now).filter(|_| !self.await_saving()) else {
@@ -82,18 +82,16 @@ impl Tables {
         };
         if let Err(error) = done {
             tracing::warn!(%error, file = %file.display(), "a bad file can't be rewritten for now");
-            bad_files.postpone(&file, now + RETRY_PAUSE_MIN.max(10 * begun.elapsed()));
+            bad_files.postpone(&file, now + begun.elapsed());
         }
         true
     }
 
     /// Gives up the damaged blocks that were reported for a file, as far as they lie within the range of the order.
     pub(crate) fn discard(&self, order: &Corruption, is_in_log: &dyn Fn(&[u8]) -> bool) -> Result<(), StoreError> {
+        let _alone = lock(&self.repairing);
         let file = Path::new(&order.file);
-        let mut may_lose = self
-            .read_errors
-            .bad_files
-            .take_report(file, Instant::now() + RETRY_PAUSE_MIN);
+        let mut may_lose = self.read_errors.bad_files.take_report(file, Instant::now());
         may_lose.retain(|lost| order.first <= lost.first && lost.last <= order.last);
         let is_done = self
             .repair_or_report(file, &may_lose, is_in_log)

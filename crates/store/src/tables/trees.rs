@@ -64,6 +64,8 @@ pub(crate) struct Tables {
     index_step_bytes: u64,
     /// Held during a flush. Flushes run one at a time, so that later data get higher sequence numbers.
     pub(super) flushing: Mutex<()>,
+    /// Held during a step of a repair, which a second one would cancel as it does a merge.
+    pub(super) repairing: Mutex<()>,
     /// Damage found by a merge, by rereading a file after I/O errors, or while discarding another damaged file. The
     /// scrub (the background check for damage) reports it to the node with its next result.
     pub corrupt: Mutex<Vec<Corruption>>,
@@ -95,6 +97,7 @@ impl Tables {
             merges_fail: AtomicBool::new(false),
             index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
             flushing: Mutex::default(),
+            repairing: Mutex::default(),
             corrupt: Mutex::default(),
             damaged_records: Mutex::default(),
             read_errors,

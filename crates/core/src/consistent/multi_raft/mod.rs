@@ -384,6 +384,13 @@ impl Groups {
         token
     }
 
+    /// True if the only copy of a group's root record may lie between these two store keys.
+    pub(crate) fn has_only_root(&self, first: &Bytes, last: &[u8]) -> bool {
+        let members = self.groups.values().filter_map(|group| group.member.as_ref());
+        let mut alone = members.filter(|member| !member.raft_log.has_others());
+        alone.any(|member| (&first[..]..=last).contains(&records::root_of(member.raft_log.bucket()).as_bytes()))
+    }
+
     /// Has a damaged record fetched from another member. False if this node is no member of its group.
     pub(crate) fn fetch(&mut self, key: &RecordKey, site: &mut Site) -> bool {
         let Some(touched) = self.touched(&key.to_bytes(), key.as_bytes()).pop() else {

@@ -66,7 +66,7 @@ impl RaftLog {
     /// Marks one damaged record as all that this member lacks.
     pub(crate) fn lack_record(&mut self, key: &RecordKey, site: &mut Site) {
         self.lack = None;
-        self.begin_lack((key.to_bytes(), [key.as_bytes(), &[0]].concat().into()), site);
+        self.begin_lack(records::bounds_of(key), site);
         self.holes.clear();
     }
 

@@ -7,12 +7,11 @@ use bytes::Bytes;
 use crate::base::id::NodeId;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
-use crate::model::key::RecordKey;
 use crate::model::storage::ScanPage;
 use crate::protocol::consistent::{Pull, Pulled};
 use crate::site::Site;
 
-/// What a member does about a record that all other voters lack.
+/// What a member does about a record that no voter has given it.
 pub(super) enum Remedy {
     /// It goes on without the record, which stays unknown.
     Keep,
@@ -26,7 +25,8 @@ pub(super) enum Remedy {
 pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, site: &mut Site) -> Pulled {
     let mut end = scan.next.take().unwrap_or_else(|| pull.end.clone());
     for key in &scan.damaged {
-        let may_be_left_out = site.damage.is_lost(key) && !is_root(key) && !is_one_record(&pull.start, &pull.end);
+        let may_be_left_out =
+            site.damage.is_lost(key) && !records::is_root(key) && !is_one_record(&pull.start, &pull.end);
         if raft_log.has_others() && !may_be_left_out {
             end = key.to_bytes();
             break;
@@ -64,13 +64,20 @@ pub(super) fn wants_one_record(raft_log: &RaftLog) -> bool {
         .is_some_and(|(start, end)| is_one_record(&start, &end))
 }
 
-/// Decides about the one record that no other voter has. `own` is the member's scan of it, after all applied entries.
-pub(super) fn judge(own: &ScanPage, raft_log: &RaftLog, site: &mut Site) -> Remedy {
+/// Decides about the one record that no voter has given. `own` is the member's scan of it after all applied
+/// entries, and `lacking` the voters that lack it too.
+pub(super) fn judge(own: &ScanPage, lacking: &[NodeId], raft_log: &RaftLog, site: &mut Site) -> Remedy {
     let Some((start, end)) = raft_log.wanted() else {
         return Remedy::Wait;
     };
     match own.damaged.first() {
-        Some(key) if site.damage.is_loss_accepted(key) && !is_root(key) => Remedy::Remove,
+        // A voter that is away may have the record. The group must serve its other keys until that is back.
+        Some(key) if !are_all_other_voters(lacking, raft_log, site) => {
+            site.note_damage(key);
+            site.damage.pause_fetches(key.bucket(), site.now.time);
+            Remedy::Keep
+        }
+        Some(key) if site.damage.is_loss_accepted(key) && !records::is_root(key) => Remedy::Remove,
         Some(key) => {
             site.note_damage(key);
             site.note_lost(key);
@@ -78,7 +85,7 @@ pub(super) fn judge(own: &ScanPage, raft_log: &RaftLog, site: &mut Site) -> Reme
             Remedy::Keep
         }
         None if raft_log.next_hole(&start).is_some() => {
-            report_hole(raft_log, site);
+            report_hole(lacking, raft_log, site);
             Remedy::Wait
         }
         None => {
@@ -88,9 +95,11 @@ pub(super) fn judge(own: &ScanPage, raft_log: &RaftLog, site: &mut Site) -> Reme
     }
 }
 
-/// Reports that no voter can fill the member's next hole. A member that is only behind has lost nothing itself.
-pub(super) fn report_hole(raft_log: &RaftLog, site: &mut Site) {
-    if let Some(lack) = raft_log.lack.as_ref().filter(|lack| !lack.is_refill) {
+/// Reports the member's next hole if all other voters lack it. A member that is only behind has lost nothing itself.
+pub(super) fn report_hole(lacking: &[NodeId], raft_log: &RaftLog, site: &mut Site) {
+    if let Some(lack) = raft_log.lack.as_ref().filter(|lack| !lack.is_refill)
+        && are_all_other_voters(lacking, raft_log, site)
+    {
         let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
         site.note_lost_range(bucket.unwrap_or(raft_log.bucket()), lack.next.clone());
     }
@@ -98,9 +107,4 @@ pub(super) fn report_hole(raft_log: &RaftLog, site: &mut Site) {
 
 fn is_one_record(start: &[u8], end: &[u8]) -> bool {
     end.strip_suffix(&[0]) == Some(start)
-}
-
-/// Without its root a bucket would seem empty, and give out its revisions and fencing tokens again.
-fn is_root(key: &RecordKey) -> bool {
-    records::name_of(key) == torc_txn::names::ROOT
 }

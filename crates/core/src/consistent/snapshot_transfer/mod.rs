@@ -71,7 +71,7 @@ enum State {
         sent: usize,
         token: Option<Token>,
     },
-    /// No other voter has the one record that is wanted. Once the store shows all applied entries, the member reads it
+    /// No voter has given the one record that is wanted. Once the store shows all applied entries, the member reads it
     /// once more.
     Rereading(Option<Token>),
     /// The page is being committed to the store. The next one is requested afterwards, and not before `rest_until`.
@@ -139,7 +139,7 @@ impl SnapshotTransfer {
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
                 if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
-                    match site.damage.next_in(raft_log.bucket()) {
+                    match site.damage.next_in(raft_log.bucket(), site.now.time) {
                         Some(damaged) => raft_log.lack_record(&damaged, site),
                         None => raft_log.end_lack(site),
                     }
@@ -391,29 +391,27 @@ impl SnapshotTransfer {
 
     /// A source lacks the next record too.
     fn on_lacking(&mut self, source: NodeId, raft_log: &mut RaftLog, site: &mut Site) {
-        if self.lacking.contains(&source) {
-            self.lacking.clear();
-            return self.retry(raft_log, site);
-        }
+        let has_asked_all = self.lacking.contains(&source);
         self.lacking.push(source);
-        if !damage::are_all_other_voters(&self.lacking, raft_log, site) {
+        let is_unanimous = damage::are_all_other_voters(&self.lacking, raft_log, site);
+        if !has_asked_all && !is_unanimous {
             self.retry(raft_log, site);
             // The next voter is asked at once: if all lack the record, the group serves nobody meanwhile.
             self.state = State::Resting { until: site.now.time };
         } else if damage::wants_one_record(raft_log) {
             self.state = State::Rereading(None);
         } else {
-            damage::report_hole(raft_log, site);
+            damage::report_hole(&std::mem::take(&mut self.lacking), raft_log, site);
             self.retry(raft_log, site);
         }
     }
 
     fn on_reread(&mut self, own: Option<ScanPage>, raft_log: &mut RaftLog, site: &mut Site) {
-        self.lacking.clear();
+        let lacking = std::mem::take(&mut self.lacking);
         let Some((own, (_, end))) = own.zip(raft_log.wanted()) else {
             return self.retry(raft_log, site);
         };
-        match damage::judge(&own, raft_log, site) {
+        match damage::judge(&own, &lacking, raft_log, site) {
             Remedy::Keep => {
                 raft_log.lack.as_mut().expect("a record is wanted").next = end;
                 raft_log.is_paused = false;

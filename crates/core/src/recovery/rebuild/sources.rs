@@ -145,12 +145,13 @@ impl Sources {
         self.needed_for_proof == 0
     }
 
-    /// The plan to read all sources again, if a move has found too few complete copies. Incomplete sources get one more
-    /// chance, since they may be about to repair themselves. An unreadable leaver gets any number: after the move it
-    /// would delete records that may be intact, and the only copies.
+    /// The plan to read all sources again, if a move or the repair of blocks has found too few complete copies.
+    /// Incomplete sources get one more chance, since they may be about to repair themselves. An unreadable leaver gets
+    /// any number: after the move it would delete records that may be intact, and the only copies.
     pub(crate) fn repetition(&self, place: Place, aim: Aim, site: &Site) -> Option<Self> {
         let may_find_more = self.has_skipped_leaver || !self.is_repeated;
-        if aim != Aim::CatchUp || !self.is_done() || self.is_proven() || !may_find_more {
+        let is_repeatable = aim == Aim::CatchUp || site.replica_states.hole(place).is_some();
+        if !is_repeatable || !self.is_done() || self.is_proven() || !may_find_more {
             return None;
         }
         Some(Self {

@@ -76,12 +76,13 @@ fn a_record_without_a_good_copy_is_counted_fails_alone_and_can_be_dropped() {
 }
 
 #[test]
-fn a_record_is_not_lost_while_the_member_with_the_good_copy_is_away() {
+fn a_record_is_not_lost_and_stops_no_other_while_the_member_with_the_good_copy_is_away() {
     let (mut cluster, [leader, other, away]) = Cluster::counting();
     cluster.cut(away);
     cluster.damage_a(leader);
     cluster.damage_a(other);
     cluster.scrub_all();
+    assert_eq!(cluster.call(leader, "INCR b"), Ok(Reply::Integer(1)));
     cluster.bring_back(away);
     cluster.run_until(|cluster| cluster.disks.values().all(|disk| disk.damaged.is_empty()));
     assert_eq!(
@@ -113,4 +114,15 @@ fn a_block_that_all_members_have_lost_is_reported_and_stops_the_group_until_its_
     assert!(cluster.call(N1, "GET a").is_err());
     cluster.rescue(N1);
     assert_eq!(cluster.call(N1, "INCR b"), Ok(Reply::Integer(1)));
+}
+
+#[test]
+fn the_only_copy_of_a_root_record_is_not_dropped() {
+    let (mut cluster, _) = written(1);
+    let disk = cluster.disks.get_mut(&N1).expect("a disk");
+    disk.damage_block(&Vec::from_iter(disk.records.keys().cloned()));
+    cluster.scrub_all();
+    cluster.step(N1, Input::DropLost);
+    cluster.scrub_all();
+    assert!(cluster.losses().1 > 0 && !cluster.disks[&N1].corrupt.is_empty());
 }
