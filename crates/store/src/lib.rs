@@ -36,5 +36,5 @@ pub use directory::{FORMAT, check, format_of, set_aside, spend_reserve};
 pub use disk::replace::unshare;
 pub use store::{Opened, Store};
 pub use tables::error::is_guarded;
-pub use tables::held_files::held_files_max;
+pub use tables::held_files::{held_files_max, leave_files_to_clients};
 pub use tables::trees::OPEN_FILES_MAX;

@@ -183,6 +183,7 @@ impl Node {
     /// Marks a replica as lacking a range. The token names the write that makes that durable.
     fn mark(&mut self, place: Place, lost: &Corruption) -> Token {
         self.rebuild.forget(place);
+        self.rebuild.doubts.note_loss(place);
         self.moves.copied.remove(&place);
         self.site.trees.forget(place);
         let hole = self.hole_with(place, lost);

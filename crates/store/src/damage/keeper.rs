@@ -107,6 +107,9 @@ impl Keeper {
         if state == FilesState::Lost && shared.log.mark_cut() {
             shared.out_of_service.store(true, Release);
         }
+        shared
+            .tables
+            .freeze(matches!(state, FilesState::Unsaved(_) | FilesState::Lost));
         publish(shared, if left.is_empty() { &found } else { &left }, state);
         if left.is_empty() {
             let back = found.into_iter().map(|file| file.path).chain(self.reported.drain(..));

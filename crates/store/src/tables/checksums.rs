@@ -2,7 +2,7 @@
 //! of which consist of blocks or of values.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom, Take};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Take};
 use std::path::Path;
 
 use lsm_tree::coding::Decode;
@@ -17,6 +17,17 @@ use crate::tables::values;
 
 /// The list of sections lies within this many bytes of a file's end.
 const END_BYTES_MAX: u64 = 4 << 10;
+
+/// The checksum of a whole file, as a manifest has it.
+pub(super) fn of_file(path: &Path) -> io::Result<u128> {
+    let (mut file, mut sum) = (DiskReader::open(path, 0)?, XxHash3_128::new());
+    while let piece @ [_, ..] = file.fill_buf()? {
+        let count = piece.len();
+        sum.write(piece);
+        file.consume(count);
+    }
+    Ok(sum.finish_128())
+}
 
 /// Verifies all parts, as the disk has them.
 pub(super) fn verify_all(path: &Path) -> io::Result<()> {

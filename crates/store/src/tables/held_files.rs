@@ -5,25 +5,38 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use lsm_tree::{AbstractTree, AnyTree};
 use rustix::process::{Resource, getrlimit};
 
 use crate::disk::errors::is_absent;
-use crate::disk::files::is_displaced;
+use crate::disk::files::{is_displaced, sync_parent};
 use crate::disk::missing::{Missing, Prospect};
 use crate::disk::replace::{copy_to, link_to, move_aside};
+use crate::tables::checksums;
 use crate::tables::runs::TreeSnapshot;
 
 /// A tree holds this many files under any limit. They are part of [`crate::OPEN_FILES_MAX`].
 const HELD_FILES_MIN: usize = 8;
 
+/// The file descriptors of this process that are for its clients.
+static CLIENT_FILES: AtomicUsize = AtomicUsize::new(0);
+
+/// Leaves this many of the process's file descriptors to its clients. To be called before a store is opened.
+pub fn leave_files_to_clients(count: usize) {
+    CLIENT_FILES.store(count, Relaxed);
+}
+
 /// How many files a store holds open beyond [`crate::OPEN_FILES_MAX`], to save them if they are deleted: an eighth of
-/// what the process may open beyond the customary 1,024.
+/// what the process may open beyond its clients and the customary 1,024.
 #[must_use]
 pub fn held_files_max() -> usize {
-    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    (limit.saturating_sub(1_024) / 8) as usize
+    let limit = getrlimit(Resource::Nofile)
+        .current
+        .map_or(usize::MAX, |files| files as usize);
+    limit.saturating_sub(CLIENT_FILES.load(Relaxed)).saturating_sub(1_024) / 8
 }
 
 #[derive(Clone, Copy)]
@@ -83,10 +96,14 @@ impl HeldFiles {
 
     /// The files that are not in their places. Those that can't be saved get the prospect `otherwise`.
     pub(crate) fn missing(&self, tree: &AnyTree, otherwise: Prospect) -> Vec<Missing> {
-        let missing = self.files.iter().filter(|(path, file)| file.is_missing(path, tree));
+        let missing = self.files.iter().filter(|(path, file)| file.is_missing(path));
         let missing = missing.map(|(path, file)| Missing {
             path: path.clone(),
-            prospect: file.whole(tree).map_or(otherwise, |_| Prospect::Savable),
+            prospect: if file.whole(tree).is_some() || file.has_length(path) {
+                Prospect::Savable
+            } else {
+                otherwise
+            },
         });
         missing.collect()
     }
@@ -96,7 +113,7 @@ impl HeldFiles {
     pub(crate) fn save(&mut self, tree: &AnyTree) -> io::Result<()> {
         let mut saved = Ok(());
         for (path, file) in &mut self.files {
-            if file.is_missing(path, tree) {
+            if file.is_missing(path) {
                 saved = saved.and(file.save(path, tree));
             }
         }
@@ -114,11 +131,14 @@ impl HeldFile {
         }
     }
 
-    /// If the original is gone, another file of its length may be an operator's copy. The scrub judges that.
-    fn is_missing(&self, path: &Path, tree: &AnyTree) -> bool {
+    fn has_length(&self, path: &Path) -> bool {
+        path.metadata().is_ok_and(|found| Some(found.len()) == self.bytes)
+    }
+
+    fn is_missing(&self, path: &Path) -> bool {
         match path.metadata() {
             Ok(found) if self.bytes.is_some_and(|bytes| bytes != found.len()) => true,
-            Ok(_) => self.handle.as_ref().is_some_and(|own| is_displaced(own, path)) && self.whole(tree).is_some(),
+            Ok(_) => self.handle.as_ref().is_some_and(|own| is_displaced(own, path)),
             Err(error) => is_absent(&error),
         }
     }
@@ -130,6 +150,16 @@ impl HeldFile {
     }
 
     fn save(&mut self, path: &Path, tree: &AnyTree) -> io::Result<()> {
+        // An operator's copy takes the place of the original if it is intact, or all that is left.
+        if self.has_length(path) && (self.whole(tree).is_none() || self.id.sum(tree) == Some(checksums::of_file(path)?))
+        {
+            let copy = File::open(path)?;
+            copy.sync_all()?;
+            sync_parent(path)?;
+            self.handle = Some(Arc::new(copy));
+            self.id.close_cached(tree);
+            return Ok(());
+        }
         let Some((original, bytes)) = self.whole(tree).zip(self.bytes) else {
             return Ok(());
         };
@@ -145,8 +175,18 @@ impl HeldFile {
     }
 }
 
-/// The handles that reads have left open. Look-ups keep theirs under the complement of the tree's id.
 impl FileId {
+    /// The file's checksum in the manifest.
+    fn sum(self, tree: &AnyTree) -> Option<u128> {
+        let version = tree.current_version();
+        let sum = match self {
+            Self::Table(id) => version.iter_tables().find(|table| table.id() == id)?.checksum(),
+            Self::Values(id) => version.blob_files.get(id)?.checksum(),
+        };
+        Some(sum.into_u128())
+    }
+
+    /// A handle that reads have left open. Look-ups keep theirs under the complement of the tree's id.
     fn cached(self, tree: &AnyTree) -> Option<Arc<File>> {
         let handles = tree.tree_config().descriptor_table.as_ref()?;
         match self {

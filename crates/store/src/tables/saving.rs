@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
 
 use lsm_tree::{AbstractTree, AnyTree};
 
@@ -37,6 +38,12 @@ impl Tables {
             }
         }
         missing
+    }
+
+    /// Makes all flushes, merges and repairs fail, or lets them run again.
+    pub(crate) fn freeze(&self, is_frozen: bool) {
+        self.records.is_frozen.store(is_frozen, Relaxed);
+        self.facts.is_frozen.store(is_frozen, Relaxed);
     }
 
     /// True while missing files can still be put back. Until then, a file that can't be read is not judged.

@@ -93,6 +93,8 @@ pub(super) struct Tree {
     /// Held shared while tables are written, and exclusively while the tree is reopened.
     writing: RwLock<()>,
     must_reopen: AtomicBool,
+    /// The directory may not be this tree's any more, so nothing is written there.
+    pub is_frozen: AtomicBool,
     /// The highest number of a value file that any reopening of the tree has seen.
     last_blobs: AtomicU64,
     /// Of the value files that are worth rewriting, a merge takes one in this many.
@@ -153,6 +155,7 @@ impl Tree {
             merging: Mutex::default(),
             writing: RwLock::default(),
             must_reopen: AtomicBool::new(false),
+            is_frozen: AtomicBool::new(false),
             last_blobs: AtomicU64::new(0),
             move_parts: AtomicU64::new(1),
             block_bytes: AtomicU32::new(BLOCK_BYTES),
@@ -255,6 +258,12 @@ impl Tree {
     /// Runs `work`, which changes the tables, and publishes a new snapshot. If an earlier change has failed, the tree
     /// is reopened first.
     pub(crate) fn write<T>(&self, work: impl FnOnce(&AnyTree) -> lsm_tree::Result<T>) -> io::Result<T> {
+        if self.is_frozen.load(Relaxed) {
+            return Err(io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                "files of the store are missing",
+            ));
+        }
         let _writing = loop {
             let writing = self.writing.read().unwrap_or_else(PoisonError::into_inner);
             if !self.must_reopen.load(Relaxed) {
@@ -319,7 +328,13 @@ impl Tree {
 
     fn reopen(&self) -> io::Result<()> {
         self.has_earlier_scans.store(true, Relaxed);
-        let _hidden = foreign::hide(&self.dir, manifest::verify(&self.dir)?)?;
+        let number = manifest::verify(&self.dir)?;
+        if number < self.read().version_id {
+            return Err(unusable(
+                "an older list of tables has taken the place of the current one",
+            ));
+        }
+        let _hidden = foreign::hide(&self.dir, number)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let numbers = numbers_in(&self.dir.join("blobs"))?;
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);

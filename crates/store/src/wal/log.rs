@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::base::lock::lock;
 use crate::disk::files::{is_shared, open};
-use crate::disk::replace::unshare;
+use crate::disk::replace::{move_aside, unshare};
 use crate::wal::format::{Batch, Position, Salt};
 use crate::wal::segment::Segment;
 
@@ -142,7 +142,7 @@ impl Log {
         let is_damaged = segment.is_damaged();
         let is_kept = lock(&self.spare).is_none() && !is_damaged;
         let gone = if segment.is_displaced(&path) {
-            Ok(())
+            move_aside(&path)
         } else if is_kept {
             std::fs::rename(&path, &spare)
         } else {

@@ -144,19 +144,24 @@ fn numbers_in(dir: &Path, salt: Salt) -> io::Result<Vec<u32>> {
         let path = entry?.path();
         if let Some(number) = number_of(&path, ".log") {
             numbers.push(number);
-            if begins_segment(&File::open(&path)?, number, salt)? {
+            // If a real segment can't be read, recovery meets the error again.
+            if File::open(&path)
+                .and_then(|file| begins_segment(&file, number, salt))
+                .unwrap_or(false)
+            {
                 begun.push(number);
             }
         } else if number_of(&path, ".spare").is_some() {
             std::fs::remove_file(&path)?;
         }
     }
-    // A foreign `20240131.log` has a segment's name. If a real one is left out here, its neighbour's mark reveals that.
-    if let Some((&first, &last)) = begun.iter().min().zip(begun.iter().max()) {
-        numbers.retain(|number| (first..=last + 1).contains(number));
-    }
     numbers.sort_unstable();
-    Ok(numbers)
+    // A foreign `20240131.log` has a segment's name, and so has an operator's copy of a released one. If a segment that
+    // is needed is left out here, its neighbour's mark reveals that.
+    let newest = begun.iter().max();
+    let mut sequences = numbers.chunk_by(|before, after| before + 1 == *after);
+    let own = sequences.find(|sequence| newest.is_some_and(|newest| sequence.contains(newest)));
+    Ok(own.unwrap_or(&numbers).to_vec())
 }
 
 /// The number of a file that is named exactly as the log names its own.

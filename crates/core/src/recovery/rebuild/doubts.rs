@@ -28,6 +28,10 @@ impl Doubts {
         self.routine.insert(place);
     }
 
+    pub(crate) fn note_loss(&mut self, place: Place) {
+        self.routine.remove(&place);
+    }
+
     pub(super) fn on_sources_read(&mut self, place: Place, is_proven: bool) {
         if is_proven {
             self.unproven.remove(&place);

@@ -10,6 +10,7 @@ use torc_host::config::flags::Rebuild;
 use torc_host::config::{Config, why_not_opened};
 use torc_store::{OpenError, Opened, Store};
 
+use crate::shell::budget::Budget;
 use crate::shell::engine::completions::Completions;
 use crate::shell::lifecycle::salvage;
 use crate::shell::peers;
@@ -28,14 +29,15 @@ pub fn hide_store(config: &Config) {
 
 /// Opens the store, and acts on `--rebuild`.
 pub fn open(config: &Config, completions: &Arc<Completions>, rebuild: Option<Rebuild>) -> anyhow::Result<Opened> {
+    torc_store::leave_files_to_clients(Budget::of(config).connections());
     let options = config.store_options();
     let open = || {
         let opened = Store::open(options.clone(), Arc::<Completions>::clone(completions))?;
         if consistent::can_read(&opened.boot.logs) {
             return Ok(opened);
         }
-        let what =
-            "this release can't read the log of a consistent bucket; if another release wrote it, start that one";
+        let what = "this release can't read the log of a consistent bucket, or it lacks entries; if a later release \
+             wrote it, start that one";
         Err(OpenError::Damaged(config.dir.clone(), what.into()))
     };
     let why = match (open(), rebuild) {

@@ -105,5 +105,11 @@ fn pace(shell: &Shell, work: Work) -> HttpReply {
 fn refusal_to_stop(shell: &Shell) -> Option<HttpReply> {
     let why = shell.engine.borrow().store().why_no_restart()?;
     let name = &shell.shared.config.name;
-    Some(Problem::new(Code::Unavailable, format!("{name} must keep running: {why}")).reply())
+    Some(
+        Problem::new(
+            Code::Unavailable,
+            format!("{name} must keep running, unless you rebuild it: {why}"),
+        )
+        .reply(),
+    )
 }

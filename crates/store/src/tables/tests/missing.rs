@@ -4,10 +4,11 @@ use std::io;
 
 use lsm_tree::compaction::PullDown;
 
-use super::flush;
+use super::{all, damage, flush, new};
 use crate::base::lock::lock;
 use crate::base::testing::directory;
 use crate::disk::missing::{Missing, Prospect};
+use crate::disk::page_cache::Wait;
 use crate::tables::held_files::HeldFiles;
 use crate::tables::manifest;
 use crate::tables::trees::Tables;
@@ -44,5 +45,47 @@ fn a_merge_writes_no_manifest_before_the_folder_of_values_is_synced() -> io::Res
     assert_eq!(manifest::verify(&records.dir)?, before);
     std::fs::create_dir(records.dir.join("blobs"))?;
     assert!(merge(records, PullDown(0, 6))?);
+    Ok(())
+}
+
+#[test]
+fn an_intact_copy_takes_the_place_of_a_table_that_is_corrupt_or_cut() -> io::Result<()> {
+    for is_cut in [false, true] {
+        let (dir, tables) = new(&["a 1"]);
+        let (table, copy) = (&tables.files()[&0].path, dir.path().join("copy"));
+        std::fs::copy(table, &copy)?;
+        if is_cut {
+            std::fs::write(table, "")?;
+        }
+        damage(table);
+        assert!(tables.get(b"a", Wait::Always).is_err());
+        std::fs::rename(copy, table)?;
+        tables.save()?;
+        assert_eq!(
+            (tables.missing(), tables.get(b"a", Wait::Always)),
+            (vec![], Ok(Some("1".into())))
+        );
+    }
+    Ok(())
+}
+
+/// The reopened tree would delete the newer tables, and show what they had replaced.
+#[test]
+fn a_tree_is_not_reopened_from_an_older_manifest() -> io::Result<()> {
+    let (_dir, tables) = new(&["a 1"]);
+    let dir = &tables.records.dir;
+    let files = [
+        dir.join(manifest::CURRENT),
+        dir.join(format!("v{}", manifest::verify(dir)?)),
+    ];
+    let older = files.map(|path| (std::fs::read(&path), path));
+    flush(&tables, "a 2");
+    for (bytes, path) in older {
+        std::fs::write(path, bytes?)?;
+    }
+    tables.records.move_values_in(2.0);
+    tables.save()?;
+    flush(&tables, "b 1");
+    assert_eq!(all(&tables), "a 2, b 1");
     Ok(())
 }

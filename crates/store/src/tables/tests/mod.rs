@@ -24,11 +24,13 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
 use torc_core::model::storage::{Corruption, Direction, StoreError};
 
+use crate::base::lock::lock;
 use crate::base::testing::directory;
 use crate::disk::errors::is_media_error;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::PERSISTENT_AFTER;
 use crate::tables::error::{guard, is_guarded, to_store_error};
+use crate::tables::held_files::HeldFiles;
 use crate::tables::trees::Tables;
 use crate::tables::verify::FileVerifier;
 use crate::tables::writes::{Item, merge};
@@ -95,6 +97,11 @@ fn discard(tables: &Tables, reported: &[Corruption]) -> Result<(), StoreError> {
 fn mend(tables: &Tables) -> usize {
     let later = Instant::now() + Duration::from_secs(60);
     (0..).take_while(|_| tables.mend(later, &|_| false)).count()
+}
+
+/// Closes the files that are held open, so that none can be put back.
+fn hold_no_files(tables: &Tables) {
+    *lock(&tables.records.held) = HeldFiles::bounded(&tables.records.read(), 0);
 }
 
 /// Finds and repairs all damage.
@@ -454,6 +461,7 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
         let (dir, tables) = new(&["a 1, z 1", &format!("b {long}, c 1"), "y 1"]);
         drop(tables);
         let tables = Tables::open(dir.path(), CACHE_BYTES).expect("opened");
+        hold_no_files(&tables);
         let number = usize::from(folder == "tables");
         let mut files = tables.files().into_values().map(|file| file.path);
         let is_in = |path: &PathBuf| path.parent().is_some_and(|parent| parent.ends_with(folder));

@@ -15,7 +15,7 @@ use torc_core::model::storage::StoreError;
 use crate::disk::page_cache::Wait;
 use crate::tables::lookup::NEWEST;
 use crate::tables::repair::STEP_TABLES_MAX;
-use crate::tables::tests::{CACHE_BYTES, damage, flush, found, mend, new, records, repair};
+use crate::tables::tests::{CACHE_BYTES, damage, flush, found, hold_no_files, mend, new, records, repair};
 use crate::tables::trees::Tables;
 use crate::tables::writes::{merge, merge_by};
 use crate::wal::format::NO_RECORD;
@@ -91,6 +91,7 @@ fn the_values_of_a_missing_file_come_back_with_it() {
     let (dir, tables, file) = written(4);
     drop(tables);
     let tables = Tables::open(dir.path(), CACHE_BYTES).expect("sound");
+    hold_no_files(&tables);
     std::fs::rename(&file, dir.path().join("aside")).expect("renamed");
     repair(&tables);
     assert_eq!(
