@@ -96,11 +96,7 @@ impl LivenessView {
         for bucket in ring.catalog().iter().filter(|bucket| bucket.mode == Mode::Available) {
             for partition in nodes.iter().flat_map(|node| ring.partitions_of(*node, bucket.id)) {
                 let replicas = ring.replicas((partition, bucket.id));
-                let asked = [
-                    (bucket.r, &replicas[..]),
-                    (bucket.w, &replicas[..]),
-                    (bucket.w, replicas.others()),
-                ];
+                let asked = quorums(bucket, &replicas[..], replicas.others());
                 if !asked.iter().all(|(size, side)| is_met(*size, side, counts)) {
                     let others = replicas
                         .writers()
@@ -124,10 +120,7 @@ impl LivenessView {
         groups: &[GroupView],
         ring: &'a Ring,
     ) -> Result<(), Needed<'a>> {
-        for group in groups
-            .iter()
-            .filter(|group| group.is_founded && group.electorate().iter().any(|voter| nodes.contains(voter)))
-        {
+        for group in groups_of(nodes, groups) {
             let others = group.electorate().iter().filter(|voter| !nodes.contains(voter));
             let (fit, unfit): (BTreeSet<NodeId>, _) = others.partition(|voter| self.is_fit(**voter));
             if fit.len() * 2 <= group.electorate().len()
@@ -142,11 +135,52 @@ impl LivenessView {
         Ok(())
     }
 
+    /// The members to wait for before these nodes stop, even if some bucket can never spare them: those that are away,
+    /// full or not ready, where a quorum fails that would be met if all other members were fit.
+    #[must_use]
+    pub fn worth_waiting_for(&self, nodes: &[NodeId], groups: &[GroupView], ring: &Ring) -> BTreeSet<NodeId> {
+        let could_count = |node: NodeId| !nodes.contains(&node) && ring.cluster().member(node).is_some();
+        let counts = |node: NodeId| could_count(node) && self.is_fit(node);
+        let mut awaited = BTreeSet::new();
+        for bucket in ring.catalog().iter().filter(|bucket| bucket.mode == Mode::Available) {
+            for partition in nodes.iter().flat_map(|node| ring.partitions_of(*node, bucket.id)) {
+                let replicas = ring.replicas((partition, bucket.id));
+                for (size, side) in quorums(bucket, &replicas[..], replicas.others()) {
+                    if is_met(size, side, could_count) && !is_met(size, side, counts) {
+                        awaited.extend(side.iter().map(|replica| replica.node));
+                    }
+                }
+            }
+        }
+        for group in groups_of(nodes, groups) {
+            let voters = || group.electorate().iter().copied();
+            let majority = voters().len() / 2 + 1;
+            let at_best = voters().filter(|voter| could_count(*voter)).count();
+            let now = voters().filter(|voter| counts(*voter)).count();
+            if at_best >= majority && now < majority {
+                awaited.extend(voters());
+            }
+        }
+        awaited.retain(|node| could_count(*node) && !counts(*node));
+        awaited
+    }
+
     /// True if the node counts for a quorum: it is ready, reachable and not full.
     fn is_fit(&self, node: NodeId) -> bool {
         let is_ready = self.usage.get(&node).is_some_and(|usage| usage.is_ready);
         is_ready && !self.away.contains(&node) && !self.full.contains(&node)
     }
+}
+
+/// The quorums of a partition. During a move, a write also needs one among `others`, the replicas of the other side.
+fn quorums<'a>(bucket: &Bucket, replicas: &'a [Replica], others: &'a [Replica]) -> [(QuorumSize, &'a [Replica]); 3] {
+    [(bucket.r, replicas), (bucket.w, replicas), (bucket.w, others)]
+}
+
+/// The founded groups in which one of these nodes votes.
+fn groups_of<'a>(nodes: &[NodeId], groups: &'a [GroupView]) -> impl Iterator<Item = &'a GroupView> {
+    let has_voter = move |group: &GroupView| group.electorate().iter().any(|voter| nodes.contains(voter));
+    groups.iter().filter(move |group| group.is_founded && has_voter(group))
 }
 
 /// Whether the replicas that count make this quorum, for clients in each of their data centres.

@@ -21,16 +21,19 @@ use torc_frontends::http::percent_encode;
 
 use super::api::{Api, refusal};
 
+const STDOUT: u8 = 1;
 const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 /// The commands that Torc runs print a line, and give up by themselves long before this time.
 const RUN_TIME_MAX: Duration = Duration::from_secs(60);
-const OUTPUT_BYTES_MAX: usize = 1 << 20;
+/// The longest line is the status of a cluster, which lists all its Raft groups.
+const OUTPUT_BYTES_MAX: usize = 16 << 20;
 
 /// How a command has ended.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Exit {
-    Success,
+    /// With what the command wrote to stdout.
+    Success(String),
     /// With what the command wrote to stderr, or else with the runtime's words.
     Failure(String),
 }
@@ -64,11 +67,12 @@ async fn follow(stream: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<E
     let limit = Some(OUTPUT_BYTES_MAX);
     let config = WebSocketConfig::default().max_message_size(limit).max_frame_size(limit);
     let mut socket = WebSocketStream::from_raw_socket(stream, Role::Client, Some(config)).await;
-    let (mut stderr, mut status) = (Vec::new(), Vec::new());
+    let (mut stdout, mut stderr, mut status) = (Vec::new(), Vec::new(), Vec::new());
     // Runtimes close the connection in several ways, so only a whole status tells that the command has ended.
     while let Some(Ok(message)) = socket.next().await {
         match message {
             Message::Binary(bytes) => match bytes.split_first() {
+                Some((&STDOUT, text)) => stdout.extend_from_slice(text),
                 Some((&STDERR, text)) => stderr.extend_from_slice(text),
                 Some((&STATUS, text)) => status.extend_from_slice(text),
                 _ => {}
@@ -77,14 +81,14 @@ async fn follow(stream: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<E
             _ => {}
         }
         ensure!(
-            stderr.len() + status.len() <= OUTPUT_BYTES_MAX,
+            stdout.len() + stderr.len() + status.len() <= OUTPUT_BYTES_MAX,
             "the command has written more than {OUTPUT_BYTES_MAX} bytes"
         );
     }
     let status: Option<Value> = serde_json::from_slice(&status).ok();
     let status = status.context("the connection ended before the command did")?;
     Ok(if status["status"] == "Success" {
-        Exit::Success
+        Exit::Success(String::from_utf8_lossy(&stdout).into_owned())
     } else if stderr.is_empty() {
         Exit::Failure(status["message"].as_str().unwrap_or("no reason is given").to_owned())
     } else {
@@ -117,7 +121,7 @@ mod tests {
             (STATUS, r#"{"status":"#),
             (STATUS, r#""Success"}"#),
         ];
-        assert_eq!(exit_of(&success).await.expect("ended"), Exit::Success);
+        assert_eq!(exit_of(&success).await.expect("ended"), Exit::Success("yes".into()));
         for count in 0..success.len() {
             assert!(exit_of(&success[..count]).await.is_err(), "{count}");
         }

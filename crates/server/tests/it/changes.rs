@@ -249,6 +249,35 @@ fn may_stop_does_not_wait_for_a_bucket_of_two_copies_or_a_node_that_is_down() {
     assert!(began.elapsed() < Duration::from_secs(20));
 }
 
+/// The refusal for a bucket with one copy must not hide what a stop would do to the other buckets.
+#[test]
+fn a_lasting_refusal_of_may_stop_names_the_nodes_that_other_quorums_wait_for() {
+    let cluster = start(3);
+    run(&cluster, "bucket create single --n 1");
+    let awaits = |node: usize, names: &[&str]| {
+        eventually(&format!("node {node} waits for {names:?}"), SOON, || {
+            let answer = cluster[node].get("/v1/cluster/may_stop");
+            answer.status == 409 && answer.json()["wait_for"] == serde_json::json!(names)
+        });
+    };
+    awaits(1, &[]);
+    cluster[0].faults(r#"{"free_bytes":1000000}"#);
+    awaits(1, &["n1"]);
+    awaits(0, &[]);
+    refused(&cluster, "cluster may-stop n2 --json", r#""wait_for":["n1"]"#);
+
+    // From here on, only the majority of a consistent bucket depends on the full node.
+    cluster[0].faults("{}");
+    awaits(1, &[]);
+    cluster[1].database(1).insist(&[b"SET", b"k", b"v"]);
+    for bucket in ["default", "redis"] {
+        run(&cluster, &format!("bucket set {bucket} --r 1 --w 1"));
+    }
+    wait(&cluster);
+    cluster[0].faults(r#"{"free_bytes":1000000}"#);
+    awaits(1, &["n1"]);
+}
+
 #[test]
 fn a_dead_node_is_replaced_by_an_empty_one() {
     let mut cluster = start(3);

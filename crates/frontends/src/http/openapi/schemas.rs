@@ -172,7 +172,9 @@ fn error_optional() -> Vec<(&'static str, Value)> {
 }
 
 fn error() -> Value {
-    object(&error_required(), &error_optional())
+    let mut optional = error_optional();
+    optional.push(("wait_for", list(&json!({ "type": "string" }))));
+    object(&error_required(), &optional)
 }
 
 fn found_fields() -> Vec<(&'static str, Value)> {

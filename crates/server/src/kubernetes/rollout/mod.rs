@@ -8,6 +8,7 @@
 mod plan;
 mod probe;
 mod report;
+mod verdict;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ use tokio::time::sleep;
 use torc_host::config::LogTarget;
 
 use super::Api;
-use super::exec::{self, Exit};
+use super::exec;
 use crate::logging;
 use plan::{CONTAINER, Pod, Step};
 use report::{Reporter, RolloutState};
@@ -173,12 +174,7 @@ impl Rollout<'_> {
     async fn evict_one(&self, pods: &[&Pod]) -> anyhow::Result<RolloutState> {
         let mut first_objection = None;
         for Pod { name, uid, .. } in pods {
-            let command = ["torc", "cluster", "may-stop", name, "--json"];
-            let verdict = match exec::run(self.api, name, CONTAINER, &command).await {
-                Ok(exit) => judge(&exit),
-                Err(error) => Err(format!("cannot run `torc cluster may-stop` in {name}: {error:#}")),
-            };
-            match verdict {
+            match self.may_stop(name).await {
                 Ok(remark) => {
                     // Unlike a deletion, an eviction fails if a drain has taken another pod since the last look.
                     let eviction = json!({
@@ -197,39 +193,20 @@ impl Rollout<'_> {
         sleep(ASK_AGAIN_AFTER).await;
         Ok(RolloutState::Waiting(first_objection.unwrap_or_default()))
     }
-}
 
-/// Interprets the exit of `torc cluster may-stop --json`. `Ok`: stop the node, with a remark for the log. `Err`: why it
-/// must keep running.
-fn judge(exit: &Exit) -> Result<String, String> {
-    let Exit::Failure(text) = exit else {
-        return Ok("which may stop".into());
-    };
-    let error = text.lines().rev().find_map(|line| serde_json::from_str(line).ok());
-    let error: Value = error.unwrap_or_default();
-    let message = error["message"].as_str().unwrap_or(text);
-    // With this error, the node is needed even while all others run, so waiting would never end.
-    if error["error"] == "change_refused" {
-        Ok(format!("although {message}"))
-    } else {
-        Err(format!("may-stop says: {message}"))
+    /// Asks the node of this pod.
+    async fn may_stop(&self, name: &str) -> Result<String, String> {
+        verdict::ask(name, async |command: &[&str]| {
+            let exit = exec::run(self.api, name, CONTAINER, command).await;
+            exit.map_err(|error| format!("cannot run `{}` in {name}: {error:#}", command[..3].join(" ")))
+        })
+        .await
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_node_stops_after_a_yes_or_if_no_yes_can_ever_come() {
-        let failure = |text: &str| judge(&Exit::Failure(text.into()));
-        assert!(judge(&Exit::Success).is_ok());
-        let never = failure("a warning\n{\"error\":\"change_refused\",\"message\":\"it is needed\"}");
-        assert_eq!(never, Ok("although it is needed".into()));
-        let later = failure(r#"{"error":"unavailable","message":"wait for t-0"}"#);
-        assert_eq!(later, Err("may-stop says: wait for t-0".into()));
-        assert_eq!(failure("change_refused"), Err("may-stop says: change_refused".into()));
-    }
 
     #[test]
     fn the_name_of_a_stateful_set_cannot_change_the_path_of_a_request() {

@@ -208,11 +208,7 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
     let cluster = ring.cluster();
     // Waiting does not help if the nodes are needed even with all members ready, and no replica is on its way.
     let lasting = needed(&all_ready(cluster)).filter(|_| will_stay(cluster, &groups));
-    let code = if lasting.is_some() {
-        Code::ChangeRefused
-    } else {
-        Code::Unavailable
-    };
+    let is_lasting = lasting.is_some();
     let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&liveness)) else {
         return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());
     };
@@ -232,11 +228,27 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
         )
     };
     let bucket = &bucket.name;
-    Problem::new(
-        code,
-        format!("requests to bucket '{bucket}' would fail without {name}: {why}"),
-    )
-    .reply()
+    let message = format!("requests to bucket '{bucket}' would fail without {name}: {why}");
+    if !is_lasting {
+        return Problem::new(Code::Unavailable, message).reply();
+    }
+    let awaited = Vec::from_iter(liveness.worth_waiting_for(stopping, &groups, ring));
+    lasting_refusal(message, &awaited, cluster)
+}
+
+/// Whoever must stop a node despite this refusal learns from `wait_for` whether that would fail further requests now.
+fn lasting_refusal(message: String, awaited: &[NodeId], cluster: &Cluster) -> HttpReply {
+    let names = names_of(cluster, awaited);
+    let message = if names.is_empty() {
+        message
+    } else {
+        let names = names.join(", ");
+        format!("{message}. More would fail now, since other replicas are away, full or not ready; wait for {names}")
+    };
+    let mut fields = String::new();
+    Problem::new(Code::ChangeRefused, message).push_fields(&mut fields);
+    let body = format!(r#"{{{fields},"wait_for":{}}}"#, serde_json::json!(names));
+    HttpReply::json(StatusCode::CONFLICT, body)
 }
 
 /// A liveness view in which all members are ready: the best that waiting for other nodes can bring.
