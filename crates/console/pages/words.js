@@ -4,8 +4,8 @@ import { ApiError } from "./api.js";
 import { HIDDEN } from "./dom.js";
 import { bytesOf, utf8 } from "./text.js";
 
-/** @type {Record<string, string>} */
-const ESCAPES = { n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
+/** The escapes between double quotes, beside `\xNN`. */
+const QUOTED_ESCAPES = { "\\": "\\", '"': '"', "'": "'", n: "\n", r: "\r", t: "\t", a: "\x07", b: "\b" };
 /** Deeper JSON is indented no further, or its layout would grow with the square of its length. */
 const INDENTS_MAX = 20;
 
@@ -26,11 +26,17 @@ export function toEscaped(bytes) {
   return Array.from(bytes, piece).join("");
 }
 
-/** @param {string} text */
-export function fromEscaped(text) {
-  const bytes = text.split(/\\(x[0-9a-fA-F]{2}|[^])/u).flatMap((part, at) => {
+/**
+ * Reads what `toEscaped` writes. A backslash that begins no escape is refused.
+ * @param {string} text
+ * @param {Record<string, string>} [escapes] What each character stands for after a backslash.
+ */
+export function fromEscaped(text, escapes = { "\\": "\\" }) {
+  const bytes = text.split(/\\(x[0-9a-fA-F]{2}|[^]?)/u).flatMap((part, at) => {
     if (at % 2 === 0) return [...bytesOf(part)];
-    return part.length === 3 ? [parseInt(part.slice(1), 16)] : [...bytesOf(ESCAPES[part] ?? part)];
+    if (part.length === 3) return [parseInt(part.slice(1), 16)];
+    if (Object.hasOwn(escapes, part)) return [...bytesOf(escapes[part])];
+    throw new ApiError(0, "escape", `\\${part} is no escape here, so nothing was sent; write \\\\ for a backslash`);
   });
   return Uint8Array.from(bytes);
 }
@@ -51,7 +57,9 @@ export function splitWords(line) {
   for (const end = line.trimEnd().length; word.lastIndex < end;) {
     const [found, double, single, bare] = word.exec(line) ?? [];
     if (found === undefined) throw new ApiError(0, "quotes", "a quote is not closed, or no space follows it");
-    words.push(double === undefined ? bytesOf(bare ?? single.replaceAll("\\'", "'")) : fromEscaped(double));
+    words.push(
+      double === undefined ? bytesOf(bare ?? single.replaceAll("\\'", "'")) : fromEscaped(double, QUOTED_ESCAPES),
+    );
   }
   return words;
 }

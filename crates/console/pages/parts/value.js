@@ -14,6 +14,8 @@ const SHOWN_MAX = 65_536;
 const EDITED_BYTES_MAX = 1 << 20;
 /** With escapes, a byte may take four characters. */
 const ESCAPED_BYTES_MAX = 65_536;
+/** Joiners and tags within an emoji or a word that is not ASCII. They show in its shape. */
+const JOINERS = /(?<=\P{ASCII})(?:\p{Join_Control}|[\u{e0020}-\u{e007f}])/gu;
 
 /** @type {WeakMap<Uint8Array, {text: string | null, json: string | null, isPlain: boolean}>} */
 const readings = new WeakMap();
@@ -27,7 +29,8 @@ function reading(bytes) {
   const known = readings.get(bytes);
   if (known) return known;
   const text = utf8(bytes);
-  const read = { text, json: text && formatJson(text), isPlain: text !== null && text.search(HIDDEN) < 0 };
+  const isPlain = text !== null && text.replace(JOINERS, "").search(HIDDEN) < 0;
+  const read = { text, json: text && formatJson(text), isPlain };
   readings.set(bytes, read);
   return read;
 }
@@ -65,11 +68,19 @@ export class Text {
     return bytes.length <= (reading(bytes).isPlain ? EDITED_BYTES_MAX : ESCAPED_BYTES_MAX);
   }
 
-  /** @param {Uint8Array} bytes */
-  constructor(bytes) {
+  /** @param {Uint8Array[]} values Each begins a line. If one is too long, the text area starts empty. */
+  constructor(values) {
+    this.isTooLong = !values.every(Text.canHold);
+    const lines = this.isTooLong ? [] : values.flatMap((value, at) => [...bytesOf(at > 0 ? "\n" : ""), ...value]);
+    const bytes = Uint8Array.from(lines);
     const { text, isPlain } = reading(bytes);
     this.hasEscapes = !isPlain;
-    this.text = isPlain ? (text ?? "") : toEscaped(bytes);
+    this.original = isPlain ? (text ?? "") : toEscaped(bytes);
+    this.text = this.original;
+  }
+
+  get isChanged() {
+    return this.text !== this.original;
   }
 
   bytes() {
@@ -84,6 +95,7 @@ export class Text {
     const format = () => (this.text = formatJson(this.text) ?? this.text);
     return [
       area(label, this.text, (text) => (this.text = text), { rows }),
+      this.isTooLong && h("p.muted.note", {}, "The value is too long to edit. It stays, unless you enter another."),
       this.hasEscapes
         ? h("p.muted.note", {}, "This is not plain text, so \\xNN stands for a byte, and \\\\ for a backslash.")
         : /^\s*[[{]/.test(this.text) && h("div.row", {}, button("Format as JSON", format, "plain")),

@@ -77,7 +77,8 @@ class Work {
     const name = this.row && type.name && toBase64(this.row.name);
     const now = rows.find((row) => this.row && type.name && toBase64(row.name) === name);
     if (now === undefined || this.row === null) return;
-    if (this.draft && toBase64(now.value) !== toBase64(this.row.value)) this.draft.isRebased = true;
+    if (this.draft && !this.draft.value.isChanged) this.draft.value = new Text([now.value]);
+    else if (this.draft && toBase64(now.value) !== toBase64(this.row.value)) this.draft.isRebased = true;
     this.row = now;
   }
 
@@ -91,7 +92,7 @@ class Work {
   /** @param {Row | null} row */
   edit(row) {
     this.open(row);
-    this.draft = { name: "", value: new Text(row && Text.canHold(row.value) ? row.value : new Uint8Array()) };
+    this.draft = { name: "", value: new Text(row ? [row.value] : []) };
     focusOn(".panel :is(input, textarea)");
   }
 
@@ -299,7 +300,7 @@ function element(work, type) {
           throw error.code === "conflict" ? exists : error;
         });
       }
-      if (type.edit === null || toBase64(value) === toBase64(row.value)) return close();
+      if (type.edit === null || !draft.value.isChanged || toBase64(value) === toBase64(row.value)) return close();
       return work.apply(type.edit(key, row, value, work.bucket.mode === "consistent"));
     };
     const isConflict = row !== null && panel.task.error?.code === "conflict";

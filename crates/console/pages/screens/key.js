@@ -4,7 +4,7 @@
 import { ApiError } from "../api.js";
 import { isLww } from "../data/cluster.js";
 import { COLLECTIONS } from "../data/collections.js";
-import { pathOf, read, remove, stateOf, write } from "../data/record.js";
+import { lastExpiry, pathOf, read, remove, replace, stateOf, update, write } from "../data/record.js";
 import { focusOn, h } from "../dom.js";
 import { dot, replicas } from "../parts/replicas.js";
 import { paged } from "../parts/table.js";
@@ -12,7 +12,7 @@ import { Task } from "../parts/task.js";
 import { Text, Viewer, raceNote, secondsIn } from "../parts/value.js";
 import { badge, button, card, empty, field, loaded, muted, notice } from "../parts/widgets.js";
 import { ONCE, forget, poll, refresh } from "../poll.js";
-import { bytesOf, clock, duration, recordName, size } from "../text.js";
+import { clock, duration, percentDecode, recordName, size } from "../text.js";
 import { groupOf } from "./buckets.js";
 import { collectionPanel } from "./collection.js";
 import { noteKey } from "./tree.js";
@@ -22,7 +22,8 @@ import { noteKey } from "./tree.js";
 
 /**
  * The key may be read again while a draft is open. The draft keeps its basis unless the user has asked for that read.
- * @typedef {{text: Text, type: string, ttl: string, basis: Read | null}} Draft
+ * It has a `type` once the user has entered one.
+ * @typedef {{text: Text, type?: string, ttl: string, basis: Read | null}} Draft
  */
 
 const MERGED = "The siblings are merged.";
@@ -138,7 +139,7 @@ function content(found) {
     pager,
     task.view(),
     isOutdated && notice("warn", "The key has changed since you began to edit. To replace it, choose “Read again”."),
-    draft && editor(draft, (draft.basis ??= found)),
+    draft && editor(draft, draft.basis ?? rebase(draft, found)),
     !draft && !task.question && tools(found),
   ];
 }
@@ -185,14 +186,8 @@ function tools(found) {
   const canEdit = values.every(({ bytes }) => Text.canHold(bytes));
   const label = values.length === 0 ? "Write a value" : !canEdit ? "Replace" : values.length > 1 ? "Merge" : "Edit";
   const edit = () => {
-    const lines = canEdit ? values.flatMap(({ bytes }, at) => [...bytesOf(at > 0 ? "\n" : ""), ...bytes]) : [];
     panel.task.clear();
-    panel.draft = {
-      text: new Text(Uint8Array.from(lines)),
-      type: canEdit && values.length > 0 ? values[0].content_type : "text/plain",
-      ttl: "",
-      basis: found,
-    };
+    panel.draft = { text: textOf(found), ttl: "", basis: found };
     focusOn("textarea");
   };
   const open = panel;
@@ -215,6 +210,20 @@ function tools(found) {
   );
 }
 
+/** @param {Read} found */
+const textOf = ({ values }) => new Text(values.map(({ bytes }) => bytes));
+
+/**
+ * Bases a draft on a newer read. A text that the user has not changed follows it.
+ * @param {Draft} draft
+ * @param {Read} found
+ */
+function rebase(draft, found) {
+  if (!draft.text.isChanged && found.values.length > 0) draft.text = textOf(found);
+  draft.basis = found;
+  return found;
+}
+
 function cancel() {
   [panel.draft, panel.creating] = [null, ""];
   panel.task.cancel();
@@ -225,28 +234,36 @@ function cancel() {
  * @param {Read} basis
  */
 function editor(draft, basis) {
-  const expiries = basis.values.map(({ expires_at }) => expires_at);
-  const kept = expiries.every(Boolean) ? expiries.sort().at(-1) : undefined;
-  const { ttl } = basis.bucket;
-  const placeholder = ttl && !kept ? `the bucket’s ${ttl}` : "as it is";
+  const { text } = draft;
+  const { values, bucket } = basis;
+  const { ttl } = bucket;
+  const isUpdate = values.length === 1 && basis.tombstones === 0;
+  const isRedisKey = panel.sort === "" && (bucket.mode === "consistent" || isLww(bucket));
+  const key = isRedisKey ? percentDecode(panel.key) : null;
+  const placeholder = ttl && !lastExpiry(basis) && !(isUpdate && isRedisKey) ? `the bucket’s ${ttl}` : "as it is";
+  const type = () => draft.type ?? values[0]?.content_type ?? "text/plain";
+  const isExpiryOnly = draft.ttl !== "" && !text.isChanged && draft.type === undefined;
   const save = async () => {
     const seconds = draft.ttl.trim() === "" ? undefined : secondsIn(draft.ttl);
     if (seconds === null && ttl) {
       throw new ApiError(0, "ttl", "this bucket gives every value a time to live; enter a number of seconds");
     }
-    const chosen = seconds ? new Date(Date.now() + basis.skewMs + seconds * 1000).toISOString() : undefined;
-    const expires_at = seconds === undefined ? kept : chosen;
-    await write(basis, { bytes: draft.text.bytes(), content_type: draft.type, expires_at });
+    if (isUpdate)
+      return update(basis, key, { bytes: text.isChanged ? text.bytes() : undefined, type: type(), seconds });
+    if (text.isTooLong && !text.isChanged) {
+      throw new ApiError(0, "empty", "nothing was written; enter a value, or keep one of those that are shown");
+    }
+    return replace(basis, text.bytes(), type(), seconds);
   };
   return h(
     "div.stack",
     {},
     draft.text.view("New value"),
-    raceNote(basis.bucket, panel.sort ? undefined : basis.values[0]?.bytes, "INCRBY"),
+    raceNote(basis.bucket, panel.sort || isExpiryOnly ? undefined : basis.values[0]?.bytes, "INCRBY"),
     h(
       "div.row.opener",
       {},
-      field("Content type", draft.type, (type) => (draft.type = type)),
+      field("Content type", type(), (typed) => (draft.type = typed)),
       field("Seconds to live, or never", draft.ttl, (ttl) => (draft.ttl = ttl), { placeholder }),
       button("Save", panel.change(save, basis.values.length > 1 ? MERGED : "Saved."), "primary"),
       button("Cancel", cancel),

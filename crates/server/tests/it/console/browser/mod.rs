@@ -3,6 +3,7 @@
 mod administration;
 mod collections;
 mod commands;
+mod edits;
 mod etcd;
 mod keys;
 mod lab;
