@@ -2,7 +2,9 @@
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, ensure};
 
@@ -10,6 +12,12 @@ use super::layout::{STATE, make_folders};
 use super::service::{output, run};
 
 pub const NAME: &str = "torc";
+
+/// Stands for the account before that is made: neither owns a file.
+const NOBODY: Account = Account {
+    uid: 65_534,
+    gid: 65_534,
+};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Account {
@@ -78,6 +86,22 @@ impl Account {
     pub fn own(self, path: &Path) -> anyhow::Result<()> {
         chown(path, Some(self.uid), Some(self.gid)).with_context(|| format!("cannot give {} to {NAME}", path.display()))
     }
+}
+
+/// True if the account may not enter this folder, or read this file. A process of the account tries it with each of its
+/// groups, so access control lists count. Where no such process can be started, nothing is barred.
+pub fn is_barred(path: &Path, account: Option<Account>) -> bool {
+    let Account { uid, gid } = account.unwrap_or(NOBODY);
+    let listed = output("id", &["-G", NAME])
+        .map(|listed| listed.stdout)
+        .unwrap_or_default();
+    let listed = String::from_utf8_lossy(&listed);
+    let groups = listed.split_whitespace().filter_map(|group| group.parse().ok());
+    let right = if path.is_dir() { "-x" } else { "-r" };
+    groups.chain([gid]).all(|gid| {
+        let tried = Command::new("test").arg(right).arg(path).uid(uid).gid(gid).status();
+        tried.is_ok_and(|status| !status.success())
+    })
 }
 
 /// The third field of `torc` in a database of getent(1).

@@ -4,13 +4,14 @@
 use std::fs::{self, Permissions};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, ensure};
 
 pub const CONFIG: &str = "/etc/torc/torc.toml";
 pub const TOKEN: &str = "/etc/torc/token";
 pub const PASSWORD: &str = "/etc/torc/password";
+pub const ETCD_CLIENT_CA: &str = "/etc/torc/etcd-client-ca.pem";
 /// The unit's `StateDirectory`.
 pub const STATE: &str = "/var/lib/torc";
 
@@ -102,6 +103,28 @@ impl Layout {
 
     pub fn state(&self) -> PathBuf {
         self.path(format!("{STATE}{}", self.suffix()))
+    }
+}
+
+/// An absolute path without links and `..`. Its end need not exist.
+pub fn resolved(path: &Path) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for component in path.components() {
+        if component == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(component);
+            resolved = fs::canonicalize(&resolved).unwrap_or(resolved);
+        }
+    }
+    resolved
+}
+
+/// Resolves a path if it has `..` in it, since systemd ignores such paths.
+pub fn without_parents(path: PathBuf) -> PathBuf {
+    match path.components().any(|component| component == Component::ParentDir) {
+        true => resolved(&path),
+        false => path,
     }
 }
 

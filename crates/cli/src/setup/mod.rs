@@ -6,6 +6,7 @@ mod account;
 mod backups;
 mod layout;
 mod nodes;
+mod preflight;
 mod secret_files;
 mod service;
 mod settings;
@@ -97,6 +98,9 @@ fn reworded(flag: Arg) -> Arg {
         "redis" => flag.help("What Redis database 0 is in a cluster that this node founds [default: consistent]"),
         "token_file" => flag.help("A file with the cluster's token; it is copied to /etc/torc/token"),
         "password_file" => flag.help("A file with passwords of the user `default`; it is copied to /etc/torc/password"),
+        "etcd_client_ca_file" => {
+            flag.help("The authorities, as PEM, of those ports' clients; it is copied to /etc/torc/etcd-client-ca.pem")
+        }
         _ => flag,
     }
 }
@@ -164,7 +168,7 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reads and validates; the token is asked for last. The machine's first node comes first.
+/// Reads and validates, and asks for the token. The machine's first node comes first.
 fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<(Vec<Planned>, SecretFiles)> {
     let mut first = Settings::plan(args, layout)?;
     let further = nodes::further(&mut first, args.nodes, layout)?;
@@ -192,7 +196,14 @@ fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<
         }
         nodes.push(Planned { layout, settings, unit });
     }
+    if nodes.iter().any(|node| node.settings.file == ConfigFile::New) {
+        preflight::check_neighbours(nodes.iter().map(|node| &node.settings.config))?;
+    }
     let secrets = SecretFiles::plan(&nodes[0].settings, args.new_token, layout)?;
+    for Planned { layout, settings, .. } in nodes.iter().filter(|node| node.settings.file != ConfigFile::Kept) {
+        let checked = preflight::check(&settings.config, &secrets, layout, account);
+        checked.with_context(|| format!("{} could not run as a service", settings.config.name))?;
+    }
     Ok((nodes, secrets))
 }
 

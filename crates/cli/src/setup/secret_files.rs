@@ -1,5 +1,5 @@
 //! The node's token (the secret that all nodes of a cluster share) and its password: found in place, copied, drawn at
-//! random or typed. A token is shown only on a terminal.
+//! random or typed. A token is shown only on a terminal. The authorities of etcd's clients are copied in the same way.
 
 use std::io::{BufRead, IsTerminal, Read};
 use std::path::{Path, PathBuf};
@@ -9,10 +9,11 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use torc_core::access::Secret;
 use torc_host::config::Config;
 use torc_host::files::secrets;
+use torc_host::tls::pem;
 use torc_host::tls::token::Token;
 
 use super::account::{self, Account};
-use super::layout::{self, Layout, PASSWORD, TOKEN};
+use super::layout::{self, ETCD_CLIENT_CA, Layout, PASSWORD, TOKEN};
 use super::settings::Settings;
 use crate::terminal::print_line;
 
@@ -38,10 +39,19 @@ impl SecretFiles {
     pub fn plan(settings: &Settings, is_new_token: bool, layout: &Layout) -> anyhow::Result<Self> {
         let (config, mut plan) = (&settings.config, Self::default());
         let (password_file, token_file) = (layout.path(PASSWORD), layout.path(TOKEN));
+        let ca_file = layout.path(ETCD_CLIENT_CA);
+        if config.etcd.client_ca_file == ca_file {
+            let (held, given) = find(&ca_file, settings.etcd_ca_source.as_deref(), read_authorities)?;
+            let missing = || format!("{} is missing; give --etcd-client-ca-file", ca_file.display());
+            let texts = held.is_none().then(|| given.with_context(missing)).transpose()?;
+            plan.files.push((ca_file, texts.map(|texts| joined(texts.into_iter()))));
+        }
+        let mut passwords = Vec::new();
         if config.password_file == password_file {
             let (held, given) = find(&password_file, settings.password_source.as_deref(), secrets::read_keys)?;
             let missing = || format!("{} is missing; give --password-file", password_file.display());
             let keys = held.is_none().then(|| given.with_context(missing)).transpose()?;
+            passwords.extend(held.iter().chain(&keys).flatten().cloned());
             let lines = keys.map(|keys| joined(keys.iter().map(|key| Secret::new([key.expose(), b"\n"].concat()))));
             plan.files.push((password_file, lines));
         }
@@ -70,6 +80,12 @@ impl SecretFiles {
                     "or at the first node --new-token",
                 )?],
             };
+            let is_token = |password: &Secret| Token::parse(password.expose()).is_ok_and(|it| tokens.contains(&it));
+            ensure!(
+                !passwords.iter().any(is_token),
+                "a password is the cluster's token, with which any client could join the cluster; give a \
+                 --password-file with a password of its own"
+            );
             plan.files
                 .push((token_file, (!is_there).then(|| joined(tokens.iter().map(Token::line)))));
             plan.token = tokens.into_iter().next();
@@ -87,6 +103,11 @@ impl SecretFiles {
             account.map_or(Ok(()), |account| account.let_read(path))?;
         }
         Ok(())
+    }
+
+    /// True if this file has been checked, and [`Self::write`] lets the node read it.
+    pub fn provides(&self, file: &Path) -> bool {
+        self.files.iter().any(|(path, _)| path == file)
     }
 
     pub fn fingerprint(&self) -> Option<String> {
@@ -116,7 +137,7 @@ fn find<T: PartialEq>(
     source: Option<&Path>,
     read: fn(&Path) -> anyhow::Result<Vec<T>>,
 ) -> anyhow::Result<(Option<Vec<T>>, Option<Vec<T>>)> {
-    let read = |path: &Path| read(path).with_context(|| path.display().to_string());
+    let read = |path: &Path| read(path).with_context(|| secrets::shown(path));
     let (held, given) = (
         place.exists().then(|| read(place)).transpose()?,
         source.map(read).transpose()?,
@@ -130,6 +151,13 @@ fn find<T: PartialEq>(
         );
     }
     Ok((held, given))
+}
+
+/// The text of a file of certificates, as the only item of a list.
+fn read_authorities(path: &Path) -> anyhow::Result<Vec<Secret>> {
+    let text = secrets::read_text(path)?;
+    pem::roots(text.expose())?;
+    Ok(vec![text])
 }
 
 pub fn joined(lines: impl Iterator<Item = Secret>) -> Secret {

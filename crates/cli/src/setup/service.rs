@@ -98,7 +98,8 @@ pub fn start_with_backups(layout: &Layout, config: &Config, has_changed: bool) -
     let is_alone = |(_, cluster): (bool, Value)| cluster["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1);
     match ask("/v1/cluster/may_stop") {
         Some((true, _)) => {}
-        _ if ask("/v1/cluster").is_some_and(is_alone) => {}
+        // The only node is always needed. Any other objection counts for it too.
+        Some((_, refusal)) if refusal["error"] == "change_refused" && ask("/v1/cluster").is_some_and(is_alone) => {}
         refusal => {
             let why = refusal.as_ref().and_then(|(_, refusal)| refusal["message"].as_str());
             return Ok(State::NeedsRestart(Some(

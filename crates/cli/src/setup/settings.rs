@@ -12,7 +12,7 @@ use torc_host::tls::token::Token;
 
 use super::SetupArgs;
 use super::backups::Backups;
-use super::layout::{Layout, PASSWORD, STATE, TOKEN};
+use super::layout::{ETCD_CLIENT_CA, Layout, PASSWORD, STATE, TOKEN, without_parents};
 
 pub const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
 
@@ -28,6 +28,8 @@ pub struct Settings {
     pub token_source: Option<PathBuf>,
     /// What `--password-file` names, to be copied.
     pub password_source: Option<PathBuf>,
+    /// What `--etcd-client-ca-file` names, to be copied.
+    pub etcd_ca_source: Option<PathBuf>,
 }
 
 /// What becomes of the configuration file.
@@ -54,15 +56,10 @@ impl Settings {
         }
         if let Some(Value::String(dir)) = flags.table.get("dir") {
             let dir = home::resolve(dir).map_err(anyhow::Error::msg).context("--dir")?;
-            flags
-                .table
-                .insert("dir".into(), text(&layout.path(std::path::absolute(dir)?)));
+            let dir = without_parents(std::path::absolute(dir)?);
+            flags.table.insert("dir".into(), text(&layout.path(dir)));
         }
-        let etcd = flags.table.get_mut("etcd");
-        if let Some(Value::String(file)) = etcd.and_then(|etcd| etcd.get_mut("client_ca_file")) {
-            let path = home::resolve(file.as_str()).map_err(anyhow::Error::msg);
-            *file = (std::path::absolute(path.context("--etcd-client-ca-file")?)?.display()).to_string();
-        }
+        let etcd_ca_source = redirect_etcd_ca(&mut flags.table, layout)?;
         let path = layout.config();
         let (config, text, file, backups) = match std::fs::read_to_string(&path) {
             Ok(held) => {
@@ -97,6 +94,7 @@ impl Settings {
             backups,
             token_source,
             password_source,
+            etcd_ca_source,
         })
     }
 
@@ -114,6 +112,7 @@ impl Settings {
             backups: None,
             token_source: None,
             password_source: None,
+            etcd_ca_source: None,
         })
     }
 
@@ -156,6 +155,23 @@ fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option
     );
     let source = home::resolve(given).map_err(anyhow::Error::msg);
     source.map(Some).with_context(|| format!("--{flag}"))
+}
+
+/// Like [`redirect`], for `etcd.client_ca_file`. A file that the configuration names already is not copied.
+fn redirect_etcd_ca(flags: &mut Table, layout: &Layout) -> anyhow::Result<Option<PathBuf>> {
+    let Some(setting) = flags.get_mut("etcd").and_then(|etcd| etcd.get_mut("client_ca_file")) else {
+        return Ok(None);
+    };
+    let given = home::resolve(setting.as_str().unwrap_or_default()).map_err(anyhow::Error::msg);
+    let source = std::path::absolute(given.context("--etcd-client-ca-file")?)?;
+    *setting = text(&source);
+    let mut held = Layers::default();
+    held.file("", &std::fs::read_to_string(layout.config()).unwrap_or_default());
+    if held.table.get("etcd").and_then(|etcd| etcd.get("client_ca_file")) == Some(&*setting) {
+        return Ok(None);
+    }
+    *setting = text(&layout.path(ETCD_CLIENT_CA));
+    Ok(Some(source))
 }
 
 /// Parses the configuration text `held`, and fails if one of `flags` asks for another value than it has.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use torc_host::config::Config;
 
-use super::layout::{self, CONFIG, Layout, STATE};
+use super::layout::{self, CONFIG, Layout, STATE, resolved};
 
 const TEXT: &str = include_str!("torc.service");
 /// The program's path in the embedded unit.
@@ -56,13 +56,15 @@ impl Unit {
                 files.push((drop_in, text.into_bytes(), 0o644));
             }
         }
-        if !config.dir.starts_with(layout.state()) {
-            let (dir, drop_in) = (config.dir.display(), drop_ins.join(DROP_IN));
-            ensure!(
-                !is_hidden(layout, &config.dir),
-                "the unit hides {dir} from the node; choose a --dir outside of {}",
-                HIDDEN.join(", ")
-            );
+        let dir = config.dir.display();
+        let is_in_state = resolved(&config.dir).starts_with(resolved(&layout.state()));
+        ensure!(
+            !is_hidden(layout, &config.dir) || is_customised(layout),
+            "the unit hides {dir} from the node; choose a --dir outside of {}",
+            HIDDEN.join(", ")
+        );
+        if !is_in_state {
+            let drop_in = drop_ins.join(DROP_IN);
             let text = format!(
                 "[Service]\nReadWritePaths={0}\n\n[Unit]\nRequiresMountsFor={0}\n",
                 word(&config.dir)?
@@ -167,8 +169,33 @@ pub fn can_reach(layout: &Layout, file: &Path) -> bool {
     !is_hidden(layout, file) && (!layout.is_of_this_machine() || file.ancestors().skip(1).all(is_open))
 }
 
-fn is_hidden(layout: &Layout, path: &Path) -> bool {
-    HIDDEN.iter().any(|hidden| path.starts_with(layout.path(hidden)))
+/// True if the unit hides a path, or a place to which a link on the way leads.
+pub fn is_hidden(layout: &Layout, path: &Path) -> bool {
+    let hidden = HIDDEN.map(|hidden| resolved(&layout.path(hidden)));
+    let mut places = path.ancestors().map(resolved);
+    places.any(|place| hidden.iter().any(|hidden| place.starts_with(hidden)))
+}
+
+/// True if a drop-in of the operator's changes what the node may reach, so that the embedded unit does not tell.
+pub fn is_customised(layout: &Layout) -> bool {
+    const SETTINGS: [&str; 7] = [
+        "ProtectHome",
+        "PrivateTmp",
+        "Bind",
+        "User",
+        "SupplementaryGroups",
+        "AmbientCapabilities",
+        "LoadCredential",
+    ];
+    let template = if layout.is_first() { UNIT } else { TEMPLATE };
+    let folders = [format!("{template}.d"), format!("{}.service.d", layout.service())];
+    let listings = folders.map(|folder| layout.path(FOLDERS[0]).join(folder).read_dir());
+    let drop_ins = listings.into_iter().flatten().flatten().flatten();
+    let mut texts = drop_ins.filter_map(|drop_in| fs::read_to_string(drop_in.path()).ok());
+    texts.any(|text| {
+        text.lines()
+            .any(|line| SETTINGS.iter().any(|name| line.starts_with(name)))
+    })
 }
 
 /// True if everybody may enter the folder, or run the program.

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -130,6 +131,7 @@ fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
 fn a_mistake_is_named_before_anything_is_made() {
     let dir = folder();
     std::fs::write(dir.path().join("short"), "hunter2\n").expect("written");
+    std::fs::write(dir.path().join("token"), TOKEN).expect("written");
     for (flags, told) in [
         (format!("--join {JOIN}"), "--token-file"),
         (format!("--join {JOIN} --token-file short"), "line 1 is no token"),
@@ -140,6 +142,15 @@ fn a_mistake_is_named_before_anything_is_made() {
         ("--join 10.0.0.1:7001 --new-token".into(), "give --host"),
         ("--name a/b".into(), "no node name"),
         ("--dir /var/tmp/data".into(), "the unit hides"),
+        ("--dir /srv/../home/data".into(), "the unit hides"),
+        ("--etcd-client-ca-file missing".into(), "missing"),
+        ("--etcd-client-ca-file short".into(), "BEGIN CERTIFICATE"),
+        (
+            "--token-file token --password-file token".into(),
+            "a password of its own",
+        ),
+        ("--etcd-ports 379=k8s".into(), "only root may listen on port 379"),
+        ("--nodes 2 --etcd-ports 7012=k8s".into(), "both listen on port 7012"),
         ("--rebuild".into(), "only for `torc serve`"),
     ] {
         let name = if flags.contains("--name") { "" } else { " --name n1" };
@@ -151,6 +162,38 @@ fn a_mistake_is_named_before_anything_is_made() {
             "{flags}: {said}"
         );
         assert!(!dir.path().join("root").exists(), "{flags}");
+    }
+}
+
+/// The unit hides /home, and a node does not start without a file that its configuration names.
+#[test]
+fn no_configuration_is_written_that_needs_a_home_folder() {
+    let dir = folder();
+    let (root, home) = (dir.path(), dir.path().join("home"));
+    std::fs::create_dir(&home).expect("made");
+    std::os::unix::fs::symlink(&home, root.join("link")).expect("linked");
+    assert!(err(&torc(root, "setup --root . --dir /link/data")).contains("the unit hides"));
+
+    let authority = rcgen::generate_simple_self_signed(["clients".to_owned()]).expect("a certificate");
+    let encoded = BASE64_STANDARD.encode(authority.cert.der());
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n");
+    std::fs::write(home.join("ca.crt"), pem).expect("written");
+    let words = "setup --root . --etcd-ports 2379=k8s --etcd-client-ca-file home/ca.crt";
+    done(&torc(root, words));
+    assert!(done(&torc(root, words)).contains("All files are there"));
+    std::fs::rename(home.join("ca.crt"), home.join("moved.crt")).expect("moved");
+    done(&torc(root, "serve --check --config etc/torc/torc.toml"));
+
+    let config = root.join("etc/torc/torc.toml");
+    let written = read(&config);
+    for (file, told) in [("link/moved.crt", "the unit hides"), ("etc/missing.crt", "missing.crt")] {
+        std::fs::write(&config, written.replace("etc/torc/etcd-client-ca.pem", file)).expect("written");
+        let before = tree(root);
+        for flags in ["--nodes 2", "--backup-to /srv/torc-backups"] {
+            let refused = torc(root, &format!("setup --root . {flags}"));
+            assert!(err(&refused).contains(told), "{refused:?}");
+        }
+        assert_eq!(tree(root), before);
     }
 }
 
@@ -317,5 +360,23 @@ fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
         ("is only for root and the node's account", 1),
     ] {
         assert_eq!(told.matches(words).count(), count, "{words}:\n{told}");
+    }
+}
+
+#[test]
+fn a_folder_that_only_root_may_enter_is_refused() {
+    let script = "
+mkdir /var/lib/closed
+torc setup --name n1 --no-start --dir /var/lib/closed/data 2>&1 && exit 1
+mkdir /etc/torc
+torc setup --name n1 --no-start 2>&1 && exit 1
+chmod 755 /etc/torc /var/lib/closed
+torc setup --name n1 --no-start --dir /var/lib/closed/data
+";
+    let Some(told) = on_own_machine(&format!("{MACHINE}{script}")) else {
+        return;
+    };
+    for folder in ["/var/lib/closed", "/etc/torc"] {
+        assert!(told.contains(&format!("may not use {folder};")), "{told}");
     }
 }

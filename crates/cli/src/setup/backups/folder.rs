@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use torc_host::config::home;
 
 use crate::setup::account::{self, Account};
-use crate::setup::layout::{Layout, make_folders};
+use crate::setup::layout::{Layout, make_folders, without_parents};
 
 #[derive(Debug)]
 pub struct Folder {
@@ -20,7 +20,7 @@ impl Folder {
     /// The path is a file, or neither it nor its parent exists.
     pub fn plan(to: &str, layout: &Layout) -> anyhow::Result<Self> {
         let path = home::resolve(to).map_err(anyhow::Error::msg).context("--backup-to")?;
-        let mut path = PathBuf::from_iter(std::path::absolute(path)?.components());
+        let mut path = without_parents(std::path::absolute(path)?.components().collect());
         if !path.exists() {
             path = layout.path_once(&path);
         }
