@@ -2,6 +2,9 @@
 #![no_main]
 
 #[allow(dead_code)]
+#[path = "../../crates/cli/src/input/json.rs"]
+mod bounds;
+#[allow(dead_code)]
 #[path = "../../crates/cli/src/export_import/tables/line.rs"]
 mod line;
 
@@ -9,6 +12,15 @@ use libfuzzer_sys::fuzz_target;
 use serde_json::json;
 
 fuzz_target!(|bytes: &[u8]| {
+    let bounds = bounds::Bounds {
+        bytes: 1_000,
+        values: 8,
+        objects: 4,
+        string_bytes: 16,
+    };
+    if let (Ok(()), Ok(serde_json::Value::Array(elements))) = (bounds.check(bytes), serde_json::from_slice(bytes)) {
+        assert!(elements.len() <= bounds.values);
+    }
     for line in [bytes, &[br#"{"Item":{"a":"#, bytes, b"}}"].concat()] {
         if let Ok(Some(mut item)) = line::parse(line) {
             line::shorten(&mut item);

@@ -27,8 +27,8 @@ fuzz_target!(|data: &[u8]| {
     let mut rest = data;
     let commands = std::iter::from_fn(|| aof::next_command(&mut rest).ok().flatten());
     let spaced = Vec::from_iter(data.split(|byte| *byte == b' ').map(Bytes::copy_from_slice));
-    for words in commands.chain([spaced]) {
-        if let Effect::Writes(writes) = translate(words) {
+    for effect in commands.map(aof::Logged::effect).chain([translate(spaced)]) {
+        if let Effect::Writes(writes) = effect {
             assert!(writes.iter().all(|words| torc_redis::find(&words[0]).is_some()));
         }
     }

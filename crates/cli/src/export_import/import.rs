@@ -44,6 +44,9 @@ const OVERFULL_LINES_MAX: usize = 500;
 const OVERFULL_BYTES_MAX: usize = 2 << 20;
 /// Enough batches to keep an idle cluster busy. Beside clients the node runs only a few of them at a time.
 const CONNECTIONS: usize = 16;
+/// The most keys without a last piece, whose names are kept. An export has one for each large key that was deleted
+/// while it was read.
+const UNFINISHED_MAX: usize = 10_000;
 
 /// `torc import`.
 #[derive(Debug, Args)]
@@ -197,6 +200,13 @@ impl Import {
         let (mut pieces, mut existing) = (Pieces::default(), None);
         while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
             pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
+            if self.unfinished.len() + pieces.abandoned() > UNFINISHED_MAX {
+                let why = format!(
+                    "{}: more than {UNFINISHED_MAX} keys lack their last piece; keep the lines in their order",
+                    source.origin
+                );
+                return Err(self.broken_off(Failure::local("bad_line", why)));
+            }
             // The pieces of a large key must arrive in order, so this thread sends them all.
             if let Some(piece) = &entry.piece {
                 let is_wanted = piece.number == 0 || existing.as_ref() != Some(&entry.key);
@@ -216,7 +226,7 @@ impl Import {
             } else {
                 slot_in(&entry)
             };
-            order.push(slot, entry.key.len() + entry.record.len(), entry);
+            order.push(slot, entry.bytes(), entry);
             std::iter::from_fn(|| order.overflow()).try_for_each(|entry| self.add(entry, target))?;
         }
         if source.records.is_none() {
@@ -235,15 +245,17 @@ impl Import {
         if ends_before(&self.batch, self.batch_bytes, &entry) {
             self.flush(target)?;
         }
-        self.batch_bytes += entry.record.len();
+        self.batch_bytes += entry.bytes();
         self.batch.push(entry);
         Ok(())
     }
 
     fn flush(&mut self, target: &Target) -> Result<(), Failure> {
-        self.batch_bytes = 0;
-        let merged = self.pool.ask((target.clone(), std::mem::take(&mut self.batch)))?;
-        self.count(merged);
+        let bytes = std::mem::take(&mut self.batch_bytes);
+        let job = (target.clone(), std::mem::take(&mut self.batch));
+        for merged in self.pool.ask_sized(job, bytes)? {
+            self.count(Some(merged));
+        }
         Ok(())
     }
 

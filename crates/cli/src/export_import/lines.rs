@@ -19,10 +19,22 @@ use torc_redis::Piece;
 
 use super::proof::{self, Verifier};
 use crate::failure::Failure;
+use crate::input::json::Bounds;
 use crate::input::text::Text;
 
 /// The longest line: room for the largest record in base64, and for its values once more.
 const LINE_BYTES_MAX: usize = 3 * IMPORT_BYTES_MAX;
+/// The most values of a line, and items in a list of its record: many times the siblings that a key may have.
+const ITEMS_MAX: usize = 1 << 18;
+/// The longest string is a record in base64, in which a program may have escaped the slashes.
+const LINE_BOUNDS: Bounds = Bounds {
+    bytes: LINE_BYTES_MAX,
+    values: ITEMS_MAX,
+    objects: ITEMS_MAX,
+    string_bytes: IMPORT_BYTES_MAX.div_ceil(2) * 3,
+};
+/// More than any key or sort key has, with all its bytes percent-encoded.
+const NAME_BYTES_MAX: usize = 16 << 10;
 
 /// One line. Key and sort key are percent-encoded; the record's stored form and the values are in base64.
 #[derive(Default, Serialize, Deserialize)]
@@ -60,7 +72,7 @@ impl Content {
         if is_consistent {
             Piece::decode(stored).map(Self::Piece)
         } else {
-            codec::decode(stored).ok().map(Self::Record)
+            codec::decode_bounded(stored, ITEMS_MAX).ok().map(Self::Record)
         }
     }
 
@@ -137,6 +149,13 @@ pub struct Entry {
     pub piece: Option<Piece>,
 }
 
+impl Entry {
+    /// About the memory that it takes.
+    pub fn bytes(&self) -> usize {
+        self.key.len() + self.sort.len() + self.record.len()
+    }
+}
+
 /// Reads an export, and checks each line before it gives it out.
 pub struct Reader<R> {
     text: Text<R>,
@@ -199,6 +218,7 @@ impl<R: Read> Reader<R> {
             if text.is_empty() {
                 continue;
             }
+            check_size(text).map_err(|why| self.bad(&why))?;
             match serde_json::from_slice(text) {
                 Ok(line) => {
                     if let Some(entry) = self.entry(line)? {
@@ -249,9 +269,12 @@ impl<R: Read> Reader<R> {
         }))
     }
 
-    /// Checks that a name is percent-encoded, since it goes into a URL path. The node checks lengths, which depend on
-    /// the kind of bucket: a consistent one may hold the empty key.
+    /// Checks that a name is percent-encoded, since it goes into a URL path. The node checks exact lengths, which
+    /// depend on the kind of bucket: a consistent one may hold the empty key.
     fn name(&self, field: &str, text: Option<&str>) -> Result<String, Failure> {
+        if text.is_some_and(|text| text.len() > NAME_BYTES_MAX) {
+            return Err(self.bad(&format!("its `{field}` has more than {NAME_BYTES_MAX} bytes")));
+        }
         let is_encoded = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~%".contains(&byte);
         let name = text.filter(|text| text.bytes().all(is_encoded) && percent_decode(text).is_ok());
         let bad = || self.bad(&format!("it has no percent-encoded `{field}`"));
@@ -297,6 +320,21 @@ impl<R: Read> Reader<R> {
     fn bad(&self, why: &str) -> Failure {
         Failure::local("bad_line", self.at_line(why))
     }
+}
+
+/// Refuses a line that would take far more memory to parse than it has bytes.
+fn check_size(line: &[u8]) -> Result<(), String> {
+    if line.len() <= ITEMS_MAX {
+        return Ok(());
+    }
+    let why = match LINE_BOUNDS.check(line) {
+        Err(why) => why,
+        // An error of the parser would repeat each such byte as an escape.
+        Ok(()) if !line.is_ascii() || line.contains(&0x7f) => "it is not printable ASCII".into(),
+        Ok(()) => return Ok(()),
+    };
+    let advice = misshapen(line).unwrap_or("it is no line of an export, and `torc load` takes your own CSV and JSON");
+    Err(format!("{why}; {advice}"))
 }
 
 /// The failure for an incomplete export, which `--partial` would accept.

@@ -17,6 +17,11 @@ impl Pieces {
         self.unfinished.extend(before.filter(|before| before != key));
     }
 
+    /// How many keys were followed by another before their last piece.
+    pub fn abandoned(&self) -> usize {
+        self.unfinished.len()
+    }
+
     /// The keys whose last piece has not come.
     pub fn unfinished(self) -> impl Iterator<Item = String> {
         self.unfinished.into_iter().chain(self.open)

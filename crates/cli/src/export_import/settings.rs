@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use http::Method;
@@ -17,14 +17,20 @@ use super::proof::Sum;
 use crate::client::paths::bucket_path;
 use crate::failure::{Failure, Intent};
 use crate::input::gzip;
+use crate::input::json::Bounds;
 use crate::input::text::Text;
 use crate::session::Session;
 use crate::terminal::shown;
 
 /// The manifest's file name in a backup.
 pub const FILE: &str = "settings.json";
-/// Far more than the settings of as many buckets as a cluster may have.
-const BYTES_MAX: u64 = 16 << 20;
+/// Far more than the settings of as many buckets and tables as a cluster may have.
+pub const BOUNDS: Bounds = Bounds {
+    bytes: 16 << 20,
+    values: 1 << 19,
+    objects: 1 << 17,
+    string_bytes: 64 << 10,
+};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Settings {
@@ -66,8 +72,8 @@ impl Settings {
     /// Reads a backup's settings. A directory that somebody has put together by hand may have none.
     pub fn read(dir: &Path) -> Result<Option<Self>, Failure> {
         let file = gzip::found(dir.join(FILE));
-        let text = File::open(&file).map(|file| Text::new(gzip::unpacked(file), None).take(BYTES_MAX));
-        let parsed = text.and_then(|text| Ok(serde_json::from_reader(text)?));
+        let text = File::open(&file).and_then(|file| BOUNDS.read(Text::new(gzip::unpacked(file), None)));
+        let parsed = text.and_then(|text| Ok(serde_json::from_str(&text)?));
         match parsed {
             Ok(settings) => Ok(Some(settings)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

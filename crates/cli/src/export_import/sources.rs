@@ -221,7 +221,7 @@ fn checked(
 ) -> Result<Sources, Failure> {
     let mark = gzip::found(dir.join(INCOMPLETE));
     if mark.exists() {
-        let lacking = tables::whole_text(&mark)?;
+        let lacking = tables::whole_text(&mark, &settings::BOUNDS)?;
         let lacking = lacking.trim();
         doubts.found_gap(format!(
             "the export did not end well: the files of {lacking} are missing or older"

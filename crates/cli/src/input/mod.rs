@@ -1,6 +1,7 @@
 //! The input of `put`, `import` and `load`: opening a file or standard input, unpacking, decoding and sorting it.
 
 pub mod gzip;
+pub mod json;
 pub mod rereadable;
 pub mod slot_order;
 pub mod text;

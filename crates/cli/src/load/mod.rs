@@ -459,7 +459,7 @@ impl Input<'_> {
             bytes += weight(&row);
             batch.push(row);
             if batch.len() == BATCH_ROWS || bytes >= BATCH_BYTES {
-                let done = pool.ask(std::mem::take(&mut batch))?.unwrap_or(0);
+                let done = pool.ask_sized(std::mem::take(&mut batch), bytes)?.iter().sum();
                 progress.add(done, done);
                 bytes = 0;
             }

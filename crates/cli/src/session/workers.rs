@@ -8,13 +8,22 @@ use crate::failure::Failure;
 
 /// The default number of workers: enough that the node always has a request to answer while others are in transit.
 const WORKERS: usize = 8;
+/// The most bytes of the jobs under way. A larger job runs alone.
+const BYTES_MAX: usize = 32 << 20;
+
+/// A job or its result, with the size of the job.
+struct Weighed<T> {
+    item: T,
+    bytes: usize,
+}
 
 /// Its threads end with the program, or when nobody waits for their results.
 pub struct WorkerPool<J, R> {
-    jobs: Sender<J>,
-    results: Receiver<Result<R, Failure>>,
-    sender: SyncSender<Result<R, Failure>>,
+    jobs: Sender<Weighed<J>>,
+    results: Receiver<Result<Weighed<R>, Failure>>,
+    sender: SyncSender<Result<Weighed<R>, Failure>>,
     under_way: usize,
+    bytes_under_way: usize,
     /// The most jobs under way at a time. The channel of results has room for as many.
     jobs_max: usize,
 }
@@ -35,7 +44,7 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
         W: Fn(&mut Session, J) -> Result<R, Failure> + Send + Sync + 'static,
     {
         let jobs_max = 2 * workers;
-        let (jobs, waiting) = channel::<J>();
+        let (jobs, waiting) = channel::<Weighed<J>>();
         let (sender, results) = sync_channel(jobs_max);
         let (waiting, work) = (Arc::new(Mutex::new(waiting)), Arc::new(work));
         for _ in 0..workers {
@@ -44,8 +53,8 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
             std::thread::spawn(move || {
                 loop {
                     let job = waiting.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                    let Ok(job) = job else { return };
-                    let result = work(&mut session, job);
+                    let Ok(Weighed { item, bytes }) = job else { return };
+                    let result = work(&mut session, item).map(|item| Weighed { item, bytes });
                     let has_failed = result.is_err();
                     // Nobody listens if another one failed before.
                     if sender.send(result).is_err() || has_failed {
@@ -59,21 +68,39 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
             results,
             sender,
             under_way: 0,
+            bytes_under_way: 0,
             jobs_max,
         })
     }
 
-    /// Submits a job. If too many are in flight, first waits for an earlier one's result.
+    /// Submits a small job. If too many are in flight, first waits for an earlier one's result.
     pub fn ask(&mut self, job: J) -> Result<Option<R>, Failure> {
         let result = if self.under_way == self.jobs_max {
             self.take()?
         } else {
             None
         };
-        // The threads live as long as this does, or have failed, which the next result says.
-        let _ = self.jobs.send(job);
-        self.under_way += 1;
+        self.submit(job, 0);
         Ok(result)
+    }
+
+    /// Submits a job that holds this many bytes. Returns the results of the earlier jobs that it had to wait for.
+    pub fn ask_sized(&mut self, job: J, bytes: usize) -> Result<Vec<R>, Failure> {
+        let mut results = Vec::new();
+        while (self.under_way == self.jobs_max || self.bytes_under_way + bytes > BYTES_MAX)
+            && let Some(result) = self.take()?
+        {
+            results.push(result);
+        }
+        self.submit(job, bytes);
+        Ok(results)
+    }
+
+    fn submit(&mut self, item: J, bytes: usize) {
+        // The threads live as long as this does, or have failed, which the next result says.
+        let _ = self.jobs.send(Weighed { item, bytes });
+        self.under_way += 1;
+        self.bytes_under_way += bytes;
     }
 
     /// The next result, or the first failure; `None` once there is nothing to wait for.
@@ -82,7 +109,9 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
             return Ok(None);
         }
         self.under_way -= 1;
-        self.results.recv().expect("this holds a sender itself").map(Some)
+        let Weighed { item, bytes } = self.results.recv().expect("this holds a sender itself")?;
+        self.bytes_under_way -= bytes;
+        Ok(Some(item))
     }
 
     /// Waits for all that is under way.

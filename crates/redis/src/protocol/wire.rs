@@ -48,12 +48,27 @@ pub fn read_line(source: &mut impl BufRead) -> io::Result<Bytes> {
 /// # Errors
 /// Those of the source; `InvalidData` if this is no RESP2, or too much of it.
 pub fn read_reply(source: &mut impl BufRead) -> io::Result<Reply> {
-    read_nested(source, 0, &mut { REPLY_BYTES_MAX })
+    read_reply_within(source, REPLY_BYTES_MAX)
 }
 
-fn read_nested(source: &mut impl BufRead, depth: usize, room: &mut u64) -> io::Result<Reply> {
+/// Reads a reply that may take this much memory.
+///
+/// # Errors
+/// As [`read_reply`].
+pub fn read_reply_within(source: &mut impl BufRead, bytes_max: u64) -> io::Result<Reply> {
+    read_nested(source, 0, &mut 0, bytes_max)
+}
+
+fn read_nested(source: &mut impl BufRead, depth: usize, used: &mut u64, bytes_max: u64) -> io::Result<Reply> {
     let line = read_line(source)?;
-    let mut charge = |bytes: u64| room.checked_sub(bytes).map(|left| *room = left).ok_or_else(malformed);
+    let mut charge = |bytes: u64| {
+        *used = used.saturating_add(bytes);
+        if *used <= bytes_max {
+            return Ok(());
+        }
+        let why = format!("it has sent a reply of more than {bytes_max} bytes");
+        Err(io::Error::new(ErrorKind::InvalidData, why))
+    };
     charge((size_of::<Reply>() + line.len()) as u64)?;
     Ok(match (line[0], number::integer(&line[1..])) {
         (b'+', _) => Reply::Status(line.slice(1..)),
@@ -74,7 +89,7 @@ fn read_nested(source: &mut impl BufRead, depth: usize, room: &mut u64) -> io::R
         }
         (b'*', Some(count @ 0..)) if depth < REPLY_DEPTH_MAX => Reply::Array(
             (0..count)
-                .map(|_| read_nested(source, depth + 1, room))
+                .map(|_| read_nested(source, depth + 1, used, bytes_max))
                 .collect::<io::Result<_>>()?,
         ),
         _ => return Err(malformed()),
@@ -82,6 +97,5 @@ fn read_nested(source: &mut impl BufRead, depth: usize, room: &mut u64) -> io::R
 }
 
 fn malformed() -> io::Error {
-    let why = format!("it does not speak Redis's protocol, or has sent a reply of more than {REPLY_BYTES_MAX} bytes");
-    io::Error::new(ErrorKind::InvalidData, why)
+    io::Error::new(ErrorKind::InvalidData, "it does not speak Redis's protocol")
 }

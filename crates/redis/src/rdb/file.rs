@@ -25,6 +25,8 @@ const END: u8 = 255;
 const CHECKSUM_VERSION_MIN: u32 = 5;
 /// The longest string that is read, which is Redis's default limit too.
 const STRING_BYTES_MAX: u64 = 512 << 20;
+/// The longest string, compact list or element that is held in memory: four times the largest value of any bucket.
+const HELD_BYTES_MAX: u64 = 32 << 20;
 /// A piece ends after this many elements or bytes. Elements come in any order, so importing each may rewrite a few
 /// records.
 const PIECE_ELEMENTS: usize = 1_000;
@@ -47,6 +49,13 @@ pub enum Found {
     ModuleData { type_name: String },
     /// The database that is selected at the start of the replication stream which follows this file.
     FirstDatabase(u64),
+    /// A key that was skipped, or without a `database` a library. Pieces of it may have come, but no last one, and they
+    /// may lack elements. `key` is empty if it is too long itself.
+    TooLarge {
+        database: Option<u64>,
+        key: Bytes,
+        why: String,
+    },
 }
 
 /// True if these first bytes of a file are the magic number of RDB.
@@ -92,15 +101,18 @@ fn read<E: From<Damage>>(
     visit: &mut dyn FnMut(Found) -> Result<(), E>,
 ) -> Result<(), E> {
     let input = &mut Input::new(source, STRING_BYTES_MAX);
+    input.held_bytes_max = HELD_BYTES_MAX;
     input.version = version_in(&input.array()?).ok_or_else(|| input.damage("this is no RDB file"))?;
     let (mut database, mut expires_ms) = (0, None);
     loop {
+        // What was skipped of notes and of modules is no loss.
+        input.excess = None;
         match input.byte()? {
             END => break,
             DATABASE => database = input.length()?,
             EXPIRES_MS => expires_ms = Some(input.time()?.unwrap_or(0)),
             EXPIRES_SECONDS => expires_ms = Some(u64::from(u32::from_le_bytes(input.array()?)) * 1_000),
-            LIBRARY => visit(Found::Library(Piece::of_library(input.string()?)))?,
+            LIBRARY => visit(read_library(input)?)?,
             MODULE_DATA => visit(Found::ModuleData {
                 type_name: values::skip_module(input)?,
             })?,
@@ -131,6 +143,10 @@ fn read<E: From<Damage>>(
                     let (key, piece) = (key.clone(), piece.placed(number, stamp, expires_ms));
                     visit(Found::Key { database, key, piece })
                 })?;
+                if let Some(why) = input.excess.take() {
+                    let database = Some(database);
+                    visit(Found::TooLarge { database, key, why })?;
+                }
                 input.key = None;
             }
         }
@@ -145,6 +161,18 @@ fn read<E: From<Damage>>(
         }
     }
     Ok(())
+}
+
+fn read_library(input: &mut Input<impl Read>) -> Result<Found, Damage> {
+    let text = input.string()?;
+    Ok(match input.excess.take() {
+        None => Found::Library(Piece::of_library(text)),
+        Some(why) => Found::TooLarge {
+            database: None,
+            key: "a library of functions".into(),
+            why,
+        },
+    })
 }
 
 /// Skips the data of an opcode that only matters to a running Redis, such as a key's idle time.
@@ -173,7 +201,12 @@ fn read_key<E: From<Damage>>(
 ) -> Result<(), E> {
     let kind = values::kind_of(encoding, input)?;
     let (mut elements, mut bytes, mut number) = (Vec::new(), 0, 0);
+    let mut is_too_long = input.excess.is_some();
     values::read(encoding, input, &mut |element| {
+        is_too_long |= element.bytes() as u64 > HELD_BYTES_MAX;
+        if is_too_long {
+            return Ok(());
+        }
         if elements.len() >= PIECE_ELEMENTS || (bytes + element.bytes() > PIECE_BYTES && !elements.is_empty()) {
             give(number, Piece::of(kind, &std::mem::take(&mut elements), false))?;
             (bytes, number) = (0, number + 1);
@@ -182,8 +215,11 @@ fn read_key<E: From<Damage>>(
         elements.push(element);
         Ok::<_, E>(())
     })?;
+    if is_too_long {
+        input.note_long_string();
+    }
     // Some releases of Redis save empty keys, and none loads them.
-    if elements.is_empty() {
+    if elements.is_empty() || input.excess.is_some() {
         Ok(())
     } else {
         give(number, Piece::of(kind, &elements, true))

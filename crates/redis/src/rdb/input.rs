@@ -23,6 +23,10 @@ pub(super) struct Input<R> {
     pub key: Option<Bytes>,
     /// How many bytes all further compressed strings may unpack to. LZF can expand one byte to 88.
     pub unpacked_bytes_left: u64,
+    /// A longer string is skipped, and read as an empty one. `excess` then says so.
+    pub held_bytes_max: u64,
+    /// The limit for which some of the current value was skipped. The caller must not use that value.
+    pub excess: Option<String>,
     source: R,
     offset: u64,
     digest: Digest,
@@ -41,6 +45,8 @@ impl<R: Read> Input<R> {
             version: 0,
             key: None,
             unpacked_bytes_left: u64::MAX,
+            held_bytes_max: u64::MAX,
+            excess: None,
             source,
             offset: 0,
             digest: Digest::new(CrcAlgorithm::Crc64Redis),
@@ -100,8 +106,12 @@ impl<R: Read> Input<R> {
                 let (left, limit) = (self.unpacked_bytes_left.checked_sub(bytes), self.string_bytes_max);
                 self.unpacked_bytes_left =
                     left.ok_or_else(|| self.damage(format!("it unpacks to more than the limit of {limit} bytes")))?;
-                let (bytes, packed) = (self.checked(bytes)?, self.bytes(packed_bytes)?);
-                return unpack_lzf(&packed, bytes).ok_or_else(|| self.damage("a compressed string is damaged"));
+                let length = self.checked(bytes)?;
+                if bytes.max(packed_bytes) > self.held_bytes_max {
+                    return self.skip_string(packed_bytes);
+                }
+                let packed = self.bytes(packed_bytes)?;
+                return unpack_lzf(&packed, length).ok_or_else(|| self.damage("a compressed string is damaged"));
             }
             first => return self.length_after(first).and_then(|length| self.bytes(length)),
         };
@@ -109,6 +119,9 @@ impl<R: Read> Input<R> {
     }
 
     pub(super) fn bytes(&mut self, length: u64) -> Result<Bytes, Damage> {
+        if length > self.held_bytes_max {
+            return self.skip_string(length);
+        }
         let (length, mut bytes) = (self.checked(length)?, Vec::new());
         while bytes.len() < length {
             let start = bytes.len();
@@ -116,6 +129,26 @@ impl<R: Read> Input<R> {
             self.fill(&mut bytes[start..])?;
         }
         Ok(bytes.into())
+    }
+
+    /// Passes over a string that is too long to hold, and takes this many bytes in the source.
+    fn skip_string(&mut self, length: u64) -> Result<Bytes, Damage> {
+        let mut left = self.checked(length)?;
+        let mut buffer = vec![0; left.min(TRUSTED_BYTES_MAX as usize)];
+        while left > 0 {
+            buffer.truncate(left);
+            self.fill(&mut buffer)?;
+            left -= buffer.len();
+        }
+        self.note_long_string();
+        Ok(Bytes::new())
+    }
+
+    pub(super) fn note_long_string(&mut self) {
+        let limit = self.held_bytes_max;
+        self.excess = Some(format!(
+            "it has a string or an element of more than {limit} bytes; split it at its source"
+        ));
     }
 
     /// Refuses a string's length if it exceeds `string_bytes_max`.

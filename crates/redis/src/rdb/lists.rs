@@ -11,6 +11,8 @@ use bytes::Bytes;
 use crate::protocol::number;
 
 const END: u8 = 0xff;
+/// The longest backward length. Without a bound, a short item could keep a long, padded list in memory.
+const BACKWARD_BYTES_MAX: usize = 5;
 /// The lengths of texts whose backward length (the size that ends each item of a listpack) takes one byte more in Redis
 /// 7 than in Redis 8 and Valkey. A server that restores the other's form may crash.
 pub(super) const DISPUTED_LENGTHS: [usize; 2] = [(1 << 14) - 6, (1 << 21) - 6];
@@ -80,10 +82,13 @@ impl<'a> Items<'a> {
             _ => return None,
         };
         let (length, mut said) = (before - self.rest.len(), 0);
-        while said < length {
+        for _ in 0..BACKWARD_BYTES_MAX {
             said = said << 7 | self.byte()? & 0x7f;
+            if said == length {
+                return Some(item);
+            }
         }
-        (said == length).then_some(item)
+        None
     }
 
     /// Reads an item of a ziplist. The lengths of its strings are big-endian.

@@ -88,6 +88,9 @@ pub(crate) fn restore(payload: &[u8], take: &mut dyn FnMut(Element) -> Result<()
     }
     let kind = values::kind_of(encoding, &input)?;
     values::read(encoding, &mut input, take)?;
+    if let Some(why) = &input.excess {
+        return Err(input.damage(why).into());
+    }
     if !input.is_at_end() {
         return Err(input.damage("more follows the value").into());
     }

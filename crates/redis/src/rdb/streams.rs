@@ -27,6 +27,8 @@ const WITH_COUNTS: usize = 1;
 const WITH_ACTIVE_TIMES: usize = 2;
 const WITH_PRODUCERS: usize = 3;
 const WITH_RETURNED: usize = 4;
+/// The most pending entries of one group. They are held in memory until the group's consumers have been read.
+const PENDING_MAX: u64 = 5_000_000;
 
 pub(super) fn read<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
     for _ in 0..input.length()? {
@@ -52,6 +54,9 @@ pub(super) fn read<E: From<Damage>>(revision: usize, input: &mut Input<impl Read
 
 fn read_node<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
     let (first, whole) = (input.string()?, input.string()?);
+    if input.excess.is_some() {
+        return Ok(());
+    }
     let damaged = || input.damage("the node of a stream that ends there is damaged");
     let (first, mut items) = StreamId::from_bytes(&first)
         .zip(Items::new(Layout::Listpack, &whole))
@@ -103,12 +108,25 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
         entries_read,
     })?;
     let mut pending = BTreeMap::new();
-    for _ in 0..input.length()? {
-        pending.insert(input.array::<16>()?, (input.time()?.unwrap_or(0), input.length()?));
+    let count = input.length()?;
+    if count > PENDING_MAX {
+        input.excess = Some(format!(
+            "a group has more than {PENDING_MAX} pending entries; acknowledge some at its source"
+        ));
+    }
+    for _ in 0..count {
+        let id = input.array::<16>()?;
+        let delivery = (input.time()?.unwrap_or(0), input.length()?);
+        if input.excess.is_none() {
+            pending.insert(id, delivery);
+        }
     }
     let mut read_ids = |input: &mut Input<_>, consumer: Bytes, take: Take<E>| {
         for _ in 0..input.length()? {
             let id = input.array()?;
+            if input.excess.is_some() {
+                continue;
+            }
             let known = pending
                 .remove(&id)
                 .ok_or_else(|| input.damage("a consumer has an entry that is not pending"));

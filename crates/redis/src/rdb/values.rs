@@ -151,6 +151,9 @@ fn compact<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, take: Ta
         })
     };
     let whole = input.string()?;
+    if input.excess.is_some() {
+        return Ok(());
+    }
     let damaged = || input.damage("the compact list that ends there is damaged");
     let mut items = Items::new(layout, &whole).ok_or_else(damaged)?;
     while !items.is_empty() {

@@ -104,7 +104,9 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
                 bytes += item.json.len();
                 items.push(item);
                 if items.len() == ITEMS_MAX || bytes >= BYTES_MAX {
-                    count(pool.ask(batch(std::mem::take(&mut items)))?);
+                    for merged in pool.ask_sized(batch(std::mem::take(&mut items)), bytes)? {
+                        count(Some(merged));
+                    }
                     bytes = 0;
                 }
             }

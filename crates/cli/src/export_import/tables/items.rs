@@ -2,7 +2,7 @@
 //! AWS can import them; their count and check are in the schema file.
 
 use std::fs::File;
-use std::io::{self, BufRead, ErrorKind, Read};
+use std::io::{BufRead, ErrorKind, Read};
 use std::path::Path;
 
 use serde_json::Value;
@@ -11,6 +11,7 @@ use super::line::{self, Flaw};
 use crate::export_import::lines::misshapen;
 use crate::export_import::proof::{self, Sum};
 use crate::failure::Failure;
+use crate::input::json::Bounds;
 use crate::input::text::Text;
 use crate::input::{gzip, unreadable};
 
@@ -18,8 +19,13 @@ use crate::input::{gzip, unreadable};
 const LINE_BYTES_MAX: usize = 32 << 20;
 /// In an item whose JSON is longer, numbers are sent with exponents instead of zeros, or it might not fit a request.
 const PLAIN_BYTES_MAX: usize = 4 << 20;
-/// The largest schema file or manifest that is read.
-const DOCUMENT_BYTES_MAX: usize = 64 << 20;
+/// An item has 400 KiB, and each object in it counts for a byte at least.
+const LINE_BOUNDS: Bounds = Bounds {
+    bytes: LINE_BYTES_MAX,
+    values: 1 << 20,
+    objects: 410_000,
+    string_bytes: LINE_BYTES_MAX,
+};
 
 pub struct Item {
     pub line: u64,
@@ -72,6 +78,10 @@ impl<'a> Reader<'a> {
                 Err(error) if error.kind() == ErrorKind::InvalidData => return Err(self.bad(&error.to_string())),
                 Err(error) => return Err(unreadable(self.origin, &error)),
             }
+            if let Err(why) = LINE_BOUNDS.check(&bytes) {
+                let advice = misshapen(bytes.trim_ascii()).unwrap_or("a line holds one item, of at most 400 KiB");
+                return Err(self.bad(&format!("{why}; {advice}")));
+            }
             return match line::parse(&bytes) {
                 Ok(None) => continue,
                 Ok(Some(item)) => Ok(Some(self.item(item))),
@@ -106,17 +116,7 @@ pub fn at_line(line: u64, origin: &str, why: &str) -> String {
 }
 
 /// Reads the text of a schema file or a manifest, plain or in gzip, in UTF-8 or UTF-16.
-pub fn whole_text(path: &Path) -> Result<String, Failure> {
-    let read = || -> io::Result<String> {
-        let mut text = String::new();
-        (Text::new(gzip::unpacked(File::open(path)?), None).take(DOCUMENT_BYTES_MAX as u64 + 1))
-            .read_to_string(&mut text)?;
-        if text.len() > DOCUMENT_BYTES_MAX {
-            return Err(io::Error::other(format!(
-                "it is longer than {DOCUMENT_BYTES_MAX} bytes"
-            )));
-        }
-        Ok(text)
-    };
-    read().map_err(|error| unreadable(&path.display().to_string(), &error))
+pub fn whole_text(path: &Path, bounds: &Bounds) -> Result<String, Failure> {
+    let text = File::open(path).and_then(|file| bounds.read(Text::new(gzip::unpacked(file), None)));
+    text.map_err(|error| unreadable(&path.display().to_string(), &error))
 }

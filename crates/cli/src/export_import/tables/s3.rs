@@ -7,11 +7,19 @@ use serde::Deserialize;
 use super::items::whole_text;
 use crate::export_import::sources::Doubts;
 use crate::failure::Failure;
+use crate::input::json::Bounds;
 
 pub const SUMMARY: &str = "manifest-summary.json";
 const FILES: &str = "manifest-files.json";
 /// An export lies in `PREFIX/AWSDynamoDB/ID`.
 const DEPTH_MAX: usize = 3;
+/// A manifest has an object of about 250 bytes for each data file.
+const BOUNDS: Bounds = Bounds {
+    bytes: 64 << 20,
+    values: 1 << 22,
+    objects: 1 << 18,
+    string_bytes: 64 << 10,
+};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -33,7 +41,8 @@ struct Listed {
 pub fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, Failure> {
     let folder = find(folder)?;
     let (summary_path, files_path) = (folder.join(SUMMARY), folder.join(FILES));
-    let summary: Summary = serde_json::from_str(&whole_text(&summary_path)?).map_err(|why| bad(&summary_path, why))?;
+    let summary: Summary =
+        serde_json::from_str(&whole_text(&summary_path, &BOUNDS)?).map_err(|why| bad(&summary_path, why))?;
     if summary.export_type.is_some_and(|kind| kind != "FULL_EXPORT") {
         let why = "this is an incremental export, which has only changes; export with --export-type FULL_EXPORT";
         return Err(bad(&summary_path, why));
@@ -44,7 +53,7 @@ pub fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, 
         return Err(bad(&summary_path, why));
     }
     let (mut files, mut items) = (Vec::new(), 0_u64);
-    for listed in serde_json::Deserializer::from_str(&whole_text(&files_path)?).into_iter::<Listed>() {
+    for listed in serde_json::Deserializer::from_str(&whole_text(&files_path, &BOUNDS)?).into_iter::<Listed>() {
         let listed = listed.map_err(|why| bad(&files_path, why))?;
         items = items.saturating_add(listed.item_count);
         // A key begins with the prefix that the export had in S3.

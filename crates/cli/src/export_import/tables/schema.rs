@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::items::whole_text;
 use crate::export_import::proof::Sum;
 use crate::failure::{Failure, Intent};
+use crate::input::json::Bounds;
 use crate::session::Session;
 use crate::session::dynamodb::{call, exception, list, text};
 
@@ -16,6 +17,14 @@ use crate::session::dynamodb::{call, exception, list, text};
 const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
 pub const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
 pub const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
+
+/// Several times the description of a table that has all its indexes in every region.
+const BOUNDS: Bounds = Bounds {
+    bytes: 4 << 20,
+    values: 1 << 16,
+    objects: 1 << 14,
+    string_bytes: 1 << 20,
+};
 
 /// The JSON of a schema file. Its member `Table`, the description of the table, is always an object.
 pub struct Schema(Value);
@@ -64,7 +73,7 @@ impl Schema {
             );
             Failure::local("bad_request", text)
         };
-        let parsed = serde_json::from_str::<Value>(&whole_text(path)?);
+        let parsed = serde_json::from_str::<Value>(&whole_text(path, &BOUNDS)?);
         let mut all = parsed.map_err(|error| bad(&format!("it is not one JSON document ({error})")))?;
         let table = [&all["Table"], &all["TableDescription"], &all]
             .into_iter()

@@ -8,6 +8,8 @@ use super::schema::{LOCAL_INDEXES, Schema};
 use crate::session::dynamodb::{exception, message};
 
 const TABLE: &str = "trial";
+/// After items of so many bytes the table is made anew, since its stream keeps what was put and deleted.
+const TRIED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fit {
@@ -20,6 +22,7 @@ pub struct Trial<'a> {
     tables: InMemory,
     schema: &'a Schema,
     has_local_indexes: bool,
+    tried_bytes: usize,
 }
 
 impl<'a> Trial<'a> {
@@ -30,6 +33,7 @@ impl<'a> Trial<'a> {
             tables: InMemory::default(),
             schema,
             has_local_indexes: !schema.indexes(LOCAL_INDEXES).is_empty(),
+            tried_bytes: 0,
         };
         trial.request("CreateTable", &schema.creation(TABLE).to_string())?;
         Ok(trial)
@@ -38,6 +42,10 @@ impl<'a> Trial<'a> {
     /// # Errors
     /// Why the table can't have this item.
     pub fn put(&mut self, item: &str) -> Result<Fit, String> {
+        if self.tried_bytes > TRIED_BYTES_MAX {
+            *self = Self::new(self.schema)?;
+        }
+        self.tried_bytes += item.len();
         match self.put_as(item, false) {
             Ok(()) => Ok(Fit::Whole),
             Err(_) => self.put_as(item, true).map(|()| Fit::TableOnly),

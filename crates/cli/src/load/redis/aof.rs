@@ -5,13 +5,41 @@
 //! file:      an RDB snapshot, only in the base | commands in RESP, and lines that begin with #
 //! ```
 
-use std::io::{self, BufRead, ErrorKind};
+use std::io::{self, BufRead, ErrorKind, Read};
 
 use bytes::Bytes;
-use torc_redis::{Reply, wire};
+use torc_redis::{number, wire};
+
+use super::translation::{Effect, is, translate};
 
 /// A manifest has a line for each file, and Redis keeps only a few.
 pub const MANIFEST_BYTES_MAX: u64 = 1 << 20;
+/// The most bytes and words of a command that is held in memory. A node takes no more.
+const COMMAND_BYTES_MAX: u64 = 64 << 20;
+const WORDS_MAX: u64 = 1 << 20;
+/// A command's name and its key, which are all that is kept of one that is too large.
+const NAMING_WORDS: usize = 2;
+
+/// A command of a file or of a replication stream.
+pub struct Logged {
+    pub words: Vec<Bytes>,
+    is_too_large: bool,
+}
+
+impl Logged {
+    pub fn effect(self) -> Effect {
+        match self.words.first() {
+            _ if !self.is_too_large => translate(self.words),
+            Some(name) if is(name, "publish") || is(name, "spublish") => Effect::Nothing,
+            _ => Effect::TooLarge(self.words),
+        }
+    }
+}
+
+/// Why a command is [`Effect::TooLarge`].
+pub fn too_large() -> String {
+    format!("it has more than {COMMAND_BYTES_MAX} bytes or {WORDS_MAX} words")
+}
 
 #[derive(Debug, Default, PartialEq)]
 pub struct Manifest {
@@ -131,7 +159,7 @@ fn split(line: &str) -> Option<Vec<String>> {
 }
 
 /// The next command of a file, or `None` at its end.
-pub fn next_command(source: &mut impl BufRead) -> io::Result<Option<Vec<Bytes>>> {
+pub fn next_command(source: &mut impl BufRead) -> io::Result<Option<Logged>> {
     loop {
         match source.fill_buf()?.first() {
             None => return Ok(None),
@@ -142,14 +170,39 @@ pub fn next_command(source: &mut impl BufRead) -> io::Result<Option<Vec<Bytes>>>
     }
 }
 
-/// Reads one command of a file or of a replication stream. It has at least one word.
-pub fn read_command(source: &mut impl BufRead) -> io::Result<Vec<Bytes>> {
-    let word = |item| if let Reply::Bulk(word) = item { Some(word) } else { None };
-    let words = match wire::read_reply(source)? {
-        Reply::Array(items) if !items.is_empty() => items.into_iter().map(word).collect(),
-        _ => None,
-    };
-    words.ok_or_else(no_command)
+/// Reads one command to its end, even if it is too large to be held.
+pub fn read_command(source: &mut impl BufRead) -> io::Result<Logged> {
+    let count = read_length(source, b"*")?;
+    if count == 0 {
+        return Err(no_command());
+    }
+    let (mut words, mut bytes) = (Vec::new(), 0_u64);
+    for _ in 0..count {
+        let length = read_length(source, b"$")?;
+        bytes = bytes.saturating_add(length);
+        if bytes <= COMMAND_BYTES_MAX && (count <= WORDS_MAX || words.len() < NAMING_WORDS) {
+            let mut word = vec![0; length as usize];
+            source.read_exact(&mut word)?;
+            words.push(Bytes::from(word));
+        } else {
+            words.truncate(NAMING_WORDS);
+            io::copy(&mut source.by_ref().take(length), &mut io::sink())?;
+        }
+        let mut end = [0; 2];
+        source.read_exact(&mut end)?;
+        if end != *b"\r\n" {
+            return Err(no_command());
+        }
+    }
+    let is_too_large = (words.len() as u64) < count;
+    Ok(Logged { words, is_too_large })
+}
+
+/// Reads a line such as `*3` or `$5`.
+fn read_length(source: &mut impl BufRead, mark: &[u8]) -> io::Result<u64> {
+    let line = wire::read_line(source)?;
+    let length = line.strip_prefix(mark).and_then(number::integer);
+    length.and_then(|length| length.try_into().ok()).ok_or_else(no_command)
 }
 
 fn no_command() -> io::Error {

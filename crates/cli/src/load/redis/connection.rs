@@ -13,6 +13,8 @@ use torc_redis::{Reply, wire};
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 /// As long as a replica of Redis waits for its primary.
 pub const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// More than a node gives for DUMP, which has the longest reply that a load asks for.
+const REPLY_BYTES_MAX: u64 = 128 << 20;
 
 /// A name and its arguments.
 pub type Command = Vec<Bytes>;
@@ -88,11 +90,14 @@ impl Connection {
     /// Sends a pipeline, and reads a reply for each of its commands.
     pub fn ask_all(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
         self.send(commands)?;
-        commands.iter().map(|_| wire::read_reply(&mut self.stream)).collect()
+        commands
+            .iter()
+            .map(|_| wire::read_reply_within(&mut self.stream, REPLY_BYTES_MAX))
+            .collect()
     }
 
     pub fn ask(&mut self, command: &Command) -> io::Result<Reply> {
         self.send([command])?;
-        wire::read_reply(&mut self.stream)
+        wire::read_reply_within(&mut self.stream, REPLY_BYTES_MAX)
     }
 }

@@ -10,7 +10,7 @@ use super::aof::{self, MANIFEST_BYTES_MAX, Manifest};
 use super::replay::{KEEP_GOING, Replay, name_of};
 use super::report::Report;
 use super::target::Target;
-use super::translation::{Effect, translate};
+use super::translation::Effect;
 use super::{RedisArgs, snapshot};
 use crate::failure::Failure;
 use crate::input::rereadable::Rereadable;
@@ -19,6 +19,8 @@ use crate::terminal::progress::ProgressMeter;
 
 /// How much is read of what follows an RDB file's end.
 const TRAILING_BYTES_MAX: u64 = 1 << 20;
+/// How many databases are noted. Far fewer are enough to refuse a load that does not choose one.
+const DATABASES_NOTED_MAX: usize = 1_024;
 /// The length of RDB's magic number.
 const MAGIC_BYTES: u64 = 9;
 /// The note in a snapshot with which the single append-only file of Redis 6 begins.
@@ -36,6 +38,14 @@ pub struct Contents {
     pub databases: BTreeSet<u64>,
     pub keys: u64,
     pub writes: u64,
+}
+
+impl Contents {
+    fn note(&mut self, database: u64) {
+        if self.databases.len() < DATABASES_NOTED_MAX {
+            self.databases.insert(database);
+        }
+    }
 }
 
 /// The manifest that `path` is, or that lies in that folder or in its `appendonlydir`.
@@ -146,7 +156,7 @@ impl Saved {
             if let Found::Key { database, piece, .. } = found
                 && args.wants(database)
             {
-                contents.databases.insert(database);
+                contents.note(database);
                 progress.add(piece.is_last.into(), 0);
             }
             Ok::<_, rdb::Damage>(())
@@ -233,16 +243,26 @@ fn check_commands(
                 None
             }
             Effect::Writes(commands) if args.wants(database) => {
-                contents.databases.insert(database);
+                contents.note(database);
                 contents.writes += commands.len() as u64;
                 None
             }
             Effect::Transfer(transfer) if args.wants(transfer.database) => {
-                contents.databases.insert(transfer.database);
+                contents.note(transfer.database);
                 None
             }
             Effect::Swap(pair) if pair.into_iter().any(|database| args.wants(database)) => Some("SWAPDB".into()),
             Effect::Unknown(words) if args.wants(database) => Some(name_of(&words).escape_ascii().to_string()),
+            Effect::TooLarge(words) if args.wants(database) && !args.keep_going => {
+                let name = name_of(&words);
+                let why = format!(
+                    "{} has the write \"{}\": {}",
+                    file.name,
+                    name.escape_ascii(),
+                    aof::too_large()
+                );
+                return Err(Failure::local("left_out", why).with_advice(KEEP_GOING));
+            }
             _ => None,
         };
         lacking.filter(|_| !args.keep_going).map_or(Ok(()), |name| {
@@ -262,8 +282,8 @@ fn each_command(
     let (mut count, mut is_in_transaction) = (0_u64, false);
     let why = loop {
         match aof::next_command(content) {
-            Ok(Some(words)) => {
-                let effect = translate(words);
+            Ok(Some(logged)) => {
+                let effect = logged.effect();
                 is_in_transaction =
                     effect == Effect::BeginTransaction || (is_in_transaction && effect != Effect::EndTransaction);
                 take(effect)?;

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 use torc_redis::number;
 
-use super::connection::{Command, command};
+use super::connection::command;
 use super::replay::Replay;
 use super::report::Report;
 use super::servers::{Servers, slots_move};
 use super::source::{Replica, failure};
-use super::translation::{Effect, is, translate};
+use super::translation::{Effect, is};
 use super::{aof, libraries};
 use crate::failure::{FAILED, Failure};
 
@@ -112,8 +112,8 @@ fn take_turn(
     }
     replay.turn_to(shard.database)?;
     for count in 1.. {
-        let words = aof::read_command(&mut shard.replica.stream).map_err(lost)?;
-        take(servers, index, words, replay)?;
+        let logged = aof::read_command(&mut shard.replica.stream).map_err(lost)?;
+        take(servers, index, logged, replay)?;
         let is_enough = replay.is_full() || count >= TURN_COMMANDS;
         if !replay.is_in_transaction && (is_enough || !shard.replica.stream.wait(Duration::ZERO).map_err(lost)?) {
             break;
@@ -126,10 +126,11 @@ fn take_turn(
 }
 
 /// What a shard of a cluster does to its whole server must spare what the other shards hold.
-fn take(servers: &mut Servers, index: usize, words: Command, replay: &mut Replay) -> Result<(), Failure> {
+fn take(servers: &mut Servers, index: usize, logged: aof::Logged, replay: &mut Replay) -> Result<(), Failure> {
     let Some(slots) = servers.slots(index) else {
-        return replay.take(translate(words));
+        return replay.take(logged.effect());
     };
+    let words = &logged.words;
     let has = |at: usize, name: &str| words.get(at).is_some_and(|word| is(word, name));
     let is_about_slots = has(0, "cluster") && (has(1, "syncslots") || has(1, "setslot"));
     if is_about_slots || has(0, "restore-asking") || has(0, "trimslots") {
@@ -142,7 +143,7 @@ fn take(servers: &mut Servers, index: usize, words: Command, replay: &mut Replay
     {
         return replay.empty_slots(&Effect::FlushAll, &[slot..=slot]);
     }
-    match translate(words) {
+    match logged.effect() {
         flush @ (Effect::FlushDatabase | Effect::FlushAll) if servers.is_sharded() => replay.empty_slots(&flush, slots),
         Effect::Libraries(words) if libraries::may_remove(&words) => {
             replay.take(Effect::Libraries(words))?;

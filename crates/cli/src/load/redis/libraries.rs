@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use torc_redis::Reply;
+use twox_hash::XxHash3_128;
 
 use super::connection::{Command, command, error_in};
 use super::report::Report;
@@ -12,20 +13,24 @@ use super::target::Target;
 use super::translation::is;
 use crate::failure::Failure;
 
+/// How many libraries are remembered. A further one is sent each time that it comes, which does no harm.
+const REMEMBERED_MAX: usize = 1 << 16;
+
 #[derive(Default)]
 pub struct Libraries {
     /// The databases that take them, from the first library on, each with its FUNCTION DUMP from before that.
     databases: Vec<(u64, Bytes)>,
-    /// The libraries that snapshots have had. Each shard of a cluster has its own copy.
-    imported: BTreeSet<Bytes>,
+    /// The hashes of the libraries that snapshots have had. Each shard of a cluster has its own copy.
+    imported: BTreeSet<u128>,
 }
 
 /// Loads a library of a snapshot, given as an encoded piece.
-pub fn import(piece: Bytes, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
-    if !target.libraries.imported.insert(piece.clone()) {
+pub fn import(piece: &Bytes, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
+    let imported = &mut target.libraries.imported;
+    if imported.len() < REMEMBERED_MAX && !imported.insert(XxHash3_128::oneshot(piece)) {
         return Ok(());
     }
-    let replies = everywhere(&command([&"TORC.IMPORT", &"", &piece]), target, report)?;
+    let replies = everywhere(&command([&"TORC.IMPORT", &"", piece]), target, report)?;
     match replies.iter().find_map(error_in) {
         Some(error) => report.leave_out(b"a library of functions", &error),
         None if replies.contains(&Reply::flag(true)) => report.libraries += 1,

@@ -11,8 +11,10 @@ use std::time::Instant;
 use bytes::Bytes;
 use torc_host::escaping::one_line;
 use torc_redis::{Reply, wire};
+use torc_txn::limits::{HELD_BYTES_MAX, ITEM_BYTES};
 use torc_txn::slots::slot_of;
 
+use super::aof;
 use super::claims;
 use super::connection::{Command, Connection, ask, command, error_in, is_temporary};
 use super::libraries;
@@ -73,7 +75,7 @@ impl<'a> Replay<'a> {
             Effect::BeginTransaction => self.is_in_transaction = true,
             Effect::EndTransaction => self.is_in_transaction = false,
             Effect::Select(database) => self.turn_to(database)?,
-            Effect::Writes(commands) if is_wanted => commands.into_iter().for_each(|words| self.push(words)),
+            Effect::Writes(commands) if is_wanted => self.push_all(commands)?,
             // Torc's own FLUSHALL may empty databases that are no part of this load.
             Effect::FlushDatabase | Effect::FlushAll => {
                 let databases = self.emptied_by(&effect)?;
@@ -95,7 +97,8 @@ impl<'a> Replay<'a> {
                 self.refuse(&command([&"SWAPDB"]), "a swap of databases is not followed")?;
             }
             Effect::Unknown(words) if is_wanted => self.refuse(&words, "Torc has no such command")?,
-            Effect::Nothing | Effect::Writes(_) | Effect::Swap(_) | Effect::Unknown(_) => {}
+            Effect::TooLarge(words) if is_wanted => self.refuse(&words, &aof::too_large())?,
+            Effect::Nothing | Effect::TooLarge(_) | Effect::Writes(_) | Effect::Swap(_) | Effect::Unknown(_) => {}
         }
         Ok(())
     }
@@ -200,11 +203,22 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
+    /// Queues commands. A transaction of the source is divided only where no node could hold it.
+    fn push_all(&mut self, commands: Vec<Command>) -> Result<(), Failure> {
+        for words in commands {
+            self.push(words);
+            if self.bytes > HELD_BYTES_MAX {
+                self.flush()?;
+            }
+        }
+        Ok(())
+    }
+
     fn push(&mut self, words: Command) {
         if !["del", "unlink", "hdel"].iter().any(|name| is(&words[0], name)) {
             self.written_at = Instant::now();
         }
-        self.bytes += words.iter().map(|word| word.len()).sum::<usize>();
+        self.bytes += words.iter().map(|word| ITEM_BYTES + word.len()).sum::<usize>();
         self.batch.push(words);
     }
 

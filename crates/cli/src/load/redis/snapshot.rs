@@ -82,7 +82,7 @@ pub fn load(
         match found {
             Found::Key { database, key, piece } => loading.add(database, key, &piece).map_err(Stop::Failed)?,
             Found::Library(piece) => {
-                libraries::import(piece.encode(), loading.target, loading.report).map_err(Stop::Failed)?;
+                libraries::import(&piece.encode(), loading.target, loading.report).map_err(Stop::Failed)?;
             }
             Found::Foreign {
                 database,
@@ -99,6 +99,7 @@ pub fn load(
                     "the module of the type {type_name} has settings, which stay behind"
                 ));
             }
+            Found::TooLarge { database, key, why } => loading.leave_out(database, &key, &why),
             Found::FirstDatabase(database) => first_database = database,
         }
         Ok(())
@@ -146,6 +147,14 @@ impl Loading<'_> {
             self.send(next)?;
         }
         Ok(())
+    }
+
+    /// Counts what the reader has skipped, unless the node has refused an earlier piece of it.
+    fn leave_out(&mut self, database: Option<u64>, key: &Bytes, why: &str) {
+        let is_news = |database| self.target.wants(database) && self.refused != Some((database, key.clone()));
+        if database.is_none_or(is_news) {
+            self.report.leave_out(key, why);
+        }
     }
 
     /// Writes all that was added.

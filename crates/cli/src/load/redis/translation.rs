@@ -25,6 +25,8 @@ pub enum Effect {
     Swap([u64; 2]),
     /// Torc has no such command.
     Unknown(Command),
+    /// The first words of a command that no node would take.
+    TooLarge(Command),
 }
 
 /// MOVE, or COPY with a database.

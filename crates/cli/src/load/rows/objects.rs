@@ -11,6 +11,9 @@ use serde_json::Deserializer;
 
 use super::{Cell, ColumnIndexes, Flaw, Layout, ROW_BYTES_MAX, Row, line_breaks, quoted, repeated};
 
+/// The most members of a row, without those of the objects within it: twice as many as fit into a hash.
+const MEMBERS_MAX: usize = 1 << 18;
+
 /// Whether a file begins as JSON does, rather than with a title in brackets.
 pub fn begin(sample: &[u8]) -> bool {
     let mut marks = sample.iter().filter(|byte| !byte.is_ascii_whitespace());
@@ -167,6 +170,11 @@ fn members(object: &[u8]) -> Result<Vec<Member<'_>>, String> {
     while let Some(name) = next()
         && let Some(json) = next()
     {
+        if members.len() == MEMBERS_MAX {
+            return Err(format!(
+                "the object has more than {MEMBERS_MAX} members; give each key an object of its own"
+            ));
+        }
         members.push((text_of(name)?, json, text_of(json)?));
     }
     Ok(members)

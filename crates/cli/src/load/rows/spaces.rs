@@ -11,8 +11,9 @@ pub struct Unspaced<R> {
     place: ScanState,
 }
 
-#[derive(Clone, Copy)]
-enum ScanState {
+/// Where a byte stands in a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ScanState {
     LineStart,
     AfterDelimiter,
     InCell,
@@ -33,18 +34,24 @@ impl<R> Unspaced<R> {
     }
 
     fn keeps(&mut self, byte: u8) -> bool {
-        self.place = match (self.place, byte) {
-            (ScanState::InQuotes, b'"') => ScanState::AfterQuote,
-            (ScanState::InQuotes, _) => ScanState::InQuotes,
-            (ScanState::AfterDelimiter, b' ') => return false,
-            (_, b'\r' | b'\n') => ScanState::LineStart,
-            _ if Some(byte) == self.delimiter => ScanState::AfterDelimiter,
-            (ScanState::LineStart | ScanState::AfterDelimiter | ScanState::AfterQuote, b'"') if self.has_quotes => {
-                ScanState::InQuotes
-            }
-            _ => ScanState::InCell,
-        };
+        if self.place == ScanState::AfterDelimiter && byte == b' ' {
+            return false;
+        }
+        self.place = self.place.after(byte, self.delimiter, self.has_quotes);
         true
+    }
+}
+
+impl ScanState {
+    pub fn after(self, byte: u8, delimiter: Option<u8>, has_quotes: bool) -> Self {
+        match (self, byte) {
+            (Self::InQuotes, b'"') => Self::AfterQuote,
+            (Self::InQuotes, _) => Self::InQuotes,
+            (_, b'\r' | b'\n') => Self::LineStart,
+            _ if Some(byte) == delimiter => Self::AfterDelimiter,
+            (Self::LineStart | Self::AfterDelimiter | Self::AfterQuote, b'"') if has_quotes => Self::InQuotes,
+            _ => Self::InCell,
+        }
     }
 }
 

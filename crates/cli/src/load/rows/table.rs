@@ -8,7 +8,7 @@ use std::io::{self, Read};
 use csv::{Reader, ReaderBuilder, StringRecord};
 
 use super::header::Header;
-use super::spaces::Unspaced;
+use super::spaces::{ScanState, Unspaced};
 use super::{Cell, ColumnIndexes, Flaw, Layout, ROW_BYTES_MAX, Row, bare, is_named, line_breaks, quoted, repeated};
 
 /// The size of the CSV reader's buffer, and so the most that it reads ahead of a record.
@@ -46,6 +46,37 @@ struct Recorder<R> {
     offset: u64,
     /// The bytes of `kept` that belong to earlier records.
     done: usize,
+    cells: CellCounter,
+}
+
+/// Counts the cells of a record while it is read, since the CSV reader takes eight bytes for each, without a bound.
+struct CellCounter {
+    delimiter: u8,
+    has_quotes: bool,
+    place: ScanState,
+    bytes: usize,
+    count: usize,
+}
+
+impl CellCounter {
+    fn new(delimiter: u8, has_quotes: bool) -> Self {
+        Self {
+            delimiter,
+            has_quotes,
+            place: ScanState::LineStart,
+            bytes: 0,
+            count: 1,
+        }
+    }
+
+    /// Counts on in a record that has grown since the last call.
+    fn advance(&mut self, record: &[u8]) {
+        for byte in &record[self.bytes..] {
+            self.place = self.place.after(*byte, Some(self.delimiter), self.has_quotes);
+            self.count += usize::from(self.place == ScanState::AfterDelimiter);
+        }
+        self.bytes = record.len();
+    }
 }
 
 /// A CSV reader that treats the header as a record, and allows records of any length.
@@ -198,6 +229,7 @@ impl<R: Read> Records<R> {
             kept: Vec::new(),
             offset: 0,
             done: 0,
+            cells: CellCounter::new(header.delimiter, !layout.has_no_quotes),
         };
         Self {
             reader: reader(recorder, header.delimiter, layout),
@@ -216,6 +248,9 @@ impl<R: Read> Records<R> {
         let kept = &recorder.kept[recorder.done..];
         let blank = kept.iter().take_while(|byte| b"\r\n".contains(byte)).count();
         let line = self.line + line_breaks(&kept[..blank]);
+        if self.record.len().max(recorder.cells.count) > COLUMNS_MAX {
+            return Err(Flaw::new(line, format!("the row has more than {COLUMNS_MAX} cells")));
+        }
         match result.map_err(csv::Error::into_kind) {
             Ok(true) => {}
             Ok(false) => return Ok(None),
@@ -227,9 +262,6 @@ impl<R: Read> Records<R> {
             }
             Err(csv::ErrorKind::Io(error)) => return Err(Flaw::of_reading(self.line + line_breaks(kept), &error)),
             Err(_) => return Err(Flaw::new(line, "the text is not UTF-8")),
-        }
-        if self.record.len() > COLUMNS_MAX {
-            return Err(Flaw::new(line, format!("the row has more than {COLUMNS_MAX} cells")));
         }
         let written = &recorder.kept[recorder.done + blank..(end - recorder.offset) as usize];
         self.is_quoted.clear();
@@ -270,9 +302,14 @@ fn check_quotes(record: &StringRecord, mut written: &[u8], is_quoted: &mut Vec<b
 
 impl<R: Read> Read for Recorder<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.done > 0 {
+            self.cells = CellCounter::new(self.cells.delimiter, self.cells.has_quotes);
+        }
         self.kept.drain(..self.done);
         self.offset += std::mem::take(&mut self.done) as u64;
-        if self.kept.len() > ROW_BYTES_MAX {
+        // The CSV reader asks for more only when it has used all, so `kept` is the start of one record.
+        self.cells.advance(&self.kept);
+        if self.kept.len() > ROW_BYTES_MAX || self.cells.count > COLUMNS_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         // An empty line is put first. Otherwise the CSV reader would drop a byte order mark, and its text would differ

@@ -87,6 +87,14 @@ pub fn decode(bytes: &Bytes) -> Result<Record, CodecError> {
     decode_within(bytes, bytes, usize::MAX)
 }
 
+/// [`decode`] in bounded memory: each list of the record, such as its siblings, may have `items_max` items.
+///
+/// # Errors
+/// As [`decode`]; a longer list is malformed.
+pub fn decode_bounded(bytes: &Bytes, items_max: usize) -> Result<Record, CodecError> {
+    decode_within(bytes, bytes, items_max)
+}
+
 /// Values are sliced from `values`, which is either `bytes` or empty.
 fn decode_within(bytes: &[u8], values: &Bytes, items_max: usize) -> Result<Record, CodecError> {
     let body = verified(bytes)?;

@@ -1,5 +1,7 @@
 //! `torc load` and `torc import` read gzip, from a file or a pipe.
 
+mod memory;
+
 use std::io::Write;
 use std::process::Output;
 
