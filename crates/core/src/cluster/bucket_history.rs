@@ -6,7 +6,7 @@
 //! other nodes. The command that creates a bucket is refused once anything else was decided, so neither a late node nor
 //! a repeated proposal can create one a second time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::id::BucketId;
 use crate::cluster::Cluster;
@@ -74,9 +74,19 @@ impl BucketHistory {
 
     /// Records all current buckets. Returns true if the history has changed.
     pub fn on_cluster(&mut self, cluster: &Cluster) -> bool {
-        let mut has_news = false;
+        let mut names = BTreeMap::new();
         for (bucket, _) in cluster.buckets() {
-            has_news |= self.on_bucket(bucket.id, &bucket.name);
+            names.insert(bucket.id, &bucket.name);
+        }
+        // The groups of split buckets take their ids from the same counter.
+        for (id, group) in &cluster.slot_groups {
+            if let Some(name) = names.get(&group.bucket).copied() {
+                names.insert(BucketId(id.0 as u32), name);
+            }
+        }
+        let mut has_news = false;
+        for (id, name) in names {
+            has_news |= self.on_bucket(id, name);
         }
         has_news
     }

@@ -115,6 +115,12 @@ impl Cluster {
         Ok(Answer::Done)
     }
 
+    /// The `revision_min` with which the group of a new bucket will be founded.
+    pub(super) fn revision_min_of_next_bucket(&self) -> u64 {
+        let group = GroupId(u64::from(self.last_bucket) + 1);
+        u64::from(self.rescues_at_founding(group)) * RESCUE_STEP
+    }
+
     /// The rescue count with which a group is first founded. A rescue of the cluster group may have lost an earlier
     /// founding of this bucket, whose fencing tokens the new revisions must exceed. The later groups of a split bucket
     /// get 0, since they take their revisions over from the first.

@@ -6,7 +6,7 @@ use torc_txn::slots::SlotRange;
 use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};
 
 use crate::base::features;
-use crate::base::id::BucketId;
+use crate::base::id::{BucketId, GroupId};
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::full_disk;
 use crate::consistent::raft_log::RaftLog;
@@ -20,7 +20,11 @@ pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site
     let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
     let id = bucket.unwrap_or(raft_log.bucket());
     let language = site.catalog.bucket(id).map(|bucket| bucket.language());
-    Database::new(languages.only(language.unwrap_or(language_of(id))))
+    // The later groups of a split bucket inherit their revisions, and a hidden bucket gets them from its restore.
+    let is_first = raft_log.group == GroupId::of(id);
+    let created = site.catalog.bucket(id).filter(|bucket| is_first && !bucket.is_hidden);
+    let base_revision = created.map_or(0, |bucket| bucket.base_revision());
+    Database::new(languages.only(language.unwrap_or(language_of(id)))).with_base_revision(base_revision)
 }
 
 /// The context of a job that begins now in a group; `None` if the bucket is gone.

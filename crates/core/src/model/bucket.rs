@@ -30,6 +30,9 @@ pub const TABLES_BUCKET: &str = "ddb.";
 /// The id of the tables' bucket in every cluster, beyond those of the databases.
 pub const TABLES_BUCKET_ID: BucketId = BucketId(RESERVED_IDS + 256);
 
+/// The highest base revision. It leaves room below 2^61, the highest revision that groups take from one another.
+const BASE_REVISION_MAX: u64 = 1 << 60;
+
 /// The command language of the buckets with [`Api::Etcd`].
 const ETCD_LANGUAGE: LanguageId = LanguageId(2);
 /// The longest value of a new bucket with [`Api::Etcd`]. Kubernetes's objects may have 1.5 MiB, and more once they are
@@ -140,8 +143,9 @@ pub struct Bucket {
     pub groups: u16,
     /// Only a consistent bucket can have an order other than the default.
     pub pipeline_order: PipelineOrder,
-    /// A random number drawn by the restore that created the bucket, else 0. It is part of what seals sign, so tokens
-    /// from the original bucket are refused.
+    /// Tells the bucket from earlier ones of its name; 0 if it needs none. An odd number was drawn by a restore, and an
+    /// even one is the [base revision](Self::base_revision). It is part of what seals sign, so tokens from an earlier
+    /// bucket are refused.
     pub restore: u64,
     /// True while a restore fills the bucket. No request finds it by its name, which another bucket may have.
     pub is_hidden: bool,
@@ -167,6 +171,21 @@ impl Bucket {
             0 => Cow::Borrowed(&self.name),
             restore => format!("{}/{restore}", self.name).into(),
         }
+    }
+
+    /// The revision above which a consistent bucket begins, so that it repeats none of an earlier bucket of its name.
+    #[must_use]
+    pub fn base_revision(&self) -> u64 {
+        if self.restore.is_multiple_of(2) {
+            self.restore.min(BASE_REVISION_MAX)
+        } else {
+            0
+        }
+    }
+
+    /// Makes a consistent bucket that is yet to be created begin above this revision.
+    pub fn set_base_revision(&mut self, revision: u64) {
+        self.restore = revision.min(BASE_REVISION_MAX).next_multiple_of(2);
     }
 
     /// An available bucket with the defaults of `docs/reference/configuration.md`.

@@ -13,11 +13,14 @@ use crate::storage::history::History;
 use crate::storage::leases::NO_LEASE;
 use crate::storage::names::Position;
 
+/// How far a copy may begin above a bucket that is ahead of its source. The next bucket of the name begins 2^32 above.
+const OFFSET_MAX: i64 = 1 << 30;
+
 pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result<()> {
     check(part)?;
-    // A new bucket begins above this, which is 0 unless the cluster was rescued.
+    // A new bucket begins above this, which is 0 unless its name was used before, or the cluster was rescued.
     let (tx, state, lost) = (history.tx, &mut history.state, history.tx.revision_min() as i64);
-    let first = part.revision.max(lost) + 1;
+    let first = first_revision(part.revision, lost);
     let is_this_copy = state.revision == first && state.swept == Position::first_of(first);
     if tx.context().is_full {
         return Err(Error::NO_SPACE);
@@ -48,6 +51,16 @@ pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result
     tx.revision();
     tx.signal_own();
     Ok(())
+}
+
+/// The revision at which a copy begins: above the source's and the bucket's own. It depends on the source's in either
+/// case, since only that tells a load that is resumed from one of a source that has changed.
+fn first_revision(source: i64, own: i64) -> i64 {
+    if source > own {
+        source + 1
+    } else {
+        own + source % OFFSET_MAX + 1
+    }
 }
 
 fn check(part: &LoadRequest) -> Result<()> {

@@ -112,3 +112,18 @@ fn pages_of_keys_follow_one_another() {
     }
     assert_eq!(pages, [&b"acd"[..], b"e"]);
 }
+
+/// A bucket that was ahead of the source took the parts of any revision as one copy.
+#[test]
+fn a_bucket_that_is_ahead_of_the_source_stays_ahead_and_mixes_no_two_copies() {
+    let mut bucket = InMemory::default();
+    bucket.0.context.revision_min = 1_000;
+    let first = load(&mut bucket, &part(&[kv("a", 0)], false)).unwrap();
+    assert!(first > 1_000);
+    let of_later_source = load(&mut bucket, &json!({"revision": 60, "is_last": true}));
+    assert_eq!(
+        of_later_source.map_err(|error| error.code),
+        Err(Code::FailedPrecondition)
+    );
+    assert_eq!(load(&mut bucket, &part(&[], true)), Ok(first));
+}

@@ -94,6 +94,13 @@ impl Database {
         self
     }
 
+    /// Makes a bucket that has no records yet begin above this revision.
+    #[must_use]
+    pub fn with_base_revision(self, revision: u64) -> Self {
+        self.tx.state().base_revision = revision;
+        self
+    }
+
     /// The table that [`Self::with_table`] was given.
     #[inline]
     pub fn table(&self) -> RefMut<'_, Table> {

@@ -68,10 +68,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     if tx.state().stored_root.is_none() {
         let root = match tx.get(&names::ROOT).await {
             Some(record) => Root::decode(&record).ok_or(Error::Damaged)?,
-            None => Root {
-                salt: tx.random(),
-                ..Root::default()
-            },
+            None => first_root(tx),
         };
         if tx.context().split.is_some() || tx.context().may_split {
             Box::pin(open::open(tx)).await?;
@@ -91,4 +88,14 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     state.stored_root = Some(state.root);
     state.settle();
     Ok(())
+}
+
+/// The root of a new bucket. It stores the base revision as a restore does, so that a rescue counts on from there.
+fn first_root(tx: &Tx) -> Root {
+    let mut root = Root {
+        salt: tx.random(),
+        ..Root::default()
+    };
+    root.restored.revision_min = tx.state().base_revision;
+    root
 }

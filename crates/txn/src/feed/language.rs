@@ -21,7 +21,7 @@ use crate::tx::Tx;
 
 /// A restored bucket's revisions begin so far above the backup's: a month of 100,000 writes a second, which its
 /// original may have taken since.
-pub(crate) const RESTORE_STEP: u64 = 1 << 38;
+pub const RESTORE_STEP: u64 = 1 << 38;
 
 pub(crate) struct FeedLanguage;
 

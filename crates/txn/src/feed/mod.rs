@@ -19,5 +19,6 @@ pub use crate::model::feed::records::{Position, Record, Records, TOPIC_KEPT_MS, 
 pub use crate::model::job::FEED_LANGUAGE;
 pub use crate::model::page::Write;
 pub use copier::{Copied, Copier};
+pub use language::RESTORE_STEP;
 pub use loader::Loader;
 pub use watcher::{Change, Commit, Watcher};

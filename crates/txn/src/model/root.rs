@@ -57,13 +57,13 @@ pub(crate) struct Feed {
     pub wall_ms: u64,
 }
 
-/// The state of a restore. All zero in a bucket that does not come from a backup.
+/// The state of a restore. Its stage is 0 in a bucket that does not come from a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Restored {
     /// The highest stage that was loaded. A restore numbers its batches by stages, so that a late retry is ignored.
     pub stage: u64,
-    /// The first revision after the restore. `JobContext::revision_min`, which rises when a group that has lost its
-    /// majority is refounded, is added to it.
+    /// The first revision after the restore, or the base revision of a new bucket. `JobContext::revision_min`, which
+    /// rises when a group that has lost its majority is refounded, is added to it.
     pub revision_min: u64,
     /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from. A split sets it
     /// too.

@@ -23,6 +23,8 @@ pub(crate) struct State {
     pub root: Root,
     /// The root before this job; `None` until it has been read.
     pub stored_root: Option<Root>,
+    /// The revision above which a bucket begins that has no root yet.
+    pub base_revision: u64,
     /// The revisions at which keys were last deleted, for `WATCH`.
     pub deletions: Deletions,
     /// Where the sweep, the background job that deletes expired and unused records, stands.

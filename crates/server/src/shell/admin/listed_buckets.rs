@@ -1,6 +1,6 @@
 //! Buckets listed in the configuration: creates them, and maintains `DIR/buckets`. That file is the [`BucketHistory`],
 //! the names of all buckets that this node has seen, so that a listed bucket that an operator has dropped is not
-//! created again. A node without a list maintains the file too, since it may be given one later.
+//! created again. It also has the [`RevisionClock`], so a node without a list maintains the file too.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{BucketHistory, Cluster, NameUse};
+use torc_core::cluster::{BucketHistory, Cluster, NameUse, RevisionClock};
 use torc_core::model::bucket::Bucket;
 use torc_host::files::durable::replace_file;
 
@@ -21,13 +21,17 @@ const FILE: &str = "buckets";
 /// The retry interval: a proposal may get lost.
 const PROPOSE_EVERY: Duration = Duration::from_millis(250);
 
-/// The JSON in the file: the cluster's id, and the fields of [`BucketHistory`].
+/// The JSON in the file: the cluster's id, and the fields of [`BucketHistory`] and [`RevisionClock`].
 #[derive(Serialize, Deserialize)]
 struct Stored {
     cluster: u64,
     /// This node has seen the name of every bucket up to this id.
     complete_to: u32,
     names: BTreeSet<String>,
+    #[serde(default)]
+    revision_lead: u64,
+    #[serde(default)]
+    revision_highest: u64,
 }
 
 /// Begins the history of a node that founds or joins a cluster. It must be on disk before the cluster is.
@@ -35,8 +39,9 @@ struct Stored {
 /// # Errors
 /// If the file can't be written.
 pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
-    let history = read(dir, cluster).unwrap_or_else(|_| BucketHistory::of_joiner(cluster));
-    write(dir, cluster.id(), history)
+    let first = |_| (BucketHistory::of_joiner(cluster), RevisionClock::default());
+    let (history, clock) = read(dir, cluster).unwrap_or_else(first);
+    write(dir, cluster.id(), history, clock)
 }
 
 /// Keeps the history up to date and creates the listed buckets that are new, until the node stops.
@@ -44,13 +49,16 @@ pub async fn keep(shell: Rc<Shell>) {
     let shared = &shell.shared;
     let mut rings = shared.rings();
     let cluster = Arc::clone(shared.ring().cluster());
-    let (mut history, mut is_unwritten) = match read(&shared.config.dir, &cluster) {
-        Ok(history) => (history, false),
+    let stored = read(&shared.config.dir, &cluster);
+    let mut clock = stored.as_ref().map(|(_, clock)| *clock).unwrap_or_default();
+    let (mut history, mut is_unwritten) = match stored {
+        Ok((history, _)) => (history, false),
         // The directory was written by a release that kept no history. That release never created a listed bucket in a
         // running cluster.
         Err(error) if error.kind() == ErrorKind::NotFound => (BucketHistory::from_now(&cluster), true),
         Err(_) => (BucketHistory::of_joiner(&cluster), true),
     };
+    shell.engine.borrow_mut().decisions.bucket_history.clone_from(&history);
     let mut listed = shared.config.listed_buckets();
     let mut has_told_refusal = BTreeSet::new();
     loop {
@@ -59,9 +67,12 @@ pub async fn keep(shell: Rc<Shell>) {
             is_unwritten |= history.on_bucket(id, &name);
         }
         is_unwritten |= history.on_cluster(&cluster);
+        is_unwritten |= clock.on_cluster(&cluster, shared.agreed_wall(shared.clock.now()));
+        shell.engine.borrow_mut().decisions.revision_clock = clock;
         if is_unwritten {
+            shell.engine.borrow_mut().decisions.bucket_history.clone_from(&history);
             let (dir, id, history) = (shared.config.dir.clone(), cluster.id(), history.clone());
-            let result = tokio::task::spawn_blocking(move || write(&dir, id, history)).await;
+            let result = tokio::task::spawn_blocking(move || write(&dir, id, history, clock)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => is_unwritten = false,
                 Err(error) => tracing::debug!(%error, "cannot note the names of the buckets"),
@@ -89,8 +100,13 @@ pub async fn keep(shell: Rc<Shell>) {
 fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> bool {
     let bucket = &*listed.name;
     let is_as_listed = |other: &Bucket| {
-        let id = other.id;
-        *other == Bucket { id, ..listed.clone() }
+        let (id, restore) = (other.id, other.restore);
+        *other
+            == Bucket {
+                id,
+                restore,
+                ..listed.clone()
+            }
     };
     match history.use_of(bucket, cluster) {
         NameUse::Never => return true,
@@ -129,22 +145,29 @@ async fn propose(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Resu
     Ok(())
 }
 
-fn read(dir: &Path, cluster: &Cluster) -> io::Result<BucketHistory> {
+fn read(dir: &Path, cluster: &Cluster) -> io::Result<(BucketHistory, RevisionClock)> {
     let stored: Stored = serde_json::from_slice(&std::fs::read(dir.join(FILE))?)?;
     if stored.cluster != cluster.id() {
         return Err(io::Error::other("it is of another cluster"));
     }
-    Ok(BucketHistory {
+    let history = BucketHistory {
         complete_to: stored.complete_to,
         names: stored.names,
-    })
+    };
+    let clock = RevisionClock {
+        lead: stored.revision_lead,
+        highest: stored.revision_highest,
+    };
+    Ok((history, clock))
 }
 
-fn write(dir: &Path, cluster: u64, history: BucketHistory) -> io::Result<()> {
+fn write(dir: &Path, cluster: u64, history: BucketHistory, clock: RevisionClock) -> io::Result<()> {
     let stored = Stored {
         cluster,
         complete_to: history.complete_to,
         names: history.names,
+        revision_lead: clock.lead,
+        revision_highest: clock.highest,
     };
     replace_file(dir, FILE, &serde_json::to_string(&stored)?)
 }

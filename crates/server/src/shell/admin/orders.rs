@@ -118,7 +118,19 @@ fn preview(
 
 async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpReply, Problem> {
     let name = bucket.name.clone();
-    let (answer, ()) = change(shell, move |cluster, _| Ok((bucket.command(cluster)?, ()))).await?;
+    let names = shell.engine.borrow().decisions.bucket_history.clone();
+    let clock = shell.engine.borrow().decisions.revision_clock;
+    let now = shell.shared.agreed_wall(shell.shared.clock.now());
+    let make = move |cluster: &Cluster, _: &LivenessView| {
+        let mut command = bucket.command(cluster)?;
+        if let Command::Create { bucket, .. } = &mut command {
+            let mut names = names.clone();
+            names.on_cluster(cluster);
+            clock.stamp(bucket, &names, cluster, now);
+        }
+        Ok((command, ()))
+    };
+    let (answer, ()) = change(shell, make).await?;
     let ring = shell.shared.ring();
     let bucket = ring.catalog().named(&name);
     let bucket = bucket.ok_or_else(|| undecided("it was decided, but this node does not have the bucket now"))?;

@@ -8,18 +8,21 @@ use torc_core::access::Change;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{Answer, Command};
+use torc_core::cluster::{Answer, BucketHistory, Command, RevisionClock};
 use torc_core::orders::Verdict;
 
 use crate::shell::engine::notices::name;
 
-/// The proposals whose verdicts this node's requests are waiting for.
+/// The proposals whose verdicts this node's requests are waiting for, and what it remembers of earlier buckets.
 #[derive(Debug, Default)]
 pub struct Decisions {
     awaited: Vec<(Command, oneshot::Sender<Verdict>)>,
     /// Buckets created since the last call of `take_created`. The task that records bucket names calls that after each
     /// change of the cluster's state, and by then a bucket may have been dropped again.
     created: Vec<(BucketId, Arc<str>)>,
+    /// The names and revisions that the same task has recorded. New buckets get their base revision from them.
+    pub bucket_history: BucketHistory,
+    pub revision_clock: RevisionClock,
 }
 
 impl Decisions {
