@@ -1,5 +1,5 @@
-//! Tests of the files' envelope (compression and encryption), of retention and of the rate limit. The server's process
-//! tests cover the rest.
+//! Tests of the files' envelope (compression and encryption), of their bounds, of retention and of the rate limit. The
+//! server's process tests cover the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,12 @@ use crate::archive::access::Archive;
 use crate::archive::listing::{ListedFile, Listing};
 use crate::archive::retention::expired;
 use crate::error::Error;
+use crate::format::manifest::Manifest;
 use crate::format::sealing::{Keys, Unsealed};
 use crate::targets::settings::Target;
+use crate::task::record_files::{RecordReader, RecordWriter};
 use crate::task::worker::Worker;
+use crate::verify::verify_sampling;
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -118,4 +121,52 @@ async fn records_that_wait_for_the_pace_do_not_count_as_done() {
         .await
         .unwrap_err();
     assert!(worker.progress().records < 3_600);
+}
+
+const FOLDER: &str = "0123456789abcdef/Z-1";
+
+async fn worker_at(target: &tempfile::TempDir) -> Worker {
+    let archive = Archive::open(
+        &Target::Folder(target.path().into()),
+        keys(&[]),
+        Duration::from_secs(60),
+    )
+    .unwrap();
+    archive.make_folder(FOLDER).await.unwrap();
+    Worker::new(archive, 0, Arc::default(), tokio::sync::mpsc::unbounded_channel().0)
+}
+
+#[tokio::test]
+async fn records_longer_than_a_file_keep_their_order_over_more_files_than_are_uploaded_at_once() {
+    let target = tempfile::tempdir().unwrap();
+    let (worker, value) = (worker_at(&target).await, vec![7; 9 << 20]);
+    let mut writer = RecordWriter::new(&worker, FOLDER, "Z-1");
+    for number in 0..4 {
+        writer.push(&[number; 8], Some(&value)).await.unwrap();
+    }
+    let files = writer.finish().await.unwrap();
+    assert_eq!(files.len(), 4);
+    let mut reader = RecordReader::new(&worker, FOLDER, &files);
+    for number in 0..4 {
+        let (name, read) = reader.next().await.unwrap().unwrap();
+        assert!(name[..] == [number; 8] && read.unwrap() == value);
+    }
+    assert_eq!(reader.next().await, Ok(None));
+}
+
+/// A file of the base that went during a backup was noticed only if it fell into the sample.
+#[tokio::test]
+async fn a_new_backup_is_not_verified_without_a_file_that_lies_beyond_the_sample() {
+    let target = tempfile::tempdir().unwrap();
+    let worker = worker_at(&target).await;
+    let put = |content| worker.archive.clone().put_file(FOLDER.into(), "Z-1".into(), content, 0);
+    let files = vec![put(vec![]).await.unwrap(), put(vec![1; 99]).await.unwrap()];
+    let smaller = format!("{FOLDER}/{}", files[0].name);
+    let manifest = Manifest::of_pages(&format!("{FOLDER}/Z-2.manifest"), files);
+    assert_eq!(verify_sampling(&worker, &manifest, true, 0).await, Ok(()));
+    let lagging = Listing::default();
+    assert_eq!(worker.archive.check_files(&manifest, &lagging).await, Ok(()));
+    worker.archive.delete(&smaller).await.unwrap();
+    let verdict = verify_sampling(&worker, &manifest, true, 0).await;
+    assert!(matches!(verdict, Err(Error::Damaged { name, .. }) if name == smaller));
 }

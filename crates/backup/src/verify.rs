@@ -8,6 +8,7 @@ use torc_txn::names::is_data;
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{Content, Manifest, SavedFile, sum};
+use crate::format::names::parent;
 use crate::format::records::decode;
 use crate::format::sealing::random;
 use crate::task::record_files::RecordReader;
@@ -22,11 +23,22 @@ const RECORD_BYTES_MAX: usize = FRAME_BYTES_MAX - (64 << 10);
 /// Says whether a name (a storage key) and its value (`None` for a deletion) are valid in a file of this bucket.
 type Check = fn(&Bucket, &[u8], Option<&Bytes>) -> bool;
 
-/// Verifies a backup. With `only_own`, the files of the earlier backups that it builds on are only sampled.
+/// Verifies a backup. With `only_own`, the files of the earlier backups that it builds on must all be there, but
+/// only a sample of them is read.
 ///
 /// # Errors
 /// The first flaw, with the name of its file.
 pub async fn verify(worker: &Worker, manifest: &Manifest, only_own: bool) -> Result<()> {
+    verify_sampling(worker, manifest, only_own, SAMPLE_BYTES).await
+}
+
+/// Like [`verify`], with a sample of this size.
+pub(crate) async fn verify_sampling(
+    worker: &Worker,
+    manifest: &Manifest,
+    only_own: bool,
+    sample_bytes: u64,
+) -> Result<()> {
     let is_wanted = |file: &&SavedFile| !only_own || file.is_of(manifest.id());
     let expected = sum(manifest.files().filter(is_wanted).map(|file| file.records));
     worker.progress().records_expected = Some(expected);
@@ -47,9 +59,13 @@ pub async fn verify(worker: &Worker, manifest: &Manifest, only_own: bool) -> Res
             .await?;
         }
     }
-    let earlier = sample(manifest.files().filter(|file| !is_wanted(file)).collect());
+    let earlier = sample(manifest.files().filter(|file| !is_wanted(file)).collect(), sample_bytes);
     let mut reader = RecordReader::new(worker, manifest.folder(), &earlier);
     while reader.next().await?.is_some() {}
+    if only_own {
+        let listing = worker.archive.list_cluster(parent(manifest.folder())).await?;
+        worker.archive.check_files(manifest, &listing).await?;
+    }
     Ok(())
 }
 
@@ -80,15 +96,15 @@ async fn check(mut reader: RecordReader<'_>, bucket: &Bucket, is_valid: Check, w
     Ok(())
 }
 
-/// Consecutive files of about `SAMPLE_BYTES` in all, beginning at a random one.
-fn sample(mut files: Vec<&SavedFile>) -> Vec<SavedFile> {
+/// Consecutive files of about `sample_bytes` in all, beginning at a random one.
+fn sample(mut files: Vec<&SavedFile>, sample_bytes: u64) -> Vec<SavedFile> {
     let start = usize::from_le_bytes(random()) % files.len().max(1);
     files.rotate_left(start);
     let mut bytes = 0;
     let has_room = |file: &&SavedFile| {
         let before = bytes;
         bytes = sum([before, file.bytes]);
-        before < SAMPLE_BYTES
+        before < sample_bytes
     };
     files.into_iter().take_while(has_room).cloned().collect()
 }

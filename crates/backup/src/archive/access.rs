@@ -143,10 +143,8 @@ impl Archive {
         let path = format!("{folder}/{}", file.name);
         let sealed = self.get(&path).await?;
         run_blocking(move || {
-            if sealed.len() as u64 != file.bytes {
-                let flaw = format!("has {} bytes, and should have {}", sealed.len(), file.bytes);
-                Err(Error::damaged(&path, flaw))
-            } else if sha256(&sealed) != file.sha256 {
+            file.check_size(&path, sealed.len() as u64)?;
+            if sha256(&sealed) != file.sha256 {
                 Err(Error::damaged(&path, "was changed: its SHA-256 is not the manifest's"))
             } else {
                 Ok(self.keys.open(&path, &sealed)?.content)
@@ -172,7 +170,16 @@ impl Archive {
     }
 
     async fn get(&self, path: &str) -> Result<Bytes> {
-        self.client.get(path).await.map_err(|why| match why {
+        self.client.get(path).await.map_err(|why| self.unreadable(path, &why))
+    }
+
+    /// Fails as reading the file would, without fetching it.
+    pub(crate) async fn peek(&self, path: &str) -> Result<()> {
+        self.client.peek(path).await.map_err(|why| self.unreadable(path, &why))
+    }
+
+    fn unreadable(&self, path: &str, why: &RequestError) -> Error {
+        match why {
             RequestError::Missing => {
                 Error::damaged(path, "is missing; if the target is a folder, all nodes must share it")
             }
@@ -181,8 +188,8 @@ impl Archive {
                 "is archived, as in Glacier (InvalidObjectState); have S3 restore the files of its folder first",
             ),
             RequestError::TooLarge => Error::damaged(path, format!("has more than {} MiB", FILE_BYTES_MAX >> 20)),
-            RequestError::Denied(_) | RequestError::Other(_) => self.failed("read", path, &why),
-        })
+            RequestError::Denied(_) | RequestError::Other(_) => self.failed("read", path, why),
+        }
     }
 
     pub(crate) fn failed(&self, verb: &str, what: &str, why: &RequestError) -> Error {

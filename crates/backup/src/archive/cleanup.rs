@@ -64,11 +64,17 @@ impl Archive {
     }
 
     /// Deletes unfinished and expired backups, once the backup with this ID is verified. A `keep_ms` of 0 expires none.
-    pub(crate) async fn clean_up(&self, cluster: &str, id: &str, keep_ms: u64, now_ms: u64) {
+    /// `suspects` are the IDs of backups in which a job may have met damage.
+    pub(crate) async fn clean_up(&self, cluster: &str, id: &str, suspects: &[&str], keep_ms: u64, now_ms: u64) {
         let clean = async {
             let listing = self.list_cluster(cluster).await?;
             let mut files = self.unfinished(&listing, number_in(id)).await?;
-            files.extend(retention::expired(&listing, cluster, keep_ms, now_ms));
+            let mut expired = retention::expired(&listing, cluster, keep_ms, now_ms);
+            if !expired.is_empty() {
+                let kept = self.newest_intact(&listing, suspects).await?;
+                expired.retain(|path| !kept.contains(names::parent(path)));
+            }
+            files.extend(expired);
             self.delete_all(files).await?;
             match listing.unreadable().next().filter(|_| keep_ms > 0) {
                 Some((folder, why)) => Err(Error::Target(format!("can't list {folder} at {}: {why}", self.name))),
@@ -80,6 +86,34 @@ impl Archive {
             Err(error) => self.note(cluster, &error).await,
         }
         self.client.remove_empty_folders(cluster, number_in(id)).await;
+    }
+
+    /// The folders of the newest verified full backups that still have all their files. They are kept, so that a
+    /// damaged backup does not push out one that restores.
+    async fn newest_intact(&self, listing: &Listing, suspects: &[&str]) -> Result<BTreeSet<String>> {
+        let all = listing.backups();
+        let suspects = all.iter().filter(|found| suspects.contains(&&*found.id));
+        let suspect_folders = Vec::from_iter(suspects.map(|found| names::parent(&found.path)));
+        let mut intact = BTreeSet::new();
+        for found in &all {
+            let folder = names::parent(&found.path);
+            if !found.is_verified || !folder.ends_with(&found.id) || suspect_folders.contains(&folder) {
+                continue;
+            }
+            let check = async {
+                self.check_files(&self.manifest(&found.path, true).await?, listing)
+                    .await
+            };
+            match check.await {
+                Ok(()) => drop(intact.insert(folder.to_owned())),
+                Err(error @ Error::Target(_)) => return Err(error),
+                Err(why) => tracing::warn!(backup = found.id, %why, "an earlier full backup may not restore"),
+            }
+            if intact.len() == retention::FULLS_KEPT {
+                break;
+            }
+        }
+        Ok(intact)
     }
 
     /// The files that no manifest names, of the backups below `below_number`. Later backups may still be running.

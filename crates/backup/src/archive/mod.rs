@@ -4,5 +4,6 @@
 pub(crate) mod access;
 mod cleanup;
 pub(crate) mod listing;
+mod presence;
 mod probe;
 pub(crate) mod retention;

@@ -8,7 +8,7 @@ use crate::archive::listing::Listing;
 use crate::format::names::number_in;
 
 /// This many of the newest verified full backups are kept, however old they are.
-const FULLS_KEPT: usize = 2;
+pub(super) const FULLS_KEPT: usize = 2;
 
 /// The files to delete. A folder of this cluster expires when all its files are older than `keep_ms`, both by this
 /// node's clock and by the target's, which is read from the cluster's newest file. Manifests (the lists of a backup's

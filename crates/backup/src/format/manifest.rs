@@ -278,6 +278,15 @@ impl SavedMark {
 }
 
 impl SavedFile {
+    /// Checks the size that the file has at the target.
+    pub(crate) fn check_size(&self, path: &str, bytes: u64) -> Result<()> {
+        if bytes == self.bytes {
+            return Ok(());
+        }
+        let flaw = format!("has {bytes} bytes, and should have {}", self.bytes);
+        Err(Error::damaged(path, flaw))
+    }
+
     /// True if the backup with this ID wrote the file.
     pub(crate) fn is_of(&self, id: &str) -> bool {
         self.name.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'))
@@ -329,6 +338,29 @@ impl<'de> Deserialize<'de> for Binary {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use torc_core::base::id::BucketId;
+    use torc_core::cluster::ring::Wanted;
+    use torc_core::model::bucket::Bucket;
+
+    impl Manifest {
+        /// A backup of one consistent bucket.
+        pub(crate) fn of_pages(path: &str, pages: Vec<SavedFile>) -> Self {
+            let bucket = SavedBucket {
+                name: "strong".into(),
+                id: 3,
+                settings: Binary(Bucket::consistent(BucketId(3), "strong").to_saved(&Wanted::Copies(3))),
+                content: Content::Consistent(SavedGroup {
+                    pages,
+                    ..SavedGroup::default()
+                }),
+            };
+            let json = serde_json::json!({
+                "version": VERSION, "path": path, "cluster": "", "began_ms": 0, "ended_ms": 0, "full_began_ms": 0,
+                "buckets": [bucket], "missing": {}, "databases": {}, "events": 0,
+            });
+            serde_json::from_value(json).unwrap()
+        }
+    }
 
     #[test]
     fn a_backup_of_an_upgraded_cluster_is_refused_while_an_older_node_is_a_member() {

@@ -95,3 +95,34 @@ fn flaw(base: &Manifest, listing: &Listing) -> Option<String> {
     };
     (bytes(false) > SMALL_BYTES.max(bytes(true) / 2)).then(|| "the differences have passed half its size".into())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::archive::listing::ListedFile;
+    use crate::format::manifest::SavedFile;
+
+    #[test]
+    fn a_chain_ends_once_its_changes_are_neither_small_nor_within_half_of_the_full_backup() {
+        let ends = |full_bytes, changed_bytes| {
+            let (mut listing, mut files) = (Listing::default(), Vec::new());
+            for (name, bytes) in [("Z-1-0.data", full_bytes), ("Z-2-0.data", changed_bytes)] {
+                listing
+                    .files
+                    .insert(format!("c/Z-1/{name}"), ListedFile { bytes, modified_ms: 0 });
+                files.push(SavedFile {
+                    name: name.into(),
+                    bytes,
+                    sha256: String::new(),
+                    records: 0,
+                    unpacked_bytes: 0,
+                });
+            }
+            flaw(&Manifest::of_pages("c/Z-1/Z-2.manifest", files), &listing).is_some()
+        };
+        for (full_bytes, changed_bytes_max) in [(1, SMALL_BYTES), (4 * SMALL_BYTES, 2 * SMALL_BYTES)] {
+            assert!(!ends(full_bytes, changed_bytes_max));
+            assert!(ends(full_bytes, changed_bytes_max + 1));
+        }
+    }
+}

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use torc_core::base::id::BucketId;
 use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::{Job, Task};
+use torc_core::cluster::backups::{Job, JobKind, Task};
 
 use crate::error::{Error, Result, unknown_job};
 use crate::format::manifest::{Binary, Content, Manifest, RANGES, SavedBucket, SavedFile, SavedGroup, SavedRange};
@@ -195,9 +195,18 @@ impl BackupPlan {
         archive
             .put(&format!("{stem}.verified"), Bytes::from_static(b"verified\n"))
             .await?;
-        archive.clean_up(&folder_of(cluster), to.id, self.keep_ms, now_ms).await;
+        archive
+            .clean_up(&folder_of(cluster), to.id, &suspects(cluster), self.keep_ms, now_ms)
+            .await;
         Ok(())
     }
+}
+
+/// The IDs of the backups whose files may be damaged, as far as the last jobs tell.
+fn suspects(cluster: &Cluster) -> Vec<&str> {
+    let backups = cluster.backups();
+    let failed = [JobKind::Backup, JobKind::Verification, JobKind::Restore].map(|kind| backups.failure(kind));
+    failed.into_iter().flatten().map(|(job, _)| &*job.backup).collect()
 }
 
 fn json(value: &impl Serialize) -> Bytes {

@@ -157,13 +157,19 @@ pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
                 "only the first {MANIFESTS_MAX} manifests are read"
             ))),
         };
+        let error = match &manifest {
+            Ok(manifest) => archive.check_files(manifest, &listing).await.err(),
+            Err(error) => Some(error.clone()),
+        };
+        // A manifest that was refused, as for another key, says nothing against its backup.
+        let is_in_doubt = matches!(error, Some(Error::Damaged { .. } | Error::Target(_)));
         BackupView {
             own: Some(&*found.cluster) == own,
             id: found.id,
             cluster_id: found.cluster,
-            verified: found.is_verified,
+            verified: found.is_verified && !is_in_doubt,
             content: manifest.as_ref().ok().map(content),
-            error: manifest.err().map(|error| error.to_string()),
+            error: error.map(|error| error.to_string()),
         }
     };
     let views = stream::iter(all.into_iter().enumerate()).map(view).buffered(8);

@@ -148,6 +148,8 @@ impl S3Bucket {
         match self.ask(self.s3.get_opts(&self.key(path), first_byte)).await {
             // The server has ignored the range and sent the whole file, so the file is readable.
             Err(RequestError::Other(why)) if why.contains("non-partial response") => Ok(()),
+            // The file is empty, so it has no first byte.
+            Err(RequestError::Other(why)) if why.contains("<Code>InvalidRange</Code>") => Ok(()),
             other => other.map(drop),
         }
     }

@@ -5,12 +5,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use torc_backup::{Error, save};
 use torc_core::base::time::Wall;
 use torc_core::cluster::Cluster;
 use torc_core::cluster::backups::{Backups, JobKind};
 use torc_frontends::findings::table;
+use torc_frontends::http::api::Finding;
 use torc_frontends::http::rfc3339;
 use torc_host::archive::{self, REQUEST_TIME_MAX};
 use torc_host::checkup::backup_unusable;
@@ -26,11 +27,13 @@ const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// `CHECKS_BETWEEN_REQUESTS`th.
 const CHECKS_AFTER_A_BACKUP: u64 = 6;
 const CHECKS_BETWEEN_REQUESTS: u64 = 60;
+/// A folder with many files is read less often: the pause is so many times as long as the last reading took.
+const PAUSE_PER_READING: u32 = 20;
 
 /// Checks the backup target periodically, until the node stops. Returns at once if no target is configured.
 pub(super) async fn watch_target(shell: Rc<Shell>) {
     let config = &shell.shared.config.backup;
-    let (mut last_backup, mut checks) = (None, 0);
+    let (mut last_backup, mut checks, mut rests_until) = (None, 0, Instant::now());
     while !config.to.is_empty() {
         let cluster = Arc::clone(shell.shared.ring().cluster());
         let ended = cluster.backups().last(JobKind::Backup).map(|(job, _)| job.number);
@@ -39,62 +42,81 @@ pub(super) async fn watch_target(shell: Rc<Shell>) {
         } else {
             0
         };
-        let (own, before) = (config.clone(), shell.health.borrow().target.clone());
+        let began = Instant::now();
         let is_due = checks < CHECKS_AFTER_A_BACKUP || checks % CHECKS_BETWEEN_REQUESTS == 0;
-        let reads = ended.is_some() && (is_due || config.s3().is_none() || before.why_unreadable.is_some());
-        let mut checking = std::pin::pin!(on_thread(move || before.check(&own, reads.then_some(&cluster))));
-        let found = match timeout(6 * REQUEST_TIME_MAX, &mut checking).await {
-            Ok(found) => found,
-            Err(_) => {
-                shell.health.borrow_mut().target.why_unusable = Some(format!("{} gives no answer", config.to));
-                // Keep waiting for this check, so that no second thread gets stuck on a folder that hangs.
-                checking.await
-            }
-        };
-        shell.health.borrow_mut().target = found.unwrap_or_else(|| BackupTargetHealth {
-            why_unusable: Some("the node has no thread to look at the target".into()),
-            ..BackupTargetHealth::default()
-        });
+        let is_cheap = config.s3().is_none() && began >= rests_until;
+        let reads = is_due || is_cheap || shell.health.borrow().target.why_unreadable.is_some();
+        let mut checking = std::pin::pin!(check_target(&shell, reads.then_some(cluster)));
+        if timeout(6 * REQUEST_TIME_MAX, &mut checking).await.is_err() {
+            shell.health.borrow_mut().target.why_unusable = Some(format!("{} gives no answer", config.to));
+            // Keep waiting for this check, so that no second thread gets stuck on a folder that hangs.
+            checking.await;
+        } else if reads {
+            rests_until = began + PAUSE_PER_READING * began.elapsed();
+        }
         sleep(CHECK_EVERY).await;
     }
 }
 
-impl BackupTargetHealth {
-    /// Checks the key and the credentials. If `cluster` is given, also checks that the target has its last good backup.
-    /// It may block.
-    fn check(mut self, config: &BackupConfig, cluster: Option<&Arc<Cluster>>) -> Self {
-        self.why_unusable = archive::why_unusable(config);
-        if let Some(cluster) = cluster.filter(|_| self.why_unusable.is_none()) {
-            let read = archive::block_on(self.read(config, cluster));
-            self.why_unreadable = read.err().map(|error| error.to_string());
+/// A check of the last good backup out of turn, for `torc doctor`: S3 may not have been asked for minutes. The check
+/// blocks. It is skipped if the node's status has a finding on the target already.
+pub(super) fn check_anew(shell: &Shell) -> impl FnOnce() -> Option<Finding> + Send + use<> {
+    let config = shell.shared.config.backup.clone();
+    let cluster = Arc::clone(shell.shared.ring().cluster());
+    let known = shell.health.borrow().target.clone();
+    move || {
+        let (last_good, _) = cluster.backups().last_good.as_ref()?;
+        let is_lost = known.lost.is_some_and(|(id, _)| id == *last_good);
+        if is_lost || known.why_unusable.is_some() || known.why_unreadable.is_some() {
+            return None;
         }
-        self
+        // A target that fails or hangs is reported by the doctor's probe.
+        let reading = async {
+            let read = timeout(REQUEST_TIME_MAX, read(&config, &cluster)).await;
+            read.unwrap_or_else(|_| Ok(BackupTargetHealth::default()))
+        };
+        let (id, why) = archive::block_on(reading).ok()?.lost?;
+        Some(lost(&id, &why))
     }
+}
 
-    async fn read(&mut self, config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<()> {
-        let (archive, folder) = (archive::open_aside(config).await?, save::folder_of(cluster));
-        self.why_undeleted = archive.undeleted(&folder).await?;
-        let Some((id, _)) = &cluster.backups().last_good else {
-            return Ok(());
-        };
-        let known = self.opened.as_ref().map(|(path, _)| &**path);
-        let Some(path) = archive.locate(&folder, id, known).await? else {
-            self.lost = Some((Arc::clone(id), format!("it is not at {}", config.to)));
-            return Ok(());
-        };
-        // A manifest may have megabytes, so it is read again only if the keys may have changed.
-        let opening = (path, config.key_file.metadata().and_then(|keys| keys.modified()).ok());
-        let mut why = None;
-        if self.opened.as_ref() != Some(&opening) {
-            match archive.manifest(&opening.0, true).await {
-                Ok(_) => self.opened = Some(opening),
-                Err(error @ Error::Target(_)) => return Err(error),
-                Err(error) => why = Some(error.to_string()),
-            }
-        }
-        self.lost = why.map(|why| (Arc::clone(id), why));
-        Ok(())
+fn lost(id: &str, why: &str) -> Finding {
+    table::BACKUP_LOST.found(format!("the last good backup, {id}, may not restore: {why}"))
+}
+
+/// Checks the key and the credentials. If `cluster` is given, also checks that the target has its last good backup.
+async fn check_target(shell: &Shell, cluster: Option<Arc<Cluster>>) {
+    let config = shell.shared.config.backup.clone();
+    let cluster = cluster.filter(|cluster| cluster.backups().last(JobKind::Backup).is_some());
+    let work = move || match archive::why_unusable(&config) {
+        Some(why) => Err(why),
+        None => Ok(cluster.map(|cluster| archive::block_on(read(&config, &cluster)))),
+    };
+    let found = on_thread(work).await;
+    let found = found.unwrap_or_else(|| Err("the node has no thread to look at the target".into()));
+    let target = &mut shell.health.borrow_mut().target;
+    target.why_unusable = found.as_ref().err().cloned();
+    match found.ok().flatten() {
+        Some(Ok(read)) => *target = read,
+        Some(Err(error)) => target.why_unreadable = Some(error.to_string()),
+        None => {}
     }
+}
+
+async fn read(config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<BackupTargetHealth> {
+    let (archive, folder) = (archive::open_aside(config).await?, save::folder_of(cluster));
+    let mut health = BackupTargetHealth {
+        why_undeleted: archive.undeleted(&folder).await?,
+        ..BackupTargetHealth::default()
+    };
+    if let Some((id, _)) = &cluster.backups().last_good {
+        match archive.check_backup(&folder, id).await {
+            Ok(()) => {}
+            Err(error @ Error::Target(_)) => return Err(error),
+            Err(why) => health.lost = Some((Arc::clone(id), why.to_string())),
+        }
+    }
+    Ok(health)
 }
 
 pub(super) fn check(shell: &Shell, report: &mut Report) {
@@ -117,8 +139,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         let of_jobs = backups
             .needs_full
             .then_some("a job has found a file at the target damaged or missing");
-        let lost = |why| table::BACKUP_LOST.found(format!("the last good backup, {id}, may not restore: {why}"));
-        report.extend(of_target.or(of_jobs).map(lost));
+        report.extend(of_target.or(of_jobs).map(|why| lost(id, why)));
     }
     if let Some(why) = &target.why_undeleted {
         report.add(table::BACKUP_UNDELETED.found(format!("old files of backups can't be deleted: {why}")));
