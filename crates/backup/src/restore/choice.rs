@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 
 use torc_core::base::limits::CLOCK_AHEAD_MS_MAX;
-use torc_core::cluster::Cluster;
-use torc_core::cluster::backups::JobKind;
+use torc_core::cluster::backups::{Job, JobKind};
+use torc_core::cluster::{Cluster, RevisionClock};
 
 use crate::archive::access::Archive;
 use crate::archive::listing::{ListedBackup, Listing};
@@ -31,7 +31,8 @@ const STAMP_CHARS: usize = "20261224T093000".len();
 pub struct Backups<'a> {
     archive: &'a Archive,
     pub(super) cluster: &'a Cluster,
-    now_ms: u64,
+    pub(super) now_ms: u64,
+    pub(super) revision_clock: RevisionClock,
     pub(super) date: fn(u64) -> String,
     listing: Listing,
     /// All listed backups, each cluster's newest first.
@@ -69,10 +70,17 @@ impl<'a> Backups<'a> {
             archive,
             cluster,
             now_ms,
+            revision_clock: RevisionClock::default(),
             date,
             all: listing.backups(),
             listing,
         })
+    }
+
+    /// Lets restored buckets begin above all revisions that a node has seen, also those of buckets that are gone.
+    #[must_use]
+    pub fn with_revision_clock(self, revision_clock: RevisionClock) -> Self {
+        Self { revision_clock, ..self }
     }
 
     /// True if a backup is dated after the present, so that the cluster's clock may be behind.
@@ -103,8 +111,12 @@ impl<'a> Backups<'a> {
         Ok(found.clone())
     }
 
-    /// The backup to restore, and a note if another cluster's may be meant.
-    pub(super) async fn to_restore(&self, request: &Request) -> Result<(Chosen, Option<String>)> {
+    /// The backup to restore, and a note if another cluster's may be meant. `command` words the request for another ID.
+    pub(super) async fn to_restore(
+        &self,
+        request: &Request,
+        command: fn(&Request, &str) -> String,
+    ) -> Result<(Chosen, Option<String>)> {
         if request.backup != LATEST {
             let found = self.find(&request.backup)?;
             let chosen = Chosen {
@@ -115,7 +127,7 @@ impl<'a> Backups<'a> {
             return Ok((chosen, None));
         }
         let until = request.until_ms.map(|ms| format!(" --until {}", (self.date)(ms)));
-        let command = |id: &str| request.command(id) + until.as_deref().unwrap_or_default();
+        let command = |id: &str| command(request, id) + until.as_deref().unwrap_or_default();
         let mut others = self.others().await;
         let bucket = request.bucket.as_deref();
         let chosen = self.latest(request).await.and_then(|(found, chosen)| {
@@ -250,9 +262,11 @@ impl<'a> Backups<'a> {
             .then_some("holds next to nothing of what an earlier cluster had")
     }
 
-    /// True if the cluster made this backup within `NEW_FOR_MS` of its first one, and before it had restored anything.
+    /// True if the cluster made this backup within `NEW_FOR_MS` of its first one, and before it had restored any data.
     fn is_of_a_new_cluster(&self, found: &ListedBackup) -> bool {
         let restored = self.cluster.backups().last(JobKind::Restore);
+        let has_loaded = |job: &Job| job.tasks.iter().any(|task| task.stage == 1);
+        let restored = restored.filter(|(job, _)| has_loaded(job));
         let has_restored = restored.is_some_and(|(job, error)| error.is_none() && job.number <= number_in(&found.id));
         let first_ms = self.first().map_or(0, |first| self.stored_ms(first));
         !has_restored && self.stored_ms(found) < first_ms.saturating_add(NEW_FOR_MS)

@@ -1,12 +1,12 @@
 //! Restores a consistent bucket, which is hidden until the restore ends. Its *revisions*, the write counter that
-//! clients use as ETags and fencing tokens, continue above those of the bucket that it replaces.
+//! clients use as ETags and fencing tokens, continue above those of all earlier buckets of its name.
 
 use std::time::Duration;
 
 use torc_core::base::id::GroupId;
 use torc_core::cluster::Cluster;
 use torc_core::model::bucket::{Bucket, Mode};
-use torc_txn::feed::{Call, Mark};
+use torc_txn::feed::{Call, Mark, RESTORE_STEP};
 
 use crate::error::Result;
 use crate::restore::batches::Batches;
@@ -31,11 +31,16 @@ pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Buck
             let asked = worker.call_feed(old, Call::Mark { kept_ms: 0 }.job());
             let replies = tokio::time::timeout(OLD_ANSWER_TIME_MAX, asked).await;
             let mark = replies.ok().and_then(|replies| Mark::of(&replies.ok()?).ok());
-            // If the old bucket does not answer, its last revision is unknown. Skip as many revisions as a rescue does
-            // (the refounding of a Raft group that has lost its majority).
-            let beyond = (batches.loader.mark().revision).saturating_add(descriptor.revision_min_after_rescue());
+            // If the old bucket does not answer, the base revision is above its last one. A plan of release 0.4.0 has
+            // none, so skip as many revisions as a rescue does (the refounding of a group that has lost its majority).
+            let beyond = match bucket.base_revision() {
+                0 => (batches.loader.mark().revision).saturating_add(descriptor.revision_min_after_rescue()),
+                _ => 0,
+            };
             mark.map_or(beyond, |mark| mark.revision)
         }
     };
-    call(batches.loader.finish(revision)).await
+    // The bucket adds the step itself.
+    let planned = bucket.base_revision().saturating_sub(RESTORE_STEP);
+    call(batches.loader.finish(revision.max(planned))).await
 }

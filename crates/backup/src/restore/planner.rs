@@ -4,13 +4,15 @@
 
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
-use torc_core::cluster::Cluster;
+use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{Task, TaskProgress};
+use torc_core::cluster::{Cluster, RevisionClock};
 use torc_core::model::bucket::{Bucket, StorageClass, TABLES_BUCKET, TABLES_BUCKET_ID};
+use torc_txn::feed::RESTORE_STEP;
 
 use crate::archive::access::Archive;
 use crate::error::{Error, Result};
-use crate::format::manifest::{Binary, Content, Manifest, SavedBucket, sum};
+use crate::format::manifest::{Binary, Content, Manifest, SavedBucket, SavedMark, sum};
 use crate::format::names::folder_of;
 use crate::format::sealing::random;
 use crate::restore::choice::{Backups, Chosen};
@@ -52,56 +54,80 @@ impl Backups<'_> {
     /// # Errors
     /// The restore can't be done as requested, or the target can't be read.
     pub async fn plan(&self, request: &Request) -> Result<PlannedRestore> {
-        let (chosen, note) = self.to_restore(request).await?;
-        let mut planned = plan_of(&chosen, self.cluster, request, self.date)?;
+        let (chosen, note) = self.to_restore(request, Request::command).await?;
+        let saved = selected(&chosen.manifest, request)?;
+        let mut planned = self.plan_of(&chosen, &saved, request)?;
+        if request.bucket.is_none() {
+            planned.plan.is_all = true;
+            planned.note_omissions(self.cluster, request);
+        }
         planned.notes.extend(note);
         Ok(planned)
     }
-}
 
-fn plan_of(chosen: &Chosen, cluster: &Cluster, request: &Request, date: fn(u64) -> String) -> Result<PlannedRestore> {
-    let manifest = &chosen.manifest;
-    let mut planned = PlannedRestore {
-        plan: RestorePlan {
-            manifest: manifest.path.clone(),
-            takes_plain: request.takes_plain,
-            until_ms: request.until_ms,
-            replaces: request.replaces,
-            users: if request.adds_users {
-                users::missing(manifest, cluster)?
-            } else {
-                Vec::new()
-            },
-            is_all: request.bucket.is_none(),
-            bytes_per_second: request.bytes_per_second,
-            ..RestorePlan::default()
-        },
-        tasks: Vec::new(),
-        manifest: manifest.clone(),
-        names: Vec::new(),
-        bytes: (0, 0),
-        notes: Vec::new(),
-    };
-    let mut contents = Vec::new();
-    for saved in selected(manifest, request)? {
-        let (source, content) = source(saved, chosen, cluster, request, date)?;
-        planned.add(saved, source, content, cluster, request)?;
-        contents.push((saved.id, content));
+    /// Plans a restore that loads no bucket, and so only adds the users that the request asks for.
+    ///
+    /// # Errors
+    /// The backup has no users, the cluster can't take them, or the target can't be read.
+    pub async fn plan_users(&self, request: &Request) -> Result<PlannedRestore> {
+        let (chosen, note) = self.to_restore(request, Request::users_command).await?;
+        let mut planned = self.plan_of(&chosen, &[], request)?;
+        planned.notes.extend(note);
+        Ok(planned)
     }
-    let lost = planned.plan.databases(cluster, manifest).lost;
-    let note = |(number, name)| format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
-    planned.notes.extend(lost.into_iter().map(note));
-    let task = |step| Task {
-        // Stage 0 creates the hidden buckets, stage 1 loads them, and stage 2 publishes them.
-        stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
-        progress: TaskProgress {
-            records_expected: Some(records_of(step, &contents)),
-            ..TaskProgress::default()
-        },
-        ..Task::default()
-    };
-    planned.tasks = planned.plan.steps().into_iter().map(task).collect();
-    Ok(planned)
+
+    fn plan_of(&self, chosen: &Chosen, buckets: &[&SavedBucket], request: &Request) -> Result<PlannedRestore> {
+        let (manifest, cluster) = (&chosen.manifest, self.cluster);
+        let mut planned = PlannedRestore {
+            plan: RestorePlan {
+                manifest: manifest.path.clone(),
+                takes_plain: request.takes_plain,
+                until_ms: request.until_ms,
+                replaces: request.replaces,
+                users: if request.adds_users {
+                    users::missing(manifest, cluster)?
+                } else {
+                    Vec::new()
+                },
+                bytes_per_second: request.bytes_per_second,
+                ..RestorePlan::default()
+            },
+            tasks: Vec::new(),
+            manifest: manifest.clone(),
+            names: Vec::new(),
+            bytes: (0, 0),
+            notes: Vec::new(),
+        };
+        let mut contents = Vec::new();
+        for saved in buckets {
+            let (source, content) = source(saved, chosen, cluster, request, self.date)?;
+            planned.add(saved, source, content, self, request)?;
+            contents.push((saved.id, content));
+        }
+        if request.adds_users {
+            planned.notes.extend(users::note_on_kept(manifest, cluster));
+        }
+        let task = |step| Task {
+            // Stage 0 creates the hidden buckets, stage 1 loads them, and stage 2 publishes them.
+            stage: u8::from(step != Step::Hide) + u8::from(step == Step::Publish),
+            progress: TaskProgress {
+                records_expected: Some(records_of(step, &contents)),
+                ..TaskProgress::default()
+            },
+            ..Task::default()
+        };
+        planned.tasks = planned.plan.steps().into_iter().map(task).collect();
+        Ok(planned)
+    }
+
+    /// The revision above which a restored bucket begins. The original may have gone on after `last`, its last saved
+    /// mark, in a cluster of which this one knows nothing.
+    fn base_revision(&self, bucket: &Bucket, last: &SavedMark) -> u64 {
+        let now = Wall(self.now_ms);
+        let of_cluster = self.revision_clock.base_for(bucket, self.cluster, now);
+        let of_original = RevisionClock::extrapolate(last.revision, Wall(last.date_ms()), now);
+        of_cluster.max(of_original).saturating_add(RESTORE_STEP)
+    }
 }
 
 /// Chooses the backup from which a bucket is read: `chosen.later` if that continues the bucket's feed, and otherwise
@@ -169,14 +195,34 @@ fn source<'a>(
 }
 
 impl PlannedRestore {
+    /// Says what a restore of the whole backup does not set back.
+    fn note_omissions(&mut self, cluster: &Cluster, request: &Request) {
+        for (number, name) in self.plan.databases(cluster, &self.manifest).lost {
+            let note = format!("Redis database {number} stays as it is: its bucket '{name}' is not there.");
+            self.notes.push(note);
+        }
+        let is_saved = |name: &str| self.manifest.buckets.iter().any(|saved| saved.name == name);
+        let names = cluster.buckets().map(|(bucket, _)| &*bucket.name);
+        let others = Vec::from_iter(names.filter(|name| !is_saved(name))).join(", ");
+        if !others.is_empty() {
+            self.notes
+                .push(format!("Buckets that the backup lacks stay as they are: {others}."));
+        }
+        if !request.adds_users {
+            self.notes
+                .extend(users::note_on_omitted(&self.manifest, cluster, request));
+        }
+    }
+
     fn add(
         &mut self,
         saved: &SavedBucket,
         source: Source,
         content: &Content,
-        cluster: &Cluster,
+        backups: &Backups<'_>,
         request: &Request,
     ) -> Result<()> {
+        let cluster = backups.cluster;
         let unknown = || Error::damaged(&source.manifest, "has settings that this release can't read");
         let (mut bucket, saved_wanted) = Bucket::from_saved(&saved.settings.0).ok_or_else(unknown)?;
         let mut wanted = request.wanted.clone().unwrap_or(saved_wanted.clone());
@@ -197,9 +243,13 @@ impl PlannedRestore {
                 let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
                 return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));
             }
-            // A new random `restore` number, never 0, makes the bucket refuse the causal contexts that clients got from
-            // the original one.
-            (bucket.name, bucket.restore) = (name.as_str().into(), u64::from_le_bytes(random()) | 1);
+            bucket.name = name.as_str().into();
+            // Either way `restore` is a new number, never 0. So the bucket refuses the causal contexts and other tokens
+            // that clients got from the original one.
+            match content.group() {
+                Some(group) => bucket.set_base_revision(backups.base_revision(&bucket, &group.last)),
+                None => bucket.restore = u64::from_le_bytes(random()) | 1,
+            }
             settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
             let settings = Binary(bucket.to_saved(&wanted));
             self.plan.buckets.push(NewBucket { source, settings });

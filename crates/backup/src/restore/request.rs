@@ -57,6 +57,12 @@ impl Request {
         }
         words.join(" ")
     }
+
+    /// The command line that adds the users of the backup `id`, and restores nothing else.
+    pub(super) fn users_command(&self, id: &str) -> String {
+        let plain = if self.takes_plain { " --unencrypted" } else { "" };
+        format!("torc restore {id} --users{plain}")
+    }
 }
 
 /// The buckets of a backup that the request names. A table is read from the one bucket that holds all tables.

@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use indicatif::{HumanBytes, HumanCount, HumanDuration, ProgressBar};
-use serde_json::json;
+use serde_json::{Value, json};
 use torc_frontends::http::api::{BackupJob, BackupJobState, BackupStatus};
 use torc_host::escaping::one_line;
 
@@ -19,7 +19,7 @@ const LINE_EVERY: Duration = Duration::from_secs(5);
 /// How long the node may fail to answer about the job. It is long enough for a restart.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> {
+pub(super) fn to_end(session: &mut Session, number: u64, notes: &[String]) -> Result<(), Failure> {
     let bar = (std::io::stderr().is_terminal() && !session.json).then(ProgressBar::new_spinner);
     let mut line_at = Instant::now() + LINE_EVERY;
     let ended = loop {
@@ -55,8 +55,16 @@ pub(super) fn to_end(session: &mut Session, number: u64) -> Result<(), Failure> 
         failure.error["job"] = json!(job);
         return Err(failure);
     }
-    session.tell(&json!(job), &words(&job));
+    session.tell(&with_notes(json!(job), notes), &words(&job));
     Ok(())
+}
+
+/// A job's JSON, with the notes of its plan if there are any.
+pub(super) fn with_notes(mut job: Value, notes: &[String]) -> Value {
+    if !notes.is_empty() {
+        job["notes"] = json!(notes);
+    }
+    job
 }
 
 fn read_job(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {

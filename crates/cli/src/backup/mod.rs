@@ -85,7 +85,7 @@ pub fn run(command: BackupCommand, session: &mut Session) -> Result<(), Failure>
     match command {
         BackupCommand::Now { full, pace } => {
             let bytes_per_second = pace.bytes_per_second();
-            pace.run(session, STATUS, &NewBackup { full, bytes_per_second })
+            pace.run(session, STATUS, &NewBackup { full, bytes_per_second }, &[])
         }
         BackupCommand::Status { wait } => status(session, wait),
         BackupCommand::Cancel => {
@@ -114,7 +114,7 @@ pub fn run(command: BackupCommand, session: &mut Session) -> Result<(), Failure>
             };
             match config {
                 Some(file) => local::verify(&file, &request, session),
-                None => pace.run(session, "/v1/backup/verify", &request),
+                None => pace.run(session, "/v1/backup/verify", &request, &[]),
             }
         }
         BackupCommand::Key { file } => local::new_key(&file, session),
@@ -127,8 +127,14 @@ impl Pace {
     }
 
     /// Begins a job (a backup, verification or restore) by a POST to the path `target`. Unless `--no-wait` is given,
-    /// shows its progress until it ends.
-    fn run(&self, session: &mut Session, target: &str, request: &impl Serialize) -> Result<(), Failure> {
+    /// shows its progress until it ends. `notes` go into the JSON output.
+    fn run(
+        &self,
+        session: &mut Session,
+        target: &str,
+        request: &impl Serialize,
+        notes: &[String],
+    ) -> Result<(), Failure> {
         let body = Bytes::from(json!(request).to_string());
         let answer = json_in(
             &session.call(Intent::Change, Method::POST, target, &[], body, &[202])?,
@@ -140,10 +146,10 @@ impl Pace {
                 "The {} {} has begun: `torc backup status --wait` follows it.",
                 job.kind, job.backup
             );
-            session.tell(&answer, &one_line(words));
+            session.tell(&following::with_notes(answer, notes), &one_line(words));
             return Ok(());
         }
-        following::to_end(session, job.number)
+        following::to_end(session, job.number, notes)
     }
 }
 
@@ -151,7 +157,7 @@ fn status(session: &mut Session, waits: bool) -> Result<(), Failure> {
     let mut answer = session.json_of(STATUS)?;
     let status: BackupStatus = typed(&answer)?;
     if let Some(job) = status.jobs.first().filter(|_| waits) {
-        return following::to_end(session, job.number);
+        return following::to_end(session, job.number, &[]);
     }
     let or_else = |number: u64, words: String, other: &str| if number > 0 { words } else { other.into() };
     let mut lines = vec![match &status.target {

@@ -18,36 +18,37 @@ use crate::terminal::{note, print_line};
 
 /// `torc restore`.
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("what").required(true).args(["bucket", "all"])))]
+#[command(group(ArgGroup::new("what").required(true).multiple(true).args(["bucket", "all", "users"])))]
+#[command(group(ArgGroup::new("data").args(["bucket", "all"])))]
 pub struct RestoreArgs {
     /// The backup's ID, or `latest` for this cluster's last good one
     id: String,
     /// One bucket; ddb.NAME for a table, ddb. for all tables
     #[arg(long)]
     bucket: Option<String>,
-    /// All buckets and tables, and which Redis database is which
+    /// All buckets and tables, and which Redis database is which; users need --users
     #[arg(long)]
     all: bool,
     /// Give the bucket or table another name, beside the one that is there
-    #[arg(long = "as", value_name = "NAME", conflicts_with = "all")]
+    #[arg(long = "as", value_name = "NAME", conflicts_with = "all", requires = "data")]
     new_name: Option<String>,
     /// Drop the buckets and tables that have the names, with all later writes, once the backup is loaded
-    #[arg(long)]
+    #[arg(long, requires = "data")]
     replace: bool,
     /// Consistent buckets and tables come back as of this moment, such as 2026-12-24T09:30:00Z
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", requires = "data")]
     until: Option<String>,
-    /// Add the backup's users that the cluster lacks, with the keys that they had
+    /// Add the backup's users that the cluster lacks, with the keys that they had; alone, it loads no bucket
     #[arg(long)]
     users: bool,
     /// Take a backup that is not encrypted, though `backup.key_file` is set
     #[arg(long)]
     unencrypted: bool,
     /// Copies of each record [default: as in the backup]
-    #[arg(long, value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
+    #[arg(long, requires = "data", value_parser = clap::value_parser!(u8).range(1..=i64::from(REPLICAS_MAX)))]
     n: Option<u8>,
     /// Copies by data centre, such as dc1=2,dc2=1 [default: as in the backup]
-    #[arg(long, value_name = "DC=N,...|spread", value_parser = placement)]
+    #[arg(long, value_name = "DC=N,...|spread", value_parser = placement, requires = "data")]
     placement: Option<PlacementView>,
     #[command(flatten)]
     pace: Pace,
@@ -77,12 +78,13 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
             .for_each(|line| print_line(&one_line(line)));
     }
     args.consent.ask("Restore?", session.json)?;
+    let notes = notes(&plan, &request);
     // A later backup may finish while the prompt is open, so the one that was shown is named. With `--until`, a later
     // backup changes nothing.
     if request.backup == "latest" && request.until.is_none() {
         request.backup = plan.backup;
     }
-    args.pace.run(session, "/v1/restore", &request)?;
+    args.pace.run(session, "/v1/restore", &request, &notes)?;
     if request.all && !session.json {
         note("Once it is done, run `torc backup now`: this cluster's last backup is from before the restore.");
     }
@@ -111,16 +113,26 @@ fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {
         };
         lines.push(format!("  {former}{renamed}{fate}"));
     }
-    let missing = content.missing.iter().filter(|_| request.all);
-    lines.extend(missing.map(|(name, why)| format!("  {name} is NOT in the backup: {why}")));
     if !plan.users.is_empty() {
         lines.push(format!(
             "Users that return, with keys that may have been revoked since: {}.",
             plan.users.join(", ")
         ));
+    } else if request.users {
+        lines.push("The cluster lacks none of the backup's users.".into());
     }
-    lines.extend(plan.notes.iter().cloned());
+    lines.extend(notes(plan, request));
+    if request.is_users_only() {
+        return lines;
+    }
     let (bytes, free) = (HumanBytes(plan.bytes), HumanBytes(plan.free_bytes));
     lines.push(format!("The copies take up to {bytes}; the nodes have {free} free."));
     lines
+}
+
+/// What the restore leaves out, or makes other than the backup has it.
+fn notes(plan: &RestorePlan, request: &Restore) -> Vec<String> {
+    let missing = plan.content.missing.iter().filter(|_| request.all);
+    let missing = missing.map(|(name, why)| format!("{name} is NOT in the backup: {why}"));
+    missing.chain(plan.notes.iter().cloned()).collect()
 }

@@ -203,6 +203,13 @@ impl Importing {
                 },
                 answered: replication.answered(),
             }),
+            // A restore waits for missing replicas, but must not wait for space: its own buckets have taken that.
+            ReplicationState::Failed(failure) if self.plan.bucket.is_hidden && replication.lacks_space() => {
+                Outcome::Failed(Failure {
+                    cause: Cause::DiskFull,
+                    ..failure
+                })
+            }
             ReplicationState::Failed(failure) => Outcome::Failed(failure),
         };
         self.finish(outcome, site)

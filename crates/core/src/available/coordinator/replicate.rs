@@ -392,6 +392,11 @@ impl Replication {
         }
     }
 
+    /// True if so many replicas have a full disk that the others make no quorum.
+    pub(crate) fn lacks_space(&self) -> bool {
+        self.full > self.tally.n().saturating_sub(self.tally.needed())
+    }
+
     fn not_enough(&self) -> Failure {
         let (needed, answered, n) = (self.tally.needed(), self.tally.answered(), self.tally.n());
         let cause = if self.full == n {

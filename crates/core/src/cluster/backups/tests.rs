@@ -194,3 +194,18 @@ fn a_job_and_a_restored_bucket_have_these_bytes_for_ever() {
     assert_eq!(saved.0.to_saved(&saved.1), bytes[..]);
     assert_eq!(Bucket::from_saved(bytes), Some(saved));
 }
+
+#[test]
+fn a_job_with_too_many_tasks_or_too_long_a_plan_is_refused() {
+    let begin = |tasks: usize, plan_bytes| {
+        let stages = [vec![0; tasks - 1], vec![1]].concat();
+        let job = Job {
+            plan: vec![0; plan_bytes].into(),
+            ..job(JobKind::Restore, &stages)
+        };
+        apply(&mut founded(), JobChange::Begin(job))
+    };
+    assert_eq!(begin(TASKS_MAX, PLAN_BYTES_MAX), Ok(Answer::Done));
+    assert_eq!(begin(TASKS_MAX + 1, 0), Err(Refusal::Invalid));
+    assert_eq!(begin(1, PLAN_BYTES_MAX + 1), Err(Refusal::Invalid));
+}

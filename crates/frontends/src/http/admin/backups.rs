@@ -49,8 +49,8 @@ pub(crate) fn restore(request: &Request<'_>) -> Result<Restore, Problem> {
     }
     let flaw = if restore.backup.is_empty() {
         "'backup' is missing: give an ID, or \"latest\""
-    } else if restore.all == restore.bucket.is_some() {
-        "give a 'bucket', or \"all\":true"
+    } else if restore.all == restore.bucket.is_some() && !restore.is_users_only() {
+        "give a 'bucket', or \"all\":true, or \"users\":true alone"
     } else if restore.all && restore.new_name.is_some() {
         "'as' names one bucket anew; give a 'bucket'"
     } else {
@@ -60,6 +60,14 @@ pub(crate) fn restore(request: &Request<'_>) -> Result<Restore, Problem> {
 }
 
 impl Restore {
+    /// True if the request asks for the backup's users, and has nothing that applies to buckets.
+    #[must_use]
+    pub fn is_users_only(&self) -> bool {
+        let names_data = self.all || self.bucket.is_some() || self.new_name.is_some();
+        let shapes_data = self.replace || self.until.is_some() || self.n.is_some() || self.placement.is_some();
+        self.users && !names_data && !shapes_data
+    }
+
     /// The replication that the request wants for the restored buckets; `None` keeps the one recorded in the backup.
     ///
     /// # Errors

@@ -111,11 +111,12 @@ pub struct BackupView {
     pub cluster_id: String,
     /// That is this one.
     pub own: bool,
-    /// It is whole, was read back when it was made, and has not failed the cluster's last verification.
+    /// It is whole, was read back when it was made, and has not failed the cluster's last verification. If its manifest
+    /// was read, all files that it needs are still there.
     pub verified: bool,
     /// Null if its manifest was not read.
     pub content: Option<BackupContent>,
-    /// Why its manifest was not read, or why that verification has failed.
+    /// Why its manifest was not read, which file it has lost, or why that verification has failed.
     pub error: Option<String>,
 }
 
@@ -146,7 +147,7 @@ pub struct BackupContent {
 pub struct Restore {
     /// An ID, or `latest`. If clusters share an ID, write `CLUSTER_ID/ID`.
     pub backup: String,
-    /// A bucket, `ddb.NAME` for a table, or `ddb.` for all tables. Give this or `all`.
+    /// A bucket, `ddb.NAME` for a table, or `ddb.` for all tables. Give this, `all`, or `users` alone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bucket: Option<String>,
     /// All buckets and tables, and the settings of Redis's databases.
@@ -189,7 +190,7 @@ pub struct RestorePlan {
     pub bytes: u64,
     /// On all nodes' disks.
     pub free_bytes: u64,
-    /// Sentences for the operator: settings that will differ from the backup's, and other clusters' backups.
+    /// Sentences for the operator: what is left out or will differ from the backup, and other clusters' backups.
     #[serde(default)]
     pub notes: Vec<String>,
 }

@@ -97,8 +97,7 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
     .await
 }
 
-/// Lists the backups at the target. The target records only that a backup was valid when it was made, so a later failed
-/// verification is added from the cluster state.
+/// Lists the backups at the target. A listing reads no data, so a failed verification is added from the cluster state.
 async fn list(shell: &Shell) -> Result<BackupsView, Problem> {
     let cluster = cluster(shell);
     let own = save::folder_of(&cluster);
@@ -110,9 +109,9 @@ async fn list(shell: &Shell) -> Result<BackupsView, Problem> {
         && let Some(backup) = all.backups.iter_mut().find(|backup| *backup.id == *job.backup)
     {
         backup.verified = false;
-        backup
-            .error
-            .get_or_insert(format!("its last verification has failed: {why}"));
+        if backup.content.is_some() {
+            backup.error = Some(format!("its last verification has failed: {why}"));
+        }
     }
     Ok(all)
 }
@@ -137,6 +136,8 @@ async fn begin_verification(shell: &Shell, request: Verification) -> Result<Back
 
 async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore, Problem> {
     let now_ms = now_ms(shell);
+    let is_users_only = request.is_users_only();
+    let revision_clock = shell.engine.borrow().decisions.revision_clock;
     let request = restore::Request {
         wanted: request.wanted()?,
         until_ms: request.until.map(|text| moment(&text, now_ms)).transpose()?,
@@ -155,7 +156,10 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore,
         if request.until_ms > Some(now_ms) && !backups.has_future() {
             return Ok(None);
         }
-        let planned = backups.plan(&request).await?;
+        let planned = match is_users_only {
+            true => backups.plan_users(&request).await?,
+            false => backups.with_revision_clock(revision_clock).plan(&request).await?,
+        };
         planned.plan.check_placement(&known).map(|()| Some(planned))
     });
     let in_future = || Problem::bad_request(format!("'until' is in the future: it is {} now", date(now_ms)));
@@ -172,8 +176,9 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore,
         .values()
         .map(|usage| usage.free_bytes)
         .fold(0, u64::saturating_add);
-    // A node that has just started has not measured its disk.
-    if packed_bytes > free_bytes && usage.values().all(|usage| usage.free_bytes > 0) {
+    // A node that has just started has not measured its disk. A full one has no free bytes either, but has data.
+    let is_measured = usage.values().all(|usage| usage.free_bytes > 0 || usage.data_bytes > 0);
+    if packed_bytes > free_bytes && is_measured {
         let [needed, free] = [packed_bytes, free_bytes].map(|bytes| ByteSize(bytes.next_multiple_of(1 << 20)));
         let advice = "add nodes, free some space, or restore fewer copies with --n";
         let text = format!("the copies take {needed} or more, and the nodes have {free} free; {advice}");

@@ -1,19 +1,23 @@
 //! Backups and restores on real processes.
 
+mod bounds;
 mod clocks;
 mod contents;
 mod faults;
 mod files;
 mod folders;
 mod latest;
+mod lost_files;
 mod mock;
 mod moments;
+mod revisions;
 mod s3;
 mod s3_access;
 mod s3_faults;
 mod settings;
 mod setup;
 mod stored;
+mod users;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

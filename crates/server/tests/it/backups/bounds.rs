@@ -1,0 +1,117 @@
+//! Backups and restores beyond the reach of the feed, the room on the disks, and the records that can be read.
+
+use super::*;
+
+/// The files below a folder whose paths contain `part`.
+fn files_with(folder: &Path, part: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if path.is_dir() {
+            found.extend(files_with(&path, part));
+        } else if path.to_string_lossy().contains(part) {
+            found.push(path);
+        }
+    }
+    found
+}
+
+#[test]
+fn a_feed_that_has_lapsed_costs_no_write_and_no_restore_skips_its_gap() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "feed_seconds = 2");
+    let back_up = || {
+        eventually("a backup outruns the feed", SOON, || {
+            torc(&cluster, "backup now").status.success()
+        })
+    };
+    fill(&cluster[0], 0..10, 0);
+    back_up();
+    fill(&cluster[0], 10..20, 0);
+    let into_gap = format!(
+        "restore latest --bucket strong --as then --replace --until {} --yes",
+        moment()
+    );
+    eventually("the feed lapses", SOON, || {
+        let restore = torc(&cluster, &into_gap);
+        if restore.status.success() {
+            assert_eq!(exported(&cluster, "then").len(), 20);
+        }
+        err(&restore).contains("no longer reaches back")
+    });
+    fill(&cluster[0], 20..30, 0);
+    back_up();
+    run(&cluster, "restore latest --bucket strong --as now --yes");
+    assert_same(&exported(&cluster, "now"), &exported(&cluster, "strong"));
+    assert_has(&refused(&cluster, &into_gap), "no longer reaches back");
+}
+
+/// The restore took full replicas for missing ones, and kept the disks full for as long as it waited for them.
+#[test]
+fn when_all_disks_fill_up_a_restore_replaces_nothing_and_a_backup_still_saves_all() {
+    let target = Target::new();
+    let cluster = target.cluster(3, "backup.patience_seconds = 30");
+    fill(&cluster[0], 0..1_000, 0);
+    back_up(&cluster);
+    fill(&cluster[0], [1], 1);
+    let now = ["redis", "strong"].map(|bucket| (bucket, exported(&cluster, bucket)));
+    let check = || {
+        now.iter()
+            .for_each(|(bucket, now)| assert_same(&exported(&cluster, bucket), now))
+    };
+    run(
+        &cluster,
+        "restore latest --bucket redis --replace --rate 5KiB --no-wait --yes",
+    );
+    await_copying(&cluster[0]);
+    cluster.nodes.iter().for_each(|node| node.faults(r#"{"free_bytes":1}"#));
+    assert_has(&refused(&cluster, "backup status --wait"), "disk is full");
+    check();
+    let restore = "restore latest --all --replace --yes";
+    eventually("the plan is refused", SOON, || {
+        refused(&cluster, restore).contains("the copies take")
+    });
+
+    back_up(&cluster);
+    cluster.nodes.iter().for_each(|node| node.faults("{}"));
+    eventually("there is room again", SOON, || torc(&cluster, restore).status.success());
+    check();
+}
+
+#[test]
+fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
+    for bucket in ["redis", "strong"] {
+        let target = Target::new();
+        let mut cluster = target.cluster(1, "backup.patience_seconds = 2");
+        let mut random = torc_core::base::random::Random::new(1);
+        for number in 0..50 {
+            let value = Vec::from_iter((0..250).flat_map(|_| random.next_u64().to_le_bytes()));
+            cluster[0]
+                .ask("PUT", &format!("/v1/kv/{bucket}/k{number}"), &[], &value)
+                .expect(204);
+        }
+        let good = back_up(&cluster);
+        cluster.stop_all();
+        cluster.start_all();
+        eventually("the log is in tables", SOON, || {
+            // An idle store keeps its segments.
+            cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v").expect(204);
+            files_with(&cluster[0].dir, ".log").len() == 1
+        });
+        cluster.stop_all();
+        let tables = files_with(&cluster[0].dir, "/records/tables/");
+        let largest = tables
+            .iter()
+            .max_by_key(|table| table.metadata().expect("a file").len());
+        let largest = largest.expect("a table");
+        let mut bytes = std::fs::read(largest).expect("a file");
+        bytes[50_000] ^= 4;
+        std::fs::write(largest, bytes).expect("our file");
+        cluster.start_all();
+        assert_has(
+            &refused(&cluster, "backup now --full"),
+            &format!("all but bucket '{bucket}'"),
+        );
+        assert_eq!(run(&cluster, "backup status")["last_good"], good);
+    }
+}

@@ -1,0 +1,67 @@
+//! No revision is given out twice under one bucket's name. A bucket that was created again counted from 1, and each
+//! restore of one backup began at the same revision.
+
+use super::*;
+use crate::etcd::{ETCD, Gateway, address, number, with_ports};
+
+/// Checks that the etcd bucket has begun anew above `last`, and returns a new revision.
+#[track_caller]
+fn revision_above(cluster: &Cluster, last: i64) -> i64 {
+    let revision = Gateway::at(&cluster[0], "k8s").put("k", "v");
+    assert!(revision > last, "{revision} after {last}");
+    let resumed = Gateway::at(&cluster[0], "k8s").watch(last + 1).next();
+    assert!(number(&resumed["result"]["compact_revision"]) > last, "{resumed}");
+    revision
+}
+
+#[test]
+fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_back() {
+    let target = Target::new();
+    let mut cluster = with_ports(target.cluster(1, ""));
+    let mut last = Gateway::at(&cluster[0], "k8s").put("k", "v");
+    assert_eq!(last, 2, "a first bucket counts as etcd does");
+    cluster.make_bucket("copy", ETCD);
+    assert_eq!(Gateway::at(&cluster[0], "copy").put("k", "v"), 2);
+    back_up(&cluster);
+    let (create, restore) = ("bucket create k8s --api etcd", "restore latest --bucket k8s --yes");
+    let load = format!("load k8s --from etcd://{}", address(&cluster[0], "copy"));
+    let rename = "restore latest --bucket copy --as k8s --yes";
+    for lines in [&[create][..], &[restore], &[restore], &[create, &load], &[rename]] {
+        run(&cluster, "bucket drop k8s --yes");
+        for line in lines {
+            run(&cluster, line);
+        }
+        last = revision_above(&cluster, last);
+    }
+    run(&cluster, "bucket drop k8s --yes");
+    cluster[0].stop();
+    cluster[0].set("clock.offset_ms", "-86400000");
+    cluster.start_all();
+    run(&cluster, create);
+    revision_above(&cluster, last);
+}
+
+/// Takes locks in many slots, checks that their tokens are above `last`, and returns the highest.
+#[track_caller]
+fn token_above(cluster: &Cluster, last: u64) -> u64 {
+    let take = |at| done(&torc(cluster, &format!("lock acquire job-{last}-{at} --wait 30")));
+    let tokens = Vec::from_iter((0..8).map(|at| take(at).trim().parse::<u64>().expect("a token")));
+    assert!(tokens.iter().all(|token| *token > last), "{tokens:?} after {last}");
+    tokens.into_iter().fold(0, u64::max)
+}
+
+#[test]
+fn fencing_tokens_rise_in_a_split_bucket_and_in_each_cluster_that_replaces_a_lost_one() {
+    let target = Target::new();
+    let cluster = target.cluster(1, "");
+    let mut last = token_above(&cluster, 0);
+    cluster.split_strong(2);
+    last = token_above(&cluster, last);
+    let id = back_up(&cluster);
+    drop(cluster);
+    for _ in 0..2 {
+        let cluster = target.cluster(1, "");
+        run(&cluster, &format!("restore {id} --bucket strong --replace --yes"));
+        last = token_above(&cluster, last);
+    }
+}
