@@ -26,9 +26,9 @@ const ENTRY_BYTES_MAX: usize = 64 << 20;
 
 /// Why a value was not read.
 pub(super) enum Unread {
-    /// Its bytes are wrong or cut off.
+    /// Its bytes are wrong.
     Corrupt(io::Error),
-    /// Its file is missing, or has lasting I/O errors. The value may come back with the file.
+    /// Its file is missing or cut, or has lasting I/O errors. The value may come back with the file.
     Unreachable(io::Error),
     /// The next read may succeed.
     Transient(io::Error),
@@ -69,7 +69,7 @@ impl ValueFiles {
     pub(crate) fn read(&self, name: &[u8], pointer: &BlobPointer) -> Result<Vec<u8>, Unread> {
         self.read_verified(name, pointer).map_err(|error| {
             let path = pointer.path(&self.dir);
-            let is_corrupt = matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof);
+            let is_corrupt = error.kind() == ErrorKind::InvalidData;
             let error = noted(&self.errors, &path, error);
             match error.kind() {
                 _ if is_corrupt => Unread::Corrupt(error),

@@ -174,6 +174,7 @@ fn a_truncated_table_or_value_file_is_repaired_as_a_corrupt_one() {
             let (from, bytes_max) = (Bytes::new(), 1);
             if let StoreReply::Scrubbed(part) = tested.ask(StoreOp::Scrub { from, bytes_max }) {
                 tested.run(part.corrupt.into_iter().map(StoreOp::Discard));
+                tested.run(part.damaged.into_iter().map(|key| put(key, record(b"fetched"))));
             }
             std::thread::sleep(Duration::from_millis(50));
         }

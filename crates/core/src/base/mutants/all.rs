@@ -4,7 +4,7 @@ use super::Mutant;
 
 impl Mutant {
     /// All planted bugs, for the simulator's runner.
-    pub const ALL: [Self; 185] = [
+    pub const ALL: [Self; 184] = [
         Self::MergeDropsSiblings,
         Self::ReplacedUnderOneName,
         Self::CoversOffByOne,
@@ -108,7 +108,6 @@ impl Mutant {
         Self::RescueTrustsRing,
         Self::DamageUnsaid,
         Self::HoleEndsEarly,
-        Self::HoleSkipped,
         Self::FullStillCopies,
         Self::NeverYields,
         Self::BudgetStaysLow,
@@ -238,6 +237,7 @@ impl Mutant {
         Self::ChildLacksVoter,
         Self::FoundedChildReplaced,
         Self::GivesWhatItLacks,
+        Self::HoleSkipped,
         Self::ServesWhileLacking,
         Self::IgnoresBackpressure,
         Self::DroppedLogUncounted,
