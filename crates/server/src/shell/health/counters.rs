@@ -7,7 +7,7 @@ use std::time::Duration;
 use torc_frontends::requests::{Operation, Verdict};
 
 use super::now;
-use crate::shell::measures::requests::{DIVERGED, LATENCY_BOUNDS_US};
+use crate::shell::measures::requests::{DIVERGED, LATENCY_BOUNDS_US, SOURCES_INCOMPLETE};
 use crate::shell::measures::trends::Reading;
 use crate::shell::state::Shell;
 
@@ -46,6 +46,7 @@ fn read(shell: &Shell) -> Reading {
     };
     let over_budget = shared.clients.memory_budget.refused() + stats.over_budget;
     let diverged = engine.measures.notices().find(|(name, _)| *name == DIVERGED);
+    let incomplete = engine.measures.notices().find(|(name, _)| *name == SOURCES_INCOMPLETE);
     Reading {
         requests: verdicts.iter().sum(),
         failed: verdicts[Verdict::Failed as usize] + verdicts[Verdict::Unknown as usize],
@@ -57,6 +58,7 @@ fn read(shell: &Shell) -> Reading {
         disk_errors: store.read_errors + store.damaged_segments,
         damaged: stats.damaged_records + store.damaged_files,
         diverged: diverged.map_or(0, |(_, count)| count),
+        sources_incomplete: incomplete.map_or(0, |(_, count)| count),
         context_entries_pruned: stats.context_entries_pruned,
         changes_dropped: stats.dropped_changes,
         log_lines_dropped: crate::logging::dropped_lines(),

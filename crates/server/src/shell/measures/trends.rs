@@ -34,6 +34,8 @@ pub struct Reading {
     pub damaged: u64,
     /// How often members of a Raft group were found to disagree on what is committed.
     pub diverged: u64,
+    /// How often a bucket was rebuilt or moved here from too few complete replicas.
+    pub sources_incomplete: u64,
     /// Entries dropped from keys' version vectors (contexts) that had grown too long.
     pub context_entries_pruned: u64,
     /// Records of change feeds and streams that were dropped for lack of disk space.
@@ -139,6 +141,8 @@ impl Trends {
         judge_events(&table::DAMAGE_FOUND, HOUR_MS, |it| it.damaged, what);
         let what = "conflicts were found between what members of a Raft group have committed";
         judge_events(&table::GROUP_DIVERGED, HOUR_MS, |it| it.diverged, what);
+        let what = "rebuilds or moves have found too few complete replicas: acknowledged writes may be missing";
+        judge_events(&table::SOURCES_INCOMPLETE, HOUR_MS, |it| it.sources_incomplete, what);
         let what = "entries were pruned from contexts: overwritten values may come back";
         judge_events(&table::CONTEXT_PRUNED, HOUR_MS, |it| it.context_entries_pruned, what);
         let what = "records of change feeds and streams were dropped for lack of disk space";

@@ -1,4 +1,4 @@
-//! A snapshot of a running node's disk is restored while the only other node with its last entries is down.
+//! A disk is restored or wiped while no running node has all that it held.
 
 use std::process::Command;
 
@@ -67,4 +67,19 @@ fn groups_that_have_lost_committed_entries_say_so_and_converge() {
         finding_of(teller, &table::GROUP_DIVERGED).is_some()
     });
     seen.go_in_time(&cluster[keeper]);
+}
+
+#[test]
+fn a_wiped_node_names_the_bucket_of_which_it_had_the_only_copies() {
+    let mut cluster = Cluster::start(&small(3));
+    cluster.make_bucket("single", r#"{"n": 1}"#);
+    cluster[2].kill();
+    std::fs::remove_dir_all(&cluster[2].dir).expect("a folder of this test");
+    cluster[2].start();
+    cluster.await_ready();
+    let seen = come(&cluster[2], &[&table::SOURCES_INCOMPLETE]);
+    let log = cluster[2].log();
+    let doubts = Vec::from_iter(log.lines().filter(|line| line.contains("were left to fill")));
+    assert!(matches!(doubts[..], [line] if line.contains("single")), "{doubts:?}");
+    seen.go_in_time(&cluster[2]);
 }
