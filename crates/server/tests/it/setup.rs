@@ -142,7 +142,7 @@ fn a_mistake_is_named_before_anything_is_made() {
         ("--join 10.0.0.1:7001 --new-token".into(), "give --host"),
         ("--name a/b".into(), "no node name"),
         ("--dir /var/tmp/data".into(), "the unit hides"),
-        ("--dir /srv/../home/data".into(), "the unit hides"),
+        ("--dir /srv/../var/tmp/data".into(), "the unit hides"),
         ("--etcd-client-ca-file missing".into(), "missing"),
         ("--etcd-client-ca-file short".into(), "BEGIN CERTIFICATE"),
         (
