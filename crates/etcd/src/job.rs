@@ -187,6 +187,11 @@ impl Summary {
     pub fn job() -> Job {
         Kind::Summary.job(Access::Read, &[], &[])
     }
+
+    /// Like [`Self::job`], but also answered during a load, except by 0.4.0, which ignores the request's byte.
+    pub fn job_during_load() -> Job {
+        Kind::Summary.job(Access::Read, &[], &[1])
+    }
 }
 
 /// What is left of a range. A job reads a bounded part, and replies with the scan for the next.

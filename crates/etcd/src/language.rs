@@ -57,8 +57,9 @@ impl Language for Etcd {
 /// Runs a request, and writes its reply only if it has succeeded.
 async fn perform(tx: &Tx, kind: Kind, request: Bytes, out: &mut Vec<u8>) -> Result<()> {
     let history = &mut History::open(tx).await?;
+    let is_about_load = kind == Kind::Load || (kind == Kind::Summary && !request.is_empty());
     match kind {
-        _ if history.state.is_loading && kind != Kind::Load => Err(Error::LOADING),
+        _ if history.state.is_loading && !is_about_load => Err(Error::LOADING),
         Kind::Summary => {
             let state = history.state;
             let summary = Summary {

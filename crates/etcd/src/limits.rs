@@ -30,7 +30,8 @@ pub fn deletion_bytes(key: &[u8]) -> u64 {
 pub const HISTORY_MS: u64 = 24 * 3_600_000;
 
 /// The highest revision of a source that `torc load` copies. A restore goes on above all revisions that it may have
-/// lost by skipping 2^38 of the bucket's own, and those are behind by up to this.
+/// lost by skipping 2^38 of the bucket's own, and those are behind by up to this. A bucket that begins higher takes
+/// any source that is behind it.
 pub const LOADED_REVISION_MAX: i64 = 1 << 37;
 
 /// The watches of one stream.

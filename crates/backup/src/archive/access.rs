@@ -142,15 +142,14 @@ impl Archive {
     pub(crate) async fn file(self, folder: String, file: SavedFile) -> Result<Bytes> {
         let path = format!("{folder}/{}", file.name);
         let sealed = self.get(&path).await?;
-        run_blocking(move || {
-            file.check_size(&path, sealed.len() as u64)?;
-            if sha256(&sealed) != file.sha256 {
-                Err(Error::damaged(&path, "was changed: its SHA-256 is not the manifest's"))
-            } else {
-                Ok(self.keys.open(&path, &sealed)?.content)
-            }
-        })
-        .await
+        file.check_size(&path, sealed.len() as u64)?;
+        let (keys, sealed_path) = (Arc::clone(&self.keys), path.clone());
+        let open = move || (sha256(&sealed) == file.sha256).then(|| keys.open(&sealed_path, &sealed));
+        if let Some(opened) = run_blocking(open).await {
+            return Ok(opened?.content);
+        }
+        self.mark_damaged(&path).await;
+        Err(Error::damaged(&path, "was changed: its SHA-256 is not the manifest's"))
     }
 
     /// Creates a folder. This must precede writing into it, because `put` creates no folders.

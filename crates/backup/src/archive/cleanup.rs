@@ -68,14 +68,16 @@ impl Archive {
     pub(crate) async fn clean_up(&self, cluster: &str, id: &str, suspects: &[&str], keep_ms: u64, now_ms: u64) {
         let clean = async {
             let listing = self.list_cluster(cluster).await?;
-            let mut files = self.unfinished(&listing, number_in(id)).await?;
+            let unfinished = self.unfinished(&listing, number_in(id)).await?;
+            let discarded = self.delete_all(unfinished.clone()).await;
             let mut expired = retention::expired(&listing, cluster, keep_ms, now_ms);
             if !expired.is_empty() {
                 let kept = self.newest_intact(&listing, suspects).await?;
                 expired.retain(|path| !kept.contains(names::parent(path)));
             }
-            files.extend(expired);
-            self.delete_all(files).await?;
+            expired.retain(|path| !unfinished.contains(path));
+            let deleted = self.delete_all(BTreeSet::from_iter(expired)).await;
+            discarded.and(deleted)?;
             match listing.unreadable().next().filter(|_| keep_ms > 0) {
                 Some((folder, why)) => Err(Error::Target(format!("can't list {folder} at {}: {why}", self.name))),
                 None => Ok(()),
@@ -88,6 +90,15 @@ impl Archive {
         self.client.remove_empty_folders(cluster, number_in(id)).await;
     }
 
+    /// Marks the backup that has written this file, so that retention does not rely on it. It can still be restored.
+    pub(super) async fn mark_damaged(&self, file: &str) {
+        let Some(id) = names::backup_of(file) else { return };
+        let marker = format!("{}/{id}.damaged", names::parent(file));
+        if let Err(error) = self.put(&marker, Bytes::from_static(b"damaged\n")).await {
+            tracing::warn!(%error, "a damaged backup could not be marked");
+        }
+    }
+
     /// The folders of the newest verified full backups that still have all their files. They are kept, so that a
     /// damaged backup does not push out one that restores.
     async fn newest_intact(&self, listing: &Listing, suspects: &[&str]) -> Result<BTreeSet<String>> {
@@ -97,7 +108,8 @@ impl Archive {
         let mut intact = BTreeSet::new();
         for found in &all {
             let folder = names::parent(&found.path);
-            if !found.is_verified || !folder.ends_with(&found.id) || suspect_folders.contains(&folder) {
+            let is_damaged = listing.files.contains_key(&format!("{folder}/{}.damaged", found.id));
+            if is_damaged || !found.is_verified || !folder.ends_with(&found.id) || suspect_folders.contains(&folder) {
                 continue;
             }
             let check = async {

@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::format::manifest::Manifest;
 
 impl Archive {
-    /// Checks that a cluster's backup has a manifest that opens, and all its files.
+    /// Checks that a cluster's backup has a manifest that opens, its `.verified` marker, and all its files.
     ///
     /// # Errors
     /// [`Error::Target`] if the target could not tell. Any other says why the backup may not restore.
@@ -15,6 +15,10 @@ impl Archive {
         let listing = self.list_cluster(cluster).await?;
         let found = listing.backups().into_iter().find(|found| found.id == id);
         let found = found.ok_or_else(|| Error::Refused(format!("it is not at {}", self.name)))?;
+        if !found.is_verified {
+            // Ask for the marker itself, since a listing may lag behind.
+            self.peek(&found.path.replace(".manifest", ".verified")).await?;
+        }
         self.check_files(&self.manifest(&found.path, true).await?, &listing)
             .await
     }

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! CLUSTER_ID/FULL_ID/ID-RANDOM.data, ID.manifest, ID.verified    the files of a backup
+//! CLUSTER_ID/FULL_ID/ID.damaged                                  a file of it was read with a wrong checksum
 //! CLUSTER_ID/undeleted.txt                                       why old files could not be deleted
 //! probe-RANDOM.tmp                                               the file of a probe
 //! ```
@@ -33,7 +34,7 @@ pub(crate) fn is_probe(name: &str) -> bool {
 pub(crate) fn backup_of(path: &str) -> Option<&str> {
     let [cluster, full, name] = Vec::from_iter(path.split('/')).try_into().ok()?;
     let id = match finished(name).rsplit_once('.')? {
-        (id, "manifest" | "verified") => id,
+        (id, "manifest" | "verified" | "damaged") => id,
         (stem, "data") => stem.rsplit_once('-').filter(|(_, random)| is_hex(random))?.0,
         _ => return None,
     };

@@ -99,7 +99,7 @@ fn reworded(flag: Arg) -> Arg {
         "token_file" => flag.help("A file with the cluster's token; it is copied to /etc/torc/token"),
         "password_file" => flag.help("A file with passwords of the user `default`; it is copied to /etc/torc/password"),
         "etcd_client_ca_file" => {
-            flag.help("The authorities, as PEM, of those ports' clients; it is copied to /etc/torc/etcd-client-ca.pem")
+            flag.help("The authorities, as PEM, of those ports' clients; it is copied if the service can't read it")
         }
         _ => flag,
     }
@@ -127,6 +127,16 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
         changed.iter().for_each(|what| print_line(&format!("Changed {what}.")));
     }
     applied?;
+    let ca_copy = config.etcd.client_ca_file.display().to_string();
+    if !as_json
+        && made.contains(&ca_copy)
+        && let Some(source) = &settings.etcd_ca_source
+    {
+        print_line(&format!(
+            "The service can't read {}, so it uses a copy. To change the authorities, change {ca_copy}.",
+            source.display()
+        ));
+    }
     let backups = settings.backups.as_ref().map(|backups| backups.summary(&config.backup));
     if !as_json {
         if made.is_empty() && changed.is_empty() {

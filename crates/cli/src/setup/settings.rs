@@ -11,8 +11,10 @@ use torc_host::config::{ADMIN_SOCKET, Config, Layers, Problems, home, memory, sp
 use torc_host::tls::token::Token;
 
 use super::SetupArgs;
+use super::account::{self, Account};
 use super::backups::Backups;
 use super::layout::{ETCD_CLIENT_CA, Layout, PASSWORD, STATE, TOKEN, without_parents};
+use super::unit;
 
 pub const HEADING: &str = "# This node's settings. After a change, `torc serve --check --config FILE` checks them.\n";
 
@@ -157,7 +159,8 @@ fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option
     source.map(Some).with_context(|| format!("--{flag}"))
 }
 
-/// Like [`redirect`], for `etcd.client_ca_file`. A file that the configuration names already is not copied.
+/// Like [`redirect`], for `etcd.client_ca_file`. The node reloads that file, so it is copied only if the node could
+/// not read it in place. A configuration that names the file or its copy stays as it is.
 fn redirect_etcd_ca(flags: &mut Table, layout: &Layout) -> anyhow::Result<Option<PathBuf>> {
     let Some(setting) = flags.get_mut("etcd").and_then(|etcd| etcd.get_mut("client_ca_file")) else {
         return Ok(None);
@@ -167,11 +170,20 @@ fn redirect_etcd_ca(flags: &mut Table, layout: &Layout) -> anyhow::Result<Option
     *setting = text(&source);
     let mut held = Layers::default();
     held.file("", &std::fs::read_to_string(layout.config()).unwrap_or_default());
-    if held.table.get("etcd").and_then(|etcd| etcd.get("client_ca_file")) == Some(&*setting) {
+    let named = held.table.get("etcd").and_then(|etcd| etcd.get("client_ca_file"));
+    let copy = text(&layout.path(ETCD_CLIENT_CA));
+    if named == Some(&*setting) || (named != Some(&copy) && can_service_read(&source, layout)?) {
         return Ok(None);
     }
-    *setting = text(&layout.path(ETCD_CLIENT_CA));
+    *setting = copy;
     Ok(Some(source))
+}
+
+fn can_service_read(file: &Path, layout: &Layout) -> anyhow::Result<bool> {
+    if !file.is_file() || unit::is_hidden(layout, file) {
+        return Ok(false);
+    }
+    Ok(!layout.is_of_this_machine() || !account::is_barred(file, Account::find()?))
 }
 
 /// Parses the configuration text `held`, and fails if one of `flags` asks for another value than it has.

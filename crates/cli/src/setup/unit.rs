@@ -176,26 +176,40 @@ pub fn is_hidden(layout: &Layout, path: &Path) -> bool {
     places.any(|place| hidden.iter().any(|hidden| place.starts_with(hidden)))
 }
 
-/// True if a drop-in of the operator's changes what the node may reach, so that the embedded unit does not tell.
+/// True if a drop-in of the operator's widens what the node may reach, so that the embedded unit does not tell.
 pub fn is_customised(layout: &Layout) -> bool {
-    const SETTINGS: [&str; 7] = [
-        "ProtectHome",
-        "PrivateTmp",
-        "Bind",
-        "User",
-        "SupplementaryGroups",
-        "AmbientCapabilities",
-        "LoadCredential",
-    ];
     let template = if layout.is_first() { UNIT } else { TEMPLATE };
     let folders = [format!("{template}.d"), format!("{}.service.d", layout.service())];
     let listings = folders.map(|folder| layout.path(FOLDERS[0]).join(folder).read_dir());
     let drop_ins = listings.into_iter().flatten().flatten().flatten();
-    let mut texts = drop_ins.filter_map(|drop_in| fs::read_to_string(drop_in.path()).ok());
-    texts.any(|text| {
-        text.lines()
-            .any(|line| SETTINGS.iter().any(|name| line.starts_with(name)))
-    })
+    drop_ins
+        .map(|drop_in| drop_in.path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "conf"))
+        .filter_map(|path| fs::read_to_string(path).ok())
+        .any(|text| text.lines().any(relaxes))
+}
+
+/// True if this line of a drop-in gives the node more than the embedded unit does.
+fn relaxes(line: &str) -> bool {
+    let Some((key, value)) = line.split_once('=') else {
+        return false;
+    };
+    let value = value.trim();
+    let is_off = ["no", "n", "false", "f", "off", "0"]
+        .iter()
+        .any(|off| value.eq_ignore_ascii_case(off));
+    match key.trim() {
+        "ProtectHome" => is_off || value == "read-only",
+        "PrivateTmp" | "PrivateDevices" => is_off,
+        "User" => value != super::account::NAME,
+        "BindPaths"
+        | "BindReadOnlyPaths"
+        | "SupplementaryGroups"
+        | "AmbientCapabilities"
+        | "LoadCredential"
+        | "LoadCredentialEncrypted" => !value.is_empty(),
+        _ => false,
+    }
 }
 
 /// True if everybody may enter the folder, or run the program.
@@ -237,4 +251,30 @@ fn word(path: &Path) -> anyhow::Result<String> {
     } else {
         text.to_owned()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::relaxes;
+
+    #[test]
+    fn only_settings_that_give_the_node_more_relax_the_unit() {
+        for line in [
+            "ProtectHome = read-only",
+            "PrivateTmp=no",
+            "User=ana",
+            "BindPaths=/home/a",
+        ] {
+            assert!(relaxes(line), "{line}");
+        }
+        for line in [
+            "BindsTo=a.mount",
+            "ProtectHome=yes",
+            "User=torc",
+            "BindPaths=",
+            "#User=ana",
+        ] {
+            assert!(!relaxes(line), "{line}");
+        }
+    }
 }

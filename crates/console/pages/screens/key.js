@@ -241,7 +241,8 @@ function editor(draft, basis) {
   const isRedisKey = panel.sort === "" && (bucket.mode === "consistent" || isLww(bucket));
   const key = isRedisKey ? percentDecode(panel.key) : null;
   const placeholder = ttl && !lastExpiry(basis) && !(isUpdate && isRedisKey) ? `the bucket’s ${ttl}` : "as it is";
-  const type = () => draft.type ?? values[0]?.content_type ?? "text/plain";
+  const keptType = () => (text.isTooLong && text.isChanged ? undefined : values[0]?.content_type);
+  const type = () => draft.type ?? keptType() ?? "text/plain";
   const isExpiryOnly = draft.ttl !== "" && !text.isChanged && draft.type === undefined;
   const save = async () => {
     const seconds = draft.ttl.trim() === "" ? undefined : secondsIn(draft.ttl);

@@ -17,11 +17,15 @@ use crate::storage::names::Position;
 const OFFSET_MAX: i64 = 1 << 30;
 
 pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result<()> {
-    check(part)?;
     // A new bucket begins above this, which is 0 unless its name was used before, or the cluster was rescued.
     let (tx, state, lost) = (history.tx, &mut history.state, history.tx.revision_min() as i64);
+    check(part, lost)?;
     let first = first_revision(part.revision, lost);
-    let is_this_copy = state.revision == first && state.swept == Position::first_of(first);
+    // A leader of 0.4.0 adds no offset, and may ignore the bucket's base revision.
+    let beginnings = [first, part.revision.max(lost) + 1, part.revision + 1];
+    let is_this_copy = beginnings
+        .into_iter()
+        .any(|at| state.revision == at.max(lost + 1) && state.swept == Position::first_of(at));
     if tx.context().is_full {
         return Err(Error::NO_SPACE);
     } else if state.revision == lost + 1 && state.bytes == 0 && !state.is_loading {
@@ -63,14 +67,17 @@ fn first_revision(source: i64, own: i64) -> i64 {
     }
 }
 
-fn check(part: &LoadRequest) -> Result<()> {
+fn check(part: &LoadRequest, own: i64) -> Result<()> {
+    // A source that is behind the bucket's own revisions can't carry it beyond what a restore skips.
+    let revision_max = LOADED_REVISION_MAX.max(own);
     let is_possible = |kv: &KeyValue| {
         let is_in_order = 0 < kv.create_revision && kv.create_revision <= kv.mod_revision;
         is_in_order && kv.mod_revision <= part.revision && (1..=LOADED_REVISION_MAX).contains(&kv.version)
     };
-    if !(1..=LOADED_REVISION_MAX).contains(&part.revision) {
+    if !(1..=revision_max).contains(&part.revision) {
         Err(Error::invalid(format!(
-            "the source is at revision {}, and may be at 1 to {LOADED_REVISION_MAX}",
+            "the source is at revision {}, and may be at 1 to {revision_max}; to raise that limit, drop the \
+             target bucket and create it again, or copy a bucket of Torc by a backup",
             part.revision
         )))
     } else if part.kvs.iter().any(|kv| kv.key.is_empty()) {

@@ -127,3 +127,21 @@ fn a_bucket_that_is_ahead_of_the_source_stays_ahead_and_mixes_no_two_copies() {
     );
     assert_eq!(load(&mut bucket, &part(&[], true)), Ok(first));
 }
+
+#[test]
+fn a_source_with_high_revisions_loads_into_a_bucket_that_is_ahead_of_it() {
+    let mut bucket = InMemory::default();
+    bucket.0.context.revision_min = 1 << 46;
+    let at = |revision: u64| json!({"revision": revision, "is_last": true});
+    let ahead = load(&mut bucket, &at((1 << 46) + 1));
+    assert_eq!(ahead.map_err(|error| error.code), Err(Code::InvalidArgument));
+    assert!(load(&mut bucket, &at(1 << 46)).unwrap() > 1 << 46);
+}
+
+#[test]
+fn a_load_that_began_without_the_base_revision_goes_on() {
+    let mut bucket = InMemory::default();
+    load(&mut bucket, &part(&[kv("a", 0)], false)).unwrap();
+    bucket.0.context.revision_min = 1_000;
+    assert_eq!(load(&mut bucket, &part(&[], true)), Ok(1_001));
+}

@@ -1,6 +1,8 @@
 //! A node's latest findings, for the health calls of its protocols: Redis's `INFO`, etcd's alarms and the like. Those
 //! are answered on any thread and without the grant `monitor`, so they learn the kinds of findings but not the causes.
 
+use std::collections::BTreeSet;
+
 use super::{Kind, table};
 use crate::http::api::{Finding, Severity};
 
@@ -41,6 +43,13 @@ impl Published {
     #[must_use]
     pub fn is_stopped(&self, bucket: &str) -> bool {
         self.findings.iter().any(|finding| finding.stops(bucket))
+    }
+
+    /// How many Raft groups of a bucket serve no requests.
+    #[must_use]
+    pub fn stopped_groups(&self, bucket: &str) -> usize {
+        let stopping = self.findings.iter().filter(|finding| finding.stops(bucket));
+        BTreeSet::from_iter(stopping.map(|finding| finding.subject.get("first_slot"))).len()
     }
 
     /// True if the node's store refuses writes, or may not keep them.

@@ -179,7 +179,10 @@ fn no_configuration_is_written_that_needs_a_home_folder() {
     let pem = format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n");
     std::fs::write(home.join("ca.crt"), pem).expect("written");
     let words = "setup --root . --etcd-ports 2379=k8s --etcd-client-ca-file home/ca.crt";
-    done(&torc(root, words));
+    // Under another root, the file is in no home folder.
+    done(&torc(root, &words.replace("--root .", "--root other")));
+    assert!(read(root.join("other/etc/torc/torc.toml")).contains("home/ca.crt"));
+    assert!(done(&torc(root, words)).contains("uses a copy"));
     assert!(done(&torc(root, words)).contains("All files are there"));
     std::fs::rename(home.join("ca.crt"), home.join("moved.crt")).expect("moved");
     done(&torc(root, "serve --check --config etc/torc/torc.toml"));

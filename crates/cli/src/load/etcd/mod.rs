@@ -9,7 +9,7 @@ use std::collections::btree_map::Entry;
 use bytes::Bytes;
 use http::Method;
 use serde_json::json;
-use torc_etcd::limits::{KEY_BYTES_MAX, LEASE_WRITES_BYTES_MAX, LOADED_REVISION_MAX, deletion_bytes};
+use torc_etcd::limits::{KEY_BYTES_MAX, LEASE_WRITES_BYTES_MAX, deletion_bytes};
 use torc_etcd::protocol::keys::successor;
 use torc_etcd::protocol::messages::kv::KeyValue;
 use torc_etcd::protocol::messages::lease::LeaseGrantRequest;
@@ -56,13 +56,6 @@ pub(super) fn load(args: &LoadArgs, bucket: &str, session: &mut Session) -> Resu
     }
     let mut source = Source::open(args).map_err(before_anything)?;
     let (revision, count) = source.revision_and_count().map_err(before_anything)?;
-    if revision > LOADED_REVISION_MAX {
-        let why = format!(
-            "the source is at revision {revision}, and may be at {LOADED_REVISION_MAX}; copy a bucket of Torc by a \
-             backup"
-        );
-        return Err(before_anything(Failure::local("source", why)));
-    }
     let mut copy = Copy {
         session,
         bucket,

@@ -32,6 +32,11 @@ pub fn all(bucket: &Bucket) -> Vec<AlarmMember> {
 pub fn of_health(bucket: &Bucket) -> Vec<AlarmMember> {
     let replicas = replicas(bucket);
     let mut alarms = own(bucket);
+    // A bad record may be of any bucket, and all its replicas may report it at once.
+    let findings = bucket.shard.shared.findings();
+    if !findings.has(&table::STORE_OUT_OF_SERVICE) && !findings.has(&table::STORE_FILES_MISSING) {
+        alarms.retain(|raised| raised.alarm != AlarmMember::CORRUPT);
+    }
     let of_peers = of_peers(bucket, &replicas);
     if 2 * of_peers.len() >= replicas.len() {
         alarms.extend(of_peers);

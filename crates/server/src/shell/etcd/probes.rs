@@ -1,7 +1,7 @@
 //! The probes of health at an etcd port, over HTTP and gRPC. They need no key, so they give no details.
 //!
 //! `/readyz` and gRPC's health service say whether clients may be sent here. `/health` also fails on an alarm. No probe
-//! of liveness fails for a damaged store: a restart repairs nothing, and loses deleted files that are still open.
+//! of liveness fails on an alarm: a restart repairs nothing, and loses deleted files that are still open.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,7 +13,6 @@ use http::{Response, Uri};
 use hyper::body::Incoming;
 use prost::Message;
 use serde_json::json;
-use torc_etcd::protocol::messages::cluster::AlarmMember;
 use torc_etcd::protocol::messages::health::{HealthCheckRequest, HealthCheckResponse};
 use torc_etcd::protocol::methods::{Method, VERSION};
 use torc_etcd::{Code, Error, Result};
@@ -72,13 +71,12 @@ async fn why_unhealthy(connection: &Rc<Connection>, query: &str) -> Option<Strin
         Ok(bucket) => alarms::of_health(&bucket),
         Err(error) => return Some(format!("{:?}", error.code)),
     };
-    if is_liveness && alarms.iter().any(|raised| raised.alarm == AlarmMember::CORRUPT) {
+    if is_liveness {
         return None;
     }
     alarms.retain(|alarm| !has("exclude", alarm.name()));
     match alarms.first() {
         Some(alarm) => Some(format!("ALARM {}", alarm.name())),
-        None if is_liveness => None,
         None => why_unready(connection).await,
     }
 }

@@ -33,7 +33,7 @@ fn check_loads(shell: &Shell, report: &mut Report) {
     let (health, ring) = (shell.health.borrow(), shell.shared.ring());
     for bucket in health.half_loaded.iter().filter_map(|id| ring.catalog().bucket(*id)) {
         let name = &*bucket.name;
-        let cause = format!("etcd bucket '{name}' refuses all requests: `torc load` is under way, or has broken off");
+        let cause = format!("etcd bucket '{name}' refuses all requests: `torc load` stands still, or has broken off");
         report.add(table::BUCKET_HALF_LOADED.found(cause).about("bucket", name));
     }
 }

@@ -28,7 +28,7 @@ pub struct Health {
     pub args: Option<ServeArgs>,
     /// The node's latest restarts, the oldest first. The last one began this run.
     pub restarts: Vec<Restart>,
-    /// The etcd buckets that `torc load` has begun to fill, and has not finished.
+    /// The etcd buckets whose unfinished load stands still.
     pub half_loaded: BTreeSet<BucketId>,
 }
 

@@ -120,7 +120,12 @@ fn a_full_disk_raises_every_alarm_and_fails_no_probe_of_readiness_or_liveness() 
     assert_eq!(alarms(node), json!([{"memberID": member, "alarm": "NOSPACE"}]));
     let unhealthy = json!({"health": "false", "reason": "ALARM NOSPACE"}).to_string();
     assert_eq!(get(&etcd::address(node, "k8s"), "/health"), (503, unhealthy));
-    for target in ["/health?exclude=NOSPACE", "/readyz", "/livez"] {
+    for target in [
+        "/health?exclude=NOSPACE",
+        "/health?serializable=true",
+        "/readyz",
+        "/livez",
+    ] {
         assert_eq!(etcd_probe(node, target), 200, "{target}");
     }
     node.get("/readyz").expect(200);

@@ -111,12 +111,16 @@ fn host(head: &Parts) -> &str {
     (head.headers.get(header::HOST)).map_or("", |host| host.to_str().unwrap_or_default())
 }
 
-/// The answer to `GET /`. A node with a full or damaged store still serves, so a load balancer must keep it.
+/// The answer to `GET /`. A load balancer must keep a node that still serves some requests.
 fn health(shard: &Shard, host: &str) -> Response {
     let findings = shard.shared.findings();
-    let (status, word) = if !shard.shared.is_ready() || findings.is_stopped(TABLES_BUCKET) {
+    let ring = shard.ring();
+    let tables = ring.catalog().named(TABLES_BUCKET);
+    let groups = tables.map_or(1, |bucket| ring.cluster().all_groups_of(bucket.id).len());
+    let stopped = findings.stopped_groups(TABLES_BUCKET);
+    let (status, word) = if !shard.shared.is_ready() || stopped >= groups {
         (503, "unavailable")
-    } else if findings.do_writes_fail() || findings.is_store_damaged() {
+    } else if stopped > 0 || findings.do_writes_fail() || findings.is_store_damaged() {
         (200, "degraded")
     } else {
         (200, "healthy")
