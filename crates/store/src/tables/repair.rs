@@ -68,7 +68,7 @@ impl Tables {
         // A reopening that is due comes first, since it would delete the copies.
         tree.write(|_| Ok(()))?;
         // A record that hides an older version has the next sequence number, and later flushes must win over it.
-        tree.numbers.next();
+        let _ = tree.numbers.next();
         let snapshot = tree.read();
         let (runs, values) = (snapshot.runs.clone(), Arc::clone(&snapshot.values));
         drop(snapshot);
