@@ -8,12 +8,11 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use torc_frontends::findings::table;
 use torc_frontends::http::api::CheckupView;
-use torc_host::config::Config;
 use torc_host::config::flags::ServeArgs;
 use torc_host::files::secrets;
 use torc_host::{archive, checkup};
 
-use super::{on_thread, settings};
+use super::{backups, on_thread, settings};
 use crate::shell::state::Shell;
 use crate::shell::state::health::{CheckupResult, RunningCheckup};
 
@@ -53,7 +52,7 @@ pub async fn answer(shell: &Shell) -> CheckupView {
     let config = &shell.shared.config;
     let is_current = |running: &RunningCheckup| running.borrow().as_ref().is_none_or(|it| it.at.elapsed() < FRESH_FOR);
     let current = shell.health.borrow_mut().checkup.take().filter(is_current);
-    let mut running = current.unwrap_or_else(|| begin(config.clone(), shell.health.borrow().args.clone()));
+    let mut running = current.unwrap_or_else(|| begin(shell, shell.health.borrow().args.clone()));
     shell.health.borrow_mut().checkup = Some(running.clone());
     drop(timeout(ANSWER_WITHIN, running.wait_for(Option::is_some)).await);
     let checked = running.borrow().clone();
@@ -70,7 +69,8 @@ pub async fn answer(shell: &Shell) -> CheckupView {
     }
 }
 
-fn begin(config: Config, args: Option<ServeArgs>) -> RunningCheckup {
+fn begin(shell: &Shell, args: Option<ServeArgs>) -> RunningCheckup {
+    let (config, check_backup) = (shell.shared.config.clone(), backups::check_anew(shell));
     let (done, running) = watch::channel(None);
     tokio::task::spawn_local(async move {
         let work = move || {
@@ -88,7 +88,9 @@ fn begin(config: Config, args: Option<ServeArgs>) -> RunningCheckup {
                 None,
             )
         };
-        let (findings, key_id) = on_thread(work).await.unwrap_or_else(no_thread);
+        let (checked, lost) = tokio::join!(on_thread(work), on_thread(check_backup));
+        let (mut findings, key_id) = checked.unwrap_or_else(no_thread);
+        findings.extend(lost.flatten());
         let at = Instant::now();
         done.send_replace(Some(CheckupResult { at, findings, key_id }));
     });

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -52,9 +52,6 @@ pub struct BackupTargetHealth {
     pub why_undeleted: Option<String>,
     /// The ID of the last good backup, and why this node could not restore it.
     pub lost: Option<(Arc<str>, String)>,
-    /// The path of that backup's manifest, and the modification time of the key file with which this node has opened
-    /// it. The manifest is read again only if one of them changes.
-    pub opened: Option<(String, Option<SystemTime>)>,
 }
 
 /// The result of a running `GET /v1/checkup`: `None` until the checks end. Only one run goes on at a time.
