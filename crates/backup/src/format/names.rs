@@ -1,6 +1,5 @@
 //! The names of Torc's files at a target, the folder or S3 bucket for backups. Files with other names are neither
 //! listed nor deleted. In a folder, a file's name ends in `#` and digits while it is being written.
-//!
 //! ```text
 //! CLUSTER_ID/FULL_ID/ID-RANDOM.data, ID.manifest, ID.verified    the files of a backup
 //! CLUSTER_ID/FULL_ID/ID.damaged                                  a file of it was read with a wrong checksum

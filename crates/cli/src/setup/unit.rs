@@ -263,7 +263,7 @@ mod tests {
             "ProtectHome = read-only",
             "PrivateTmp=no",
             "User=ana",
-            "BindPaths=/home/a",
+            "BindPaths=/srv/a",
         ] {
             assert!(relaxes(line), "{line}");
         }

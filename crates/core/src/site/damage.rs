@@ -27,7 +27,7 @@ const RETRY_MS: u64 = 5_000;
 /// How long after a repair was sent the record is checked again, in milliseconds.
 const CONFIRM_MS: u64 = 1_000;
 
-/// How often a member of a Raft group asks the others for a lost record again, in milliseconds. It can't lead meanwhile.
+/// How often a member of a Raft group asks for a lost record again, in milliseconds. It can't lead meanwhile.
 const FETCH_AGAIN_MS: u64 = 600_000;
 
 /// How long such a member fetches no record after one that only an absent voter may have, in milliseconds.

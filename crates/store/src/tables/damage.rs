@@ -1,7 +1,7 @@
 //! The ways to get rid of a bad file. The store *rewrites* one by itself if it can name every record that is lost. A
 //! *discard* gives up damaged blocks, whose *names* (storage keys) are unknown, once the node has ordered it. A
-//! *salvage* copies all tables, for a node that has no other replicas. All keep what can be read, and never let an older
-//! version resurface in place of a lost one.
+//! *salvage* copies all tables, for a node that has no other replicas. All keep what can be read, and never let an
+//! older version resurface in place of a lost one.
 
 use std::collections::BTreeSet;
 use std::io;

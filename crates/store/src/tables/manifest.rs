@@ -3,10 +3,7 @@
 //!
 //! ```text
 //! current:  | number of the manifest u64 LE | its XXH3-128 LE | 0 |
-//! vNUMBER:  named sections, of which these two are edited:
-//!   tables:      | levels u8 | each: | runs u8 | each: | tables u32 LE | each: | file | sequence number u64 LE |
-//!   blob_files:  | files u32 LE | each: | file |
-//!   file:        | its number u64 LE | 0 | its XXH3-128 LE |
+//! vNUMBER:  named sections, which `sfa` reads and writes
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +56,13 @@ pub(super) fn verify(dir: &Path) -> io::Result<u64> {
 }
 
 /// Writes the manifest `number + 1`: a changed copy of the manifest `number`, which is that of `tree`. It is not in
-/// force yet.
+/// force yet. These sections change:
+///
+/// ```text
+/// tables:      | levels u8 | each: | runs u8 | each: | tables u32 LE | each: | file | sequence number u64 LE |
+/// blob_files:  | files u32 LE | each: | file |
+/// file:        | its number u64 LE | 0 | its XXH3-128 LE |
+/// ```
 pub(super) fn write_next(dir: &Path, number: u64, tree: &AnyTree, replacement: &Replacement) -> io::Result<()> {
     let old = path(dir, number);
     let mut new = sfa::Writer::from_writer(io::Cursor::new(Vec::new()));

@@ -147,7 +147,7 @@ impl Tables {
         let lost = Vec::from_iter(lost.chunks(lost.len().div_ceil(REPORTED_RANGES_MAX)).map(joined));
         self.read_errors.bad_files.note_report(file, &lost);
         if file.starts_with(&self.facts.dir) {
-            tracing::error!(file = %file.display(), "the node's metadata are damaged: run `torc serve --rebuild=always`");
+            tracing::error!(file = %file.display(), "the node's metadata are damaged: it needs `--rebuild=always`");
             return Vec::new();
         }
         let corrupt = lost.into_iter().map(|NameRange { first, last }| {

@@ -2,6 +2,7 @@
 //! OpenAPI document is generated from it, so the two can't disagree.
 
 mod activity;
+mod background;
 mod backups;
 mod cluster;
 mod dynamodb;

@@ -2,14 +2,13 @@
 //! rows about keys and about the node are written here, and the others come from the neighbouring files.
 
 use http::Method;
-use torc_core::protocol::work::Work;
 
 use crate::http::reply::problem::Code;
 use crate::http::request::query::Parameter as P;
 use crate::http::table::errors::{DELETE_ERRORS, GET_ERRORS, IMPORT_ERRORS, PUT_ERRORS, READ_ERRORS};
 use crate::http::table::{
-    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, activity, backups, cluster,
-    locks, security, watch,
+    Answer, Content, Endpoint, Operation, ReplyHeader, RequestHeader, Resource, Tail, activity, background, backups,
+    cluster, locks, security, watch,
 };
 
 const WRITTEN: &[Answer] = &[Answer {
@@ -379,70 +378,12 @@ pub(crate) static RESOURCES: &[Resource] = &[
             &[ok("Its state.", &[], Content::Json("Status"))],
         )],
     },
-    Resource {
-        prefix: "/v1/admin/hints",
-        tail: Tail::Nothing,
-        operations: &pace(
-            Work::Hints,
-            "How the delivery of hints goes at this node.",
-            "Pauses the delivery of hints at this node, bounds its rate, or starts a run at once.",
-        ),
-    },
-    Resource {
-        prefix: "/v1/admin/anti_entropy",
-        tail: Tail::Nothing,
-        operations: &pace(
-            Work::AntiEntropy,
-            "How the comparison of trees goes at this node.",
-            "Pauses the comparison of trees at this node, bounds its rate, or starts a run at once.",
-        ),
-    },
-    Resource {
-        prefix: "/v1/admin/scrub",
-        tail: Tail::Nothing,
-        operations: &pace(
-            Work::Scrub,
-            "How the scrub goes at this node.",
-            "Pauses the scrub at this node, bounds its rate, or starts a run at once.",
-        ),
-    },
-    Resource {
-        prefix: "/v1/admin/lost",
-        tail: Tail::Nothing,
-        operations: &[Operation {
-            method: Method::DELETE,
-            endpoint: Endpoint::DropLost,
-            summary: "Accepts the losses that this node knows of: removes the records of which no replica has a good copy.",
-            parameters: &[],
-            headers: &[],
-            body: Content::Nothing,
-            answers: &[ok(
-                "The removal has begun. The scrub's settings.",
-                &[],
-                Content::Json("Pace"),
-            )],
-            errors: &[Code::BadRequest],
-        }],
-    },
-    Resource {
-        prefix: "/v1/admin/reaping",
-        tail: Tail::Nothing,
-        operations: &pace(
-            Work::TombstoneGc,
-            "How the forgetting of deleted records goes at this node.",
-            "Pauses the forgetting of deleted records at this node, bounds the rate at which they are looked for, or \
-             looks at once.",
-        ),
-    },
-    Resource {
-        prefix: "/v1/admin/transfers",
-        tail: Tail::Nothing,
-        operations: &pace(
-            Work::Transfers,
-            "How fast this node copies partitions from others.",
-            "Pauses moves to this node, or bounds the rate at which it copies partitions for moves and rebuilds.",
-        ),
-    },
+    background::HINTS,
+    background::ANTI_ENTROPY,
+    background::SCRUB,
+    background::LOST,
+    background::REAPING,
+    background::TRANSFERS,
     Resource {
         prefix: "/v1/faults",
         tail: Tail::Nothing,
@@ -503,21 +444,3 @@ pub(crate) static RESOURCES: &[Resource] = &[
         )],
     },
 ];
-
-/// What can be asked of a kind of background work.
-const fn pace(work: Work, shown: &'static str, set: &'static str) -> [Operation; 2] {
-    const SETTINGS: &[Answer] = &[ok("The settings in force.", &[], Content::Json("Pace"))];
-    [
-        show_of_node(Endpoint::ShowPace(work), shown, SETTINGS),
-        Operation {
-            method: Method::POST,
-            endpoint: Endpoint::SetPace(work),
-            summary: set,
-            parameters: &[],
-            headers: &[],
-            body: Content::Json("PaceChange"),
-            answers: SETTINGS,
-            errors: &[Code::BadRequest, Code::BodyTooLarge],
-        },
-    ]
-}

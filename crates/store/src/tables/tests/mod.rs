@@ -1,5 +1,6 @@
 //! Tests of the tables, each in its own directory: damage, system faults and disk space.
 
+mod errors;
 mod lookup;
 mod missing;
 mod rewrite;
@@ -8,7 +9,7 @@ mod values;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, Write};
 use std::iter::once;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -19,7 +20,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use itertools::Itertools;
 use lsm_tree::compaction::{MoveDown, PullDown};
-use lsm_tree::{AbstractTree, CompressionType, Error, InternalValue, ValueType};
+use lsm_tree::{AbstractTree, InternalValue, ValueType};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tempfile::TempDir;
 use torc_core::model::storage::{Corruption, Direction, StoreError};
@@ -29,7 +30,6 @@ use crate::base::testing::directory;
 use crate::disk::errors::is_media_error;
 use crate::disk::page_cache::Wait;
 use crate::disk::read_errors::PERSISTENT_AFTER;
-use crate::tables::error::{guard, is_guarded, to_store_error};
 use crate::tables::held_files::HeldFiles;
 use crate::tables::trees::Tables;
 use crate::tables::verify::FileVerifier;
@@ -442,17 +442,6 @@ fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
     assert_eq!(all(&Tables::open(dir.path(), CACHE_BYTES).expect("sound")), expected);
 }
 
-#[test]
-fn a_panic_of_the_engine_is_an_error() {
-    let panicked = guard(|| -> lsm_tree::Result<()> {
-        assert!(is_guarded());
-        panic!("of the {}", "engine")
-    });
-    let error = panicked.expect_err("it panicked");
-    assert!(error.kind() == ErrorKind::Other && error.to_string().ends_with("of the engine"));
-    assert!(!is_guarded());
-}
-
 /// The whole file fails, as a small one does on ZFS: its records, its index, and its list of files of values.
 #[test]
 fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
@@ -498,40 +487,6 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
         };
         assert_eq!((&all(&tables)[..], tables.probe()), (left, vec![]), "{who} in {folder}");
         assert_eq!(tables.records.read().tree.blob_file_count(), 0, "{who} in {folder}");
-    }
-}
-
-/// On a node without peers, an update must not overwrite what it could not read for lack of a file descriptor.
-#[test]
-fn only_what_is_proven_is_damage() {
-    for (error, is_damage) in [
-        (Error::InvalidHeader("block"), true),
-        (Error::InvalidTrailer, true),
-        (Error::InvalidTag(("ValueType", 9)), true),
-        (Error::Decompress(CompressionType::Lz4), true),
-        (Error::Io(ErrorKind::UnexpectedEof.into()), true),
-        (Error::Io(rustix::io::Errno::MFILE.into()), false),
-        (Error::Io(ErrorKind::Other.into()), false),
-        (Error::Unrecoverable, false),
-    ] {
-        let found = guard(|| Err::<(), _>(error)).map_err(to_store_error);
-        assert_eq!(found == Err(StoreError::Damaged), is_damage);
-    }
-}
-
-#[test]
-fn a_short_read_is_damage_only_at_the_end_of_its_file() {
-    let mut file = tempfile::tempfile().expect("made");
-    file.write_all(&[0; 70]).expect("written");
-    let at_end = lsm_tree::file::read_exact(&file, 60, 20)
-        .expect_err("too short")
-        .to_string();
-    for (length, expected) in [("70", StoreError::Damaged), ("80", StoreError::Unreadable)] {
-        let error = io::Error::new(ErrorKind::UnexpectedEof, at_end.replace("70", length));
-        assert_eq!(
-            guard(|| Err::<(), _>(error.into())).map_err(to_store_error),
-            Err(expected)
-        );
     }
 }
 
