@@ -45,6 +45,10 @@ pub fn filled() -> Tested {
     tested.fill(0..150, value);
     let mut tested = tested.stop().open();
     tested.until(|_| dir.segments().len() == 1);
+    // A merge follows the flush. Its new manifest would undo the harm to the flush's, before anybody saw it.
+    for tree in ["facts", "records"] {
+        tested.until(|_| !dir.options.dir.join(format!("store/tables/{tree}/v1")).exists());
+    }
     tested.run((150..200).map(|number| put(key(number), record(&value(number)))));
     tested
 }
