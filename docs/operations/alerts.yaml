@@ -76,6 +76,14 @@ groups:
           summary: "{{ $labels.instance }}: the node reaches no majority of the cluster group, so members, buckets and users can't change{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do if they are lost."
           manual: "docs/operations/recovery.md#rescue-the-cluster-group"
+      - alert: TorcSourcesIncomplete
+        expr: torc_finding{finding="sources_incomplete"} > 0
+        for: 0m
+        labels: { severity: ticket, finding: sources_incomplete }
+        annotations:
+          summary: "{{ $labels.instance }}: within the last hour a rebuild or a move has found too few complete replicas, so writes may be missing{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The log names the buckets. Check them, and restore what they lack from a backup. Replace one disk at a time."
+          manual: "docs/operations/recovery.md#a-wiped-disk"
       - alert: TorcGroupDiverged
         expr: torc_finding{finding="group_diverged"} > 0
         for: 0m
@@ -298,7 +306,7 @@ groups:
         labels: { severity: ticket, finding: damage_found }
         annotations:
           summary: "{{ $labels.instance }}: the node has found corrupt data on its disk within the last hour{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "It is repaired from other replicas. Corruption tends to recur: check the disk, and plan to replace it."
+          action: "The node fetches what it lacks from other replicas, and has another finding if it can't. Corruption tends to recur: check the disk, and plan to replace it."
           manual: "docs/operations/recovery.md#corruption"
       - alert: TorcDamageStays
         expr: torc_finding{finding="damage_unrepaired"} > 0
@@ -314,7 +322,7 @@ groups:
         labels: { severity: page, finding: records_lost }
         annotations:
           summary: "{{ $labels.instance }}: records are corrupt on the node's disk, and no other replica has a good copy{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "The log names the keys. Write them again, delete them, or restore them from a backup. Check the disks."
+          action: "The log names what is lost. Check the disks. Run `torc admin scrub --drop-lost` at each node that says so, then write the keys again or restore a backup."
           manual: "docs/operations/recovery.md#lost-records"
       - alert: TorcScrubOverdue
         expr: torc_finding{finding="scrub_overdue"} > 0
