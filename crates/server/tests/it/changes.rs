@@ -365,6 +365,10 @@ fn a_group_whose_voters_have_lost_their_disks_asks_for_a_rescue() {
 #[test]
 fn a_node_that_nobody_has_heard_since_a_restart_can_be_removed() {
     let mut cluster = start(4);
+    // A node is ready before its disk says that its first rebuild is over. A later write makes that durable.
+    for key in 0..20 {
+        cluster[0].ask("PUT", &format!("/v1/kv/default/k{key}?w=3"), &[], b"v");
+    }
     cluster.kill_all();
     (0..3).for_each(|at| cluster[at].start());
     (0..3).for_each(|at| cluster[at].await_ready());

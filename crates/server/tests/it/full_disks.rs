@@ -126,7 +126,14 @@ fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
 
     eventually("there is room again", SOON, || redis.call("SET k 3").text() == "OK");
     for name in ["second", "third"] {
-        let refused = restore(name);
+        let mut refused = restore(name);
+        eventually("the nodes have reported their room", 3 * SOON, || {
+            let is_stale = err(&refused).contains("have 0 free");
+            if is_stale {
+                refused = restore(name);
+            }
+            !is_stale
+        });
         assert!(
             !refused.status.success() && err(&refused).contains("feed"),
             "{refused:?}"

@@ -94,10 +94,14 @@ fn deletions_amid_flushes_and_merges_lose_nothing_and_those_alone_raise_no_alarm
         tested.fill(count..count + 4_000, value);
         count += 4_000;
     };
-    while tested.store.stats().merges == 0 {
+    let merges = tested.store.stats().merges;
+    while tested.store.stats().merges == merges {
         write(&mut tested);
     }
     assert_eq!(tested.store.missing_files(), None);
+    // Once it has saved a file, the store has also seen the folder's new permissions.
+    shell(&tested.dir, "rm identity");
+    await_state(&mut tested, &FilesState::Saved);
     for _ in 0..4 {
         let begun = Instant::now();
         shell(&tested.dir, "mv store old; rm -r old");

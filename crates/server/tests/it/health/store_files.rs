@@ -43,6 +43,11 @@ fn files_that_all_nodes_lose_at_once_are_found_and_saved() {
     }
     for node in &cluster.nodes {
         come(node, &[&table::STORE_FILES_MISSING]).go_in_time(node);
+        // A slow `rm` may go on after the node's first save, and is noticed only by its next check.
+        eventually("the files are back", WAIT, || {
+            let files = ["log/00000001.log", "tables/facts/current", "tables/records/current"];
+            files.iter().all(|file| node.dir.join("store").join(file).exists())
+        });
         eventually("it may stop", WAIT, || node.get(MAY_STOP).status == 200);
     }
     write(&cluster[0], "2");

@@ -42,7 +42,7 @@ const TABLE: [(&str, &str); 9] = [
     (
         "a",
         "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace \
-         setScrubPace setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
+         dropLost setScrubPace setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
          verifyBackup planRestore restore checkup",
     ),
     (
