@@ -66,9 +66,17 @@ pub(super) fn wants_one_record(raft_log: &RaftLog) -> bool {
 
 /// Decides about the one record that no voter has given. `own` is the member's scan of it after all applied
 /// entries, and `lacking` the voters that lack it too.
-pub(super) fn judge(own: &ScanPage, lacking: &[NodeId], raft_log: &RaftLog, site: &mut Site) -> Remedy {
+pub(super) fn judge(own: Option<&ScanPage>, lacking: &[NodeId], raft_log: &RaftLog, site: &mut Site) -> Remedy {
     let Some((start, end)) = raft_log.wanted() else {
         return Remedy::Wait;
+    };
+    let Some(own) = own else {
+        if raft_log.next_hole(&start).is_some() {
+            return Remedy::Wait;
+        }
+        // The scan has failed, as in a damaged block that is kept. The group must serve its other keys meanwhile.
+        site.damage.pause_fetches(raft_log.bucket(), site.now.time);
+        return Remedy::Keep;
     };
     match own.damaged.first() {
         // A voter that is away may have the record. The group must serve its other keys until that is back.

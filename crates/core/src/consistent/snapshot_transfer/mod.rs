@@ -408,17 +408,23 @@ impl SnapshotTransfer {
 
     fn on_reread(&mut self, own: Option<ScanPage>, raft_log: &mut RaftLog, site: &mut Site) {
         let lacking = std::mem::take(&mut self.lacking);
-        let Some((own, (_, end))) = own.zip(raft_log.wanted()) else {
+        let Some((_, end)) = raft_log.wanted() else {
             return self.retry(raft_log, site);
         };
-        match damage::judge(&own, &lacking, raft_log, site) {
+        match damage::judge(own.as_ref(), &lacking, raft_log, site) {
             Remedy::Keep => {
                 raft_log.lack.as_mut().expect("a record is wanted").next = end;
                 raft_log.is_paused = false;
                 self.state = State::Resting { until: site.now.time };
             }
             Remedy::Remove => {
-                self.state = replace(own, (&damage::empty_page(end), 0), self.page_began_at, raft_log, site)
+                self.state = replace(
+                    own.unwrap_or_default(),
+                    (&damage::empty_page(end), 0),
+                    self.page_began_at,
+                    raft_log,
+                    site,
+                )
             }
             Remedy::Wait => self.retry(raft_log, site),
         }

@@ -121,8 +121,10 @@ fn the_only_copy_of_a_root_record_is_not_dropped() {
     let (mut cluster, _) = written(1);
     let disk = cluster.disks.get_mut(&N1).expect("a disk");
     disk.damage_block(&Vec::from_iter(disk.records.keys().cloned()));
+    cluster.damage_a(N1);
     cluster.scrub_all();
     cluster.step(N1, Input::DropLost);
     cluster.scrub_all();
     assert!(cluster.losses().1 > 0 && !cluster.disks[&N1].corrupt.is_empty());
+    cluster.run_until(|cluster| cluster.copy(N1).is_caught_up);
 }

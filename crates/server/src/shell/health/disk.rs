@@ -77,7 +77,12 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
     }
     if let losses @ 1.. = shell.engine.borrow().node().losses() {
         let cause = format!("{losses} records or ranges of records are lost: no replica has a good copy");
-        report.add(table::RECORDS_LOST.found(cause));
+        let mut lost = table::RECORDS_LOST.found(cause);
+        if store.unrepaired_files > 0 {
+            lost.remedy
+                .insert_str(0, "If you have a copy of the damaged file, put that back first. ");
+        }
+        report.add(lost);
     }
 }
 
