@@ -42,7 +42,8 @@ const TABLE: [(&str, &str); 9] = [
     (
         "a",
         "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace \
-         dropLost setScrubPace setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
+         dropLost setScrubPace \
+         setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
          verifyBackup planRestore restore checkup",
     ),
     (
