@@ -180,7 +180,8 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore,
     let is_measured = usage.values().all(|usage| usage.free_bytes > 0 || usage.data_bytes > 0);
     if packed_bytes > free_bytes && is_measured {
         let [needed, free] = [packed_bytes, free_bytes].map(|bytes| ByteSize(bytes.next_multiple_of(1 << 20)));
-        let advice = "add nodes, free some space, or restore fewer copies with --n";
+        let advice = "add nodes, free some space, or restore fewer copies with --n; \
+                      if you have just freed space, try again in some seconds, when the nodes have reported it";
         let text = format!("the copies take {needed} or more, and the nodes have {free} free; {advice}");
         return Err(Problem::new(Code::ChangeRefused, text));
     }
