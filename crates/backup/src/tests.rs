@@ -170,3 +170,58 @@ async fn a_new_backup_is_not_verified_without_a_file_that_lies_beyond_the_sample
     let verdict = verify_sampling(&worker, &manifest, true, 0).await;
     assert!(matches!(verdict, Err(Error::Damaged { name, .. }) if name == smaller));
 }
+
+const CLUSTER: &str = "0123456789abcdef";
+
+/// Stores a verified full backup of one file. Its files are dated `number` days after 1970.
+async fn full_backup(archive: &Archive, target: &tempfile::TempDir, number: u64) -> Manifest {
+    let id = format!("Z-{number}");
+    let folder = format!("{CLUSTER}/{id}");
+    archive.make_folder(&folder).await.unwrap();
+    let file = archive.clone().put_file(folder.clone(), id.clone(), vec![], 0);
+    let manifest = Manifest::of_pages(&format!("{folder}/{id}.manifest"), vec![file.await.unwrap()]);
+    archive.put_manifest(&manifest).await.unwrap();
+    let marker = format!("{folder}/{id}.verified");
+    archive.put(&marker, "verified\n".into()).await.unwrap();
+    let date = std::time::UNIX_EPOCH + Duration::from_millis(number * DAY_MS);
+    for entry in target.path().join(folder).read_dir().unwrap() {
+        let file = std::fs::File::open(entry.unwrap().path()).unwrap();
+        file.set_modified(date).unwrap();
+    }
+    manifest
+}
+
+#[tokio::test]
+async fn a_backup_that_has_lost_its_verified_marker_fails_the_check() {
+    let target = tempfile::tempdir().unwrap();
+    let archive = worker_at(&target).await.archive.clone();
+    full_backup(&archive, &target, 1).await;
+    assert_eq!(archive.check_backup(CLUSTER, "Z-1").await, Ok(()));
+    let marker = format!("{FOLDER}/Z-1.verified");
+    archive.delete(&marker).await.unwrap();
+    let verdict = archive.check_backup(CLUSTER, "Z-1").await;
+    assert!(matches!(verdict, Err(Error::Damaged { name, .. }) if name == marker));
+}
+
+#[tokio::test]
+async fn a_wrong_checksum_marks_a_backup_as_damaged_so_that_retention_keeps_an_earlier_one() {
+    let target = tempfile::tempdir().unwrap();
+    let archive = worker_at(&target).await.archive.clone();
+    for number in [1, 2, 4] {
+        full_backup(&archive, &target, number).await;
+    }
+    let changed = full_backup(&archive, &target, 3).await;
+    let (folder, file) = (target.path().join(changed.folder()), changed.files().next().unwrap());
+    let read = || archive.clone().file(changed.folder().into(), file.clone());
+    read().await.unwrap();
+    assert!(!folder.join("Z-3.damaged").exists());
+    std::fs::write(folder.join(&file.name), vec![0; file.bytes as usize]).unwrap();
+    read().await.unwrap_err();
+    assert!(folder.join("Z-3.damaged").exists());
+    archive.clean_up(CLUSTER, "Z-4", &[], DAY_MS, 9 * DAY_MS).await;
+    let left = archive.list_cluster(CLUSTER).await.unwrap().backups();
+    assert_eq!(
+        Vec::from_iter(left.iter().map(|found| &*found.id)),
+        ["Z-4", "Z-3", "Z-2"]
+    );
+}

@@ -153,3 +153,21 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::failover::Nodes;
+    use torc_host::http_client::{Credentials, Endpoint};
+
+    #[test]
+    fn a_job_waits_for_room_and_one_beyond_the_limit_runs_alone() {
+        // No job sends a request.
+        let nodes = Nodes::new(vec![Endpoint::Unix("unused".into())], &Credentials::default(), true);
+        let session = Session::new(nodes.unwrap(), true);
+        let mut pool = WorkerPool::start(&session, |_, (): ()| Ok(())).unwrap();
+        let sizes = [BYTES_MAX / 2, BYTES_MAX / 2, 1, BYTES_MAX + 1, 1];
+        let awaited = sizes.map(|bytes| pool.ask_sized((), bytes).unwrap().len());
+        assert_eq!(awaited, [0, 0, 1, 2, 1]);
+    }
+}

@@ -99,3 +99,19 @@ fn read_nested(source: &mut impl BufRead, depth: usize, used: &mut u64, bytes_ma
 fn malformed() -> io::Error {
     io::Error::new(ErrorKind::InvalidData, "it does not speak Redis's protocol")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_beyond_the_limit_is_refused_whether_it_is_long_or_has_many_items() {
+        let long = format!("$1000\r\n{}\r\n", "x".repeat(1_000));
+        let many = format!("*100\r\n{}", ":1\r\n".repeat(100));
+        for reply in [long, many] {
+            read_reply_within(&mut reply.as_bytes(), 100_000).unwrap();
+            let error = read_reply_within(&mut reply.as_bytes(), 1_000).unwrap_err();
+            assert!(error.to_string().contains("more than 1000 bytes"), "{error}");
+        }
+    }
+}

@@ -177,3 +177,21 @@ impl Listpack {
         self.count += 1;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backward_length_that_is_padded_beyond_the_limit_is_damage() {
+        let item_with = |backward_bytes: usize| {
+            let mut list = vec![8 + backward_bytes as u8, 0, 0, 0, 1, 0, 7];
+            list.resize(6 + backward_bytes, 0);
+            list.extend([1, END]);
+            let list = Bytes::from(list);
+            Items::new(Layout::Listpack, &list).unwrap().integer()
+        };
+        assert_eq!(item_with(BACKWARD_BYTES_MAX), Some(7));
+        assert_eq!(item_with(BACKWARD_BYTES_MAX + 1), None);
+    }
+}

@@ -300,3 +300,17 @@ fn each_command(
         &format!("after {count} commands of this append-only file, {why}"),
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn databases_beyond_the_limit_are_not_noted() {
+        let mut contents = Contents::default();
+        for database in 0..=DATABASES_NOTED_MAX as u64 {
+            contents.note(database);
+        }
+        assert_eq!(contents.databases.len(), DATABASES_NOTED_MAX);
+    }
+}

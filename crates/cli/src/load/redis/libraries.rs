@@ -24,10 +24,16 @@ pub struct Libraries {
     imported: BTreeSet<u128>,
 }
 
+impl Libraries {
+    /// Returns true if the library has to be sent.
+    fn remember(&mut self, piece: &[u8]) -> bool {
+        self.imported.len() == REMEMBERED_MAX || self.imported.insert(XxHash3_128::oneshot(piece))
+    }
+}
+
 /// Loads a library of a snapshot, given as an encoded piece.
 pub fn import(piece: &Bytes, target: &mut Target, report: &mut Report) -> Result<(), Failure> {
-    let imported = &mut target.libraries.imported;
-    if imported.len() < REMEMBERED_MAX && !imported.insert(XxHash3_128::oneshot(piece)) {
+    if !target.libraries.remember(piece) {
         return Ok(());
     }
     let replies = everywhere(&command([&"TORC.IMPORT", &"", piece]), target, report)?;
@@ -136,5 +142,19 @@ fn dump_of_taker(database: u64, target: &mut Target) -> Result<Bytes, Failure> {
     match target.ask(database, &command([&"FUNCTION", &"DUMP"]))? {
         Reply::Bulk(dump) => Ok(dump),
         reply => Err(Failure::local("refused", error_in(&reply).unwrap_or_default())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_library_is_sent_once_and_beyond_the_limit_each_time() {
+        let mut libraries = Libraries::default();
+        assert_eq!([b"first"; 2].map(|piece| libraries.remember(piece)), [true, false]);
+        libraries.imported.extend(1..REMEMBERED_MAX as u128);
+        assert_eq!([b"later"; 2].map(|piece| libraries.remember(piece)), [true, true]);
+        assert_eq!(libraries.imported.len(), REMEMBERED_MAX);
     }
 }
