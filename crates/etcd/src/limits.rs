@@ -29,9 +29,9 @@ pub fn deletion_bytes(key: &[u8]) -> u64 {
 /// History is compacted by itself at this age, so that a bucket whose clients never compact does not fill its disks.
 pub const HISTORY_MS: u64 = 24 * 3_600_000;
 
-/// The highest revision of a source that `torc load` copies. A restore goes on above all revisions that it may have
+/// The highest revision of a source that every bucket takes. A restore goes on above all revisions that it may have
 /// lost by skipping 2^38 of the bucket's own, and those are behind by up to this. A bucket that begins higher takes
-/// any source that is behind it.
+/// any source that is behind it, so `torc load` creates such a bucket for a higher source.
 pub const LOADED_REVISION_MAX: i64 = 1 << 37;
 
 /// The watches of one stream.

@@ -2,8 +2,8 @@
 //! all revisions of the earlier buckets. Clients keep revisions as fencing tokens, ETags and positions of watches.
 //!
 //! The cluster keeps nothing of a dropped bucket, and a lost cluster can't be asked. So the base comes from a hybrid
-//! logical clock that runs faster than buckets are written. Restores and rescues make revisions jump ahead of it. The
-//! cluster state shows these jumps while their bucket exists, and each node sets its clock forward by them.
+//! logical clock that runs faster than buckets are written. Restores, rescues and loads make revisions jump past it.
+//! The cluster state shows these jumps while their bucket exists, and each node sets its clock forward by them.
 
 use crate::base::features;
 use crate::base::time::Wall;
@@ -43,13 +43,14 @@ impl RevisionClock {
         *self != before
     }
 
-    /// Gives a bucket that is about to be created its base revision, unless its name is proven new.
+    /// Raises the base revision of a bucket that is about to be created, unless its name is proven new.
     pub fn stamp(self, bucket: &mut Bucket, names: &BucketHistory, cluster: &Cluster, now: Wall) {
         let name = &bucket.name;
         let is_first = names.use_of(name, cluster) == NameUse::Never || cluster.unused_named(name).is_some();
         // Members without the change feed can't read the field that holds the base.
         if bucket.mode == Mode::Consistent && !is_first && cluster.has_feature(features::FEED) {
-            bucket.set_base_revision(self.base_for(bucket, cluster, now));
+            let base = self.base_for(bucket, cluster, now).max(bucket.base_revision());
+            bucket.set_base_revision(base);
         }
     }
 

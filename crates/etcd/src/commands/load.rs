@@ -76,8 +76,8 @@ fn check(part: &LoadRequest, own: i64) -> Result<()> {
     };
     if !(1..=revision_max).contains(&part.revision) {
         Err(Error::invalid(format!(
-            "the source is at revision {}, and may be at 1 to {revision_max}; to raise that limit, drop the \
-             target bucket and create it again, or copy a bucket of Torc by a backup",
+            "the source is at revision {}, and may be at 1 to {revision_max}; create the bucket with the \
+             source's revision as 'from', as `torc load` does",
             part.revision
         )))
     } else if part.kvs.iter().any(|kv| kv.key.is_empty()) {

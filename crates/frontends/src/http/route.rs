@@ -295,7 +295,10 @@ fn dispatch(
         Endpoint::ListBuckets => Route::Buckets,
         Endpoint::ShowBucket if let Some(table) = table_of(bucket) => Route::Table(table),
         Endpoint::ShowBucket => Route::Node(NodeRequest::Bucket(request.bucket(bucket)?)),
-        Endpoint::PutBucket => order(Order::PutBucket(Box::new(BucketChange::parse(bucket, &request)?))),
+        Endpoint::PutBucket => {
+            let change = BucketChange::parse(bucket, query.from, &request)?;
+            order(Order::PutBucket(Box::new(change)))
+        }
         Endpoint::DropBucket => order(Order::DropBucket(request.bucket(bucket)?.id)),
         Endpoint::SetDatabases => order(Order::SetDatabases(parse_databases(&request)?)),
         Endpoint::Plan => order(Order::Plan(parse_change_request(&request.body)?.0)),

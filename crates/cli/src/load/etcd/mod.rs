@@ -1,6 +1,7 @@
 //! `torc load` of a running etcd: its keys at one revision, and their leases, into a new etcd bucket.
 
 mod address;
+mod rebase;
 mod source;
 
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::collections::btree_map::Entry;
 use bytes::Bytes;
 use http::Method;
 use serde_json::json;
-use torc_etcd::limits::{KEY_BYTES_MAX, LEASE_WRITES_BYTES_MAX, deletion_bytes};
+use torc_etcd::limits::{KEY_BYTES_MAX, LEASE_WRITES_BYTES_MAX, LOADED_REVISION_MAX, deletion_bytes};
 use torc_etcd::protocol::keys::successor;
 use torc_etcd::protocol::messages::kv::KeyValue;
 use torc_etcd::protocol::messages::lease::LeaseGrantRequest;
@@ -99,8 +100,13 @@ pub(super) fn load(args: &LoadArgs, bucket: &str, session: &mut Session) -> Resu
 
 impl Copy<'_> {
     fn run(&mut self, source: &mut Source, progress: &mut ProgressMeter) -> Result<(), Failure> {
-        // An empty part asks whether the bucket takes a copy.
-        self.put()?;
+        // An empty part asks whether the bucket takes a copy. Only its revision can make it a bad request.
+        match self.put() {
+            Err(why) if why.error["error"] == "bad_request" && self.part.revision > LOADED_REVISION_MAX => {
+                self.rebase()?;
+            }
+            asked => asked?,
+        }
         let mut next = Some(Bytes::from_static(b"\0"));
         while let Some(start) = next {
             let page = source.page(start, self.part.revision)?;
@@ -187,8 +193,12 @@ impl Copy<'_> {
     }
 
     fn put(&mut self) -> Result<(), Failure> {
-        let (path, body) = (etcd_path(self.bucket), self.part.as_json());
-        let put = |session: &mut Session| session.send(Intent::Write, Method::PUT, &path, &[], &body);
-        self.session.with_retries(put).map(drop)
+        put_part(&self.part, self.bucket, self.session)
     }
+}
+
+fn put_part(part: &LoadRequest, bucket: &str, session: &mut Session) -> Result<(), Failure> {
+    let (path, body) = (etcd_path(bucket), part.as_json());
+    let put = |session: &mut Session| session.send(Intent::Write, Method::PUT, &path, &[], &body);
+    session.with_retries(put).map(drop)
 }

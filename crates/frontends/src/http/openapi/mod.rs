@@ -237,7 +237,7 @@ fn about(parameter: Parameter) -> String {
         Parameter::Token => "The lock's token.",
         Parameter::WatchedKey => "Only this key.",
         Parameter::WatchedPrefix => "Only keys that start so.",
-        Parameter::From => "All changes after this revision; from now on if absent.",
+        Parameter::From => "A watch, or a new etcd bucket, begins after this revision. A watch without it begins now.",
         Parameter::Node => "The node that is to answer instead of this one, which relays the request.",
     };
     format!("{meaning} Form: {}.", parameter.shape())

@@ -54,7 +54,7 @@ pub(super) const BUCKET: Resource = Resource {
             method: Method::PUT,
             endpoint: Endpoint::PutBucket,
             summary: "Creates a bucket, or changes the settings that the body names.",
-            parameters: &[],
+            parameters: &[Parameter::From],
             headers: &[RequestHeader::IfExists, RequestHeader::IfNew],
             body: Content::Json("BucketChange"),
             answers: &[

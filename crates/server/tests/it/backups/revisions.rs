@@ -41,6 +41,44 @@ fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_b
     revision_above(&cluster, last);
 }
 
+#[test]
+fn a_source_far_ahead_of_the_cluster_loads_into_a_new_name_whose_revisions_then_only_rise() {
+    let old = crate::etcd::of_nodes(1);
+    let create = |from: u64, settings: &str, status| {
+        let path = format!("/v1/buckets/copy?from={from}");
+        let answer = old[0].http().send("PUT", &path, &[], settings.as_bytes());
+        answer.expect("an answer").expect(status);
+    };
+    create((1 << 52) + 1, ETCD, 400);
+    create(1 << 51, "{}", 400);
+    create(1 << 51, ETCD, 201);
+    create(1 << 52, ETCD, 412);
+    let mut last = Gateway::at(&old[0], "copy").put("old", "v");
+    assert!(last > 1 << 51);
+    let load = |name: &str| format!("load {name} --from etcd://{}", address(&old[0], "copy"));
+
+    run(&old, &format!("{} --check", load("k8s")));
+    assert_eq!(Gateway::at(&old[0], "k8s").put("own", "v"), 2);
+    assert_has(&refused(&old, &load("k8s")), "has been written to");
+    assert_eq!(Gateway::at(&old[0], "k8s").pairs(0), "own=v");
+
+    let target = Target::new();
+    let cluster = with_ports(target.cluster(1, ""));
+    run(&cluster, "bucket set k8s --value-bytes-max 4096");
+    let settings = cluster[0].get("/v1/buckets/k8s").json();
+    run(&cluster, &load("k8s"));
+    assert_eq!(cluster[0].get("/v1/buckets/k8s").json(), settings);
+    let copied = Gateway::at(&cluster[0], "k8s").kvs(0);
+    assert_eq!(copied, Gateway::at(&old[0], "copy").kvs(0));
+    back_up(&cluster);
+    last = revision_above(&cluster, last);
+    for line in ["bucket create k8s --api etcd", "restore latest --bucket k8s --yes"] {
+        run(&cluster, "bucket drop k8s --yes");
+        run(&cluster, line);
+        last = revision_above(&cluster, last);
+    }
+}
+
 /// Takes locks in many slots, checks that their tokens are above `last`, and returns the highest.
 #[track_caller]
 fn token_above(cluster: &Cluster, last: u64) -> u64 {

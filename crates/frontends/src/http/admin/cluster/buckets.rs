@@ -26,6 +26,8 @@ use crate::http::request::{Request, object};
 
 /// The default placement: replicas are spread over as many data centres, racks and machines as there are.
 const SPREAD: &str = "spread";
+/// The highest `from`. Later buckets begin above it, and must stay exact as Lua and JavaScript numbers.
+const FROM_MAX: u64 = 1 << 52;
 
 impl PlacementView {
     pub(crate) fn of(wanted: Option<&Wanted>) -> Self {
@@ -41,11 +43,13 @@ pub struct BucketChange {
     pub name: String,
     must_exist: bool,
     must_be_new: bool,
+    /// The revision above which a new etcd bucket must begin.
+    from: Option<u64>,
     settings: BucketSettings,
 }
 
 impl BucketChange {
-    pub(crate) fn parse(name: &str, request: &Request<'_>) -> Result<Self, Problem> {
+    pub(crate) fn parse(name: &str, from: Option<u64>, request: &Request<'_>) -> Result<Self, Problem> {
         let name = String::from_utf8_lossy(&percent::decode(name).unwrap_or_default()).into_owned();
         if is_of_table(&name) {
             return Err(Problem::bad_request(format!(
@@ -65,6 +69,11 @@ impl BucketChange {
                 "'name' differs from the path, and a bucket can't be renamed; leave it out",
             ));
         }
+        if let Some(from) = from.filter(|from| *from > FROM_MAX) {
+            return Err(Problem::bad_request(format!(
+                "a bucket can't begin above revision {from}: 'from' can be 0 to {FROM_MAX}"
+            )));
+        }
         let has = |header: HeaderName| match request.headers.get(&header) {
             Some(value) if value != "*" => Err(Problem::bad_request(format!("the header {header} can only be * here"))),
             value => Ok(value.is_some()),
@@ -72,7 +81,8 @@ impl BucketChange {
         Ok(Self {
             name,
             must_exist: has(IF_MATCH)?,
-            must_be_new: has(IF_NONE_MATCH)?,
+            must_be_new: has(IF_NONE_MATCH)? || from.is_some(),
+            from,
             settings,
         })
     }
@@ -100,6 +110,9 @@ impl BucketChange {
         if settings.api == Some(BucketApi::Etcd) && !cluster.has_feature(features::ETCD) {
             return Err(Problem::bad_request(Flaw::EtcdNotUpgraded.to_string()));
         }
+        if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
+            return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
+        }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
                 Code::PreconditionFailed,
@@ -122,7 +135,8 @@ impl BucketChange {
                     Some(BucketMode::Consistent) => Bucket::consistent(BucketId(0), name),
                     Some(_) | None => Bucket::available(BucketId(0), name, Conflict::Siblings),
                 };
-                let bucket = self.settings.over(&defaults)?;
+                let mut bucket = self.settings.over(&defaults)?;
+                bucket.set_base_revision(self.from.unwrap_or(0));
                 let wanted = self.settings.wanted(Wanted::Copies(bucket.n))?;
                 Ok(cluster.to_create(bucket, wanted))
             }

@@ -1,0 +1,65 @@
+//! Replaces an empty bucket with one that begins above the source's revision.
+//!
+//! Rescues, restores and later buckets of the name count on from a bucket's base revision, which is fixed at its
+//! creation. They would repeat the revisions of a copy that began far above it.
+
+use http::Method;
+use serde_json::Value;
+use torc_etcd::limits::LOADED_REVISION_MAX;
+use torc_etcd::protocol::messages::lease::LeaseGrantRequest;
+use torc_etcd::protocol::messages::load::LoadRequest;
+
+use super::{Copy, put_part};
+use crate::client::paths::bucket_path;
+use crate::failure::{Failure, Intent};
+use crate::session::Session;
+
+impl Copy<'_> {
+    /// Drops the bucket and creates it with the same settings, unless it has been written to. A trial only checks.
+    pub(super) fn rebase(&mut self) -> Result<(), Failure> {
+        let path = bucket_path(self.bucket);
+        let settings = self.session.json_of(&path)?;
+        // While the bucket exists, this only asks whether the node takes the revision and the settings.
+        self.create_if_missing(&settings).map_err(|why| {
+            let (revision, need) = (
+                self.part.revision,
+                "needs a bucket that begins above it, on upgraded nodes",
+            );
+            why.reworded(|why| format!("a source at revision {revision} {need}: {why}"))
+        })?;
+        self.fence()?;
+        if self.is_trial {
+            return Ok(());
+        }
+        // A drop that fails may have been applied, so the creation follows in either case.
+        let dropped = self
+            .session
+            .send(Intent::Change, Method::DELETE, &path, &[], &Value::Null);
+        let advice = format!("if the empty bucket is gone, create it and load again; its settings were {settings}");
+        self.create_if_missing(&settings)
+            .map_err(|why| why.with_advice(&advice))?;
+        dropped.map_err(|why| why.with_advice("the bucket may refuse clients until you load again"))?;
+        Ok(())
+    }
+
+    /// Begins a copy that never ends. Only a bucket without writes takes it, and then refuses clients and loads of
+    /// other revisions, so the drop loses no key. A trial sends an empty part, which begins nothing.
+    fn fence(&mut self) -> Result<(), Failure> {
+        let lease = LeaseGrantRequest { ttl: 60, id: 1 };
+        let part = LoadRequest {
+            revision: self.part.revision % LOADED_REVISION_MAX + 1,
+            leases: Vec::from_iter((!self.is_trial).then_some(lease)),
+            ..LoadRequest::default()
+        };
+        put_part(&part, self.bucket, self.session)
+    }
+
+    fn create_if_missing(&mut self, settings: &Value) -> Result<(), Failure> {
+        let target = format!("{}?from={}", bucket_path(self.bucket), self.part.revision);
+        let create = |session: &mut Session| session.send(Intent::Change, Method::PUT, &target, &[], settings);
+        match self.session.with_retries(create) {
+            Err(why) if why.error["error"] == "precondition_failed" => Ok(()),
+            created => created.map(drop),
+        }
+    }
+}
