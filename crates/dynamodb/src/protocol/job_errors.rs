@@ -8,7 +8,7 @@ pub(crate) fn no_table() -> Error {
 }
 
 pub(crate) fn disk_full() -> Error {
-    let text = "The disk is nearly full, and nothing was written; delete items or add disk space";
+    let text = "The disk is nearly full or lacks files, and nothing was written; free space, or see `torc doctor`";
     Error::new(ErrorKind::ServiceUnavailable, text)
 }
 

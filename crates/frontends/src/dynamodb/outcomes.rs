@@ -102,7 +102,10 @@ pub fn failed(failure: &Failure, is_retry: bool) -> Error {
         ),
         Cause::NotEnoughReplicas { .. } => (ServiceUnavailable, "no leader with a majority could be reached"),
         Cause::Deadline { .. } => (ServiceUnavailable, "the leader did not answer in time"),
-        Cause::DiskFull => (ServiceUnavailable, "the disks are full; free space, or add nodes"),
+        Cause::DiskFull => (
+            ServiceUnavailable,
+            "the disks are full or lack files; free space, or see `torc doctor`",
+        ),
         Cause::Unavailable(text) | Cause::BadRequest(text) | Cause::WrongMode(text) => (ServiceUnavailable, &**text),
         _ => (ServiceUnavailable, "the tables can't be reached; see `torc status`"),
     };

@@ -19,8 +19,9 @@ impl Error {
     pub const NOT_AN_INTEGER: Self = Self::fixed("ERR value is not an integer or out of range");
     pub(crate) const NOT_A_FLOAT: Self = Self::fixed("ERR value is not a valid float");
     pub(crate) const NO_SUCH_KEY: Self = Self::fixed("ERR no such key");
-    pub(crate) const FULL: Self =
-        Self::fixed("DISKFULL the disk is nearly full, so nothing was written; delete keys or add space");
+    pub(crate) const FULL: Self = Self::fixed(
+        "DISKFULL the disk is nearly full or lacks files, so nothing was written; free space, or see `torc doctor`",
+    );
     pub(crate) const OUT_OF_ROOM: Self = Self::fixed(
         "OOM command not allowed when used memory > 'maxmemory'. The bucket has reached its bytes_max, and its \
          eviction policy finds no key to delete",

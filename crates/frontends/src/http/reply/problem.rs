@@ -375,7 +375,8 @@ impl From<Failure> for Problem {
             Cause::Deadline { needed, answered, n } => Self::of_quorum(Code::Deadline, needed, answered, n, certainty),
             Cause::DiskFull => Self::new(
                 Code::DiskFull,
-                "the disk of every replica is full, or its memory; deletes still work; free space, or add nodes",
+                "the disk of every replica is full, or its memory, or it lacks files; delete keys, free space, add \
+                 nodes, or see `torc doctor`",
             ),
             Cause::RequestIdReused => Self::new(
                 Code::RequestIdReused,

@@ -169,7 +169,10 @@ pub fn refused(refusal: Refusal) -> Problem {
         Refusal::TooNew { last } => gone(format!(
             "the bucket has come only to revision {last}, so this is another's"
         )),
-        Refusal::DiskFull => Problem::new(Code::DiskFull, "the bucket's disks are full; free some space"),
+        Refusal::DiskFull => Problem::new(
+            Code::DiskFull,
+            "the bucket's disks are full or lack files; see `torc doctor`",
+        ),
         Refusal::Unreadable => Problem::new(Code::Unavailable, "the bucket's leader can't read a record; ask again"),
         Refusal::Malformed => gone("a record of the change feed is damaged".into()),
     }

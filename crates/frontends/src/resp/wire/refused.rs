@@ -111,7 +111,9 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         Cause::Deadline { needed, answered, n } => {
             format!("{needed} of {n} replicas are needed and {answered} answered before the deadline").into()
         }
-        Cause::DiskFull => "the disks of all replicas of the key are full, or their memory buckets".into(),
+        Cause::DiskFull => {
+            "the disks of all replicas of the key are full, or their memory buckets, or they lack files".into()
+        }
         Cause::RequestIdReused => "the request id was used for another request".into(),
         Cause::WrongType => "Operation against a key holding the wrong kind of value".into(),
         Cause::Siblings => "the key has several values".into(),

@@ -107,7 +107,10 @@ impl Awaited {
 fn problem(error: Error) -> Problem {
     use torc_etcd::Code as Status;
     match error.code {
-        _ if error == Error::NO_SPACE => Problem::new(Code::DiskFull, "the disks of the bucket's replicas are full"),
+        _ if error == Error::NO_SPACE => Problem::new(
+            Code::DiskFull,
+            "the disks of the bucket's replicas are full or lack files",
+        ),
         _ if error == Error::TOO_LARGE => Problem::new(
             Code::ValueTooLarge,
             "a value is longer than the bucket allows; `torc bucket set --value-bytes-max` raises that",
