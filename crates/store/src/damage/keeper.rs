@@ -5,27 +5,28 @@
 use std::fs::{DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering::Release;
 use std::time::{Duration, Instant};
 
 use crate::api::missing_files::{FilesState, MissingFiles};
 use crate::base::lock::lock;
+use crate::damage::reports::{Reports, withdraw};
 use crate::directory::Directory;
 use crate::disk::errors::is_absent;
 use crate::disk::files::sync_parent;
 use crate::disk::missing::{Missing, Prospect};
+use crate::disk::replace::remove_unfinished;
 use crate::shared::state::Shared;
 use crate::tables::trees::Tables;
-use crate::tables::verify::corrupt;
 
 /// The pause after a check is this multiple of its duration, within the bounds: a terabyte may have 36,000 files.
 const PAUSE_FACTOR: u32 = 50;
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// Files that await their repair are reported as corrupt this often.
-const REPORT_PERIOD: Duration = Duration::from_secs(60);
+/// A request for a check cuts the pause short, but never below one in so many parts of it.
+const PAUSE_PARTS: u32 = 16;
 /// How often the start reserve is filled up.
 const RESERVE_PERIOD: Duration = Duration::from_secs(5);
 /// A check saves files at most this often, since their deletion may still be under way.
@@ -35,9 +36,8 @@ pub(crate) struct Keeper {
     pub directory: Directory,
     /// Each before those within it.
     folders: Vec<Folder>,
-    /// The files that were last reported as corrupt.
-    reported: Vec<PathBuf>,
-    reported_at: Instant,
+    /// Hands the tables and value files that can't be saved to the repair of corrupt files.
+    reports: Reports,
 }
 
 struct Folder {
@@ -46,17 +46,20 @@ struct Folder {
     permissions: Permissions,
 }
 
-/// Checks until the store is closed.
+/// Checks until the store is closed. Unparking the thread requests a check.
 pub(crate) fn keep(shared: &Shared, keeper: &Mutex<Keeper>) {
     let (mut pause, mut filled_at) = (PAUSE_MIN, Instant::now());
     loop {
-        std::thread::park_timeout(pause);
+        let rest = pause / PAUSE_PARTS;
+        std::thread::sleep(rest);
+        std::thread::park_timeout(pause.saturating_sub(rest));
         let mut keeper = lock(keeper);
         if shared.queue.is_closed() {
             return;
         }
         let begun = Instant::now();
         let is_complete = keeper.check(shared);
+        *lock(&shared.files_checked_at) = Some(begun);
         pause = (PAUSE_FACTOR * begun.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX);
         if is_complete && let Err(error) = shared.log.unshare_newest() {
             tracing::debug!(%error, "the log can't be parted from its other hard link");
@@ -78,9 +81,13 @@ impl Keeper {
         Self {
             folders: folders.collect(),
             directory,
-            reported: Vec::new(),
-            reported_at: Instant::now(),
+            reports: Reports::new("it was deleted or cut"),
         }
+    }
+
+    /// Deletes the copies that a crash has interrupted. Only a store that has opened is known to need none of them.
+    pub(crate) fn remove_leftovers(&self) {
+        self.folders.iter().for_each(|folder| remove_unfinished(&folder.path));
     }
 
     /// Looks for missing files, and saves what it can. True if the store could now be opened again.
@@ -111,11 +118,12 @@ impl Keeper {
             .tables
             .freeze(matches!(state, FilesState::Unsaved(_) | FilesState::Lost));
         publish(shared, if left.is_empty() { &found } else { &left }, state);
+        let gone = left.iter().filter(|file| file.prospect == Prospect::Repairable);
+        self.reports
+            .update(&shared.tables, gone.map(|file| file.path.clone()).collect());
         if left.is_empty() {
-            let back = found.into_iter().map(|file| file.path).chain(self.reported.drain(..));
-            back.for_each(|path| withdraw_corruption(&shared.tables, &path));
-        } else {
-            self.report_corruption(&shared.tables, &left);
+            // A read may have taken a file for corrupt while it was away.
+            found.iter().for_each(|file| withdraw(&shared.tables, &file.path));
         }
         left.is_empty()
     }
@@ -147,31 +155,6 @@ impl Keeper {
         self.directory.save(&shared.format)?;
         shared.log.save().and(shared.tables.save())
     }
-
-    /// Hands the tables and value files that can't be saved to the repair of corrupt files.
-    fn report_corruption(&mut self, tables: &Tables, missing: &[Missing]) {
-        let gone = missing.iter().filter(|file| file.prospect == Prospect::Repairable);
-        let mut gone = Vec::from_iter(gone.map(|file| file.path.clone()));
-        gone.sort();
-        if self.reported_at.elapsed() > REPORT_PERIOD && !tables.is_damaged() {
-            self.reported.clear();
-        }
-        let is_new = |path: &PathBuf| gone.binary_search(path).is_ok() && self.reported.binary_search(path).is_err();
-        if gone.iter().any(is_new) {
-            for (&number, file) in tables.files().iter().filter(|(_, file)| is_new(&file.path)) {
-                tables.add_corruption(corrupt(tables, number, file, "it was deleted or cut"));
-            }
-            self.reported_at = Instant::now();
-        }
-        self.reported = gone;
-    }
-}
-
-/// Withdraws the report of a file that was taken for corrupt while it was away.
-fn withdraw_corruption(tables: &Tables, file: &Path) {
-    lock(&tables.corrupt).retain(|corrupt| Path::new(&corrupt.file) != file);
-    tables.forget_bad_files(|path| path == file);
-    tables.resume_merges();
 }
 
 /// Tells the other threads, and the log if the state is new. Without `missing`, the last files are meant.

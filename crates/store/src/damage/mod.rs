@@ -2,5 +2,6 @@
 
 pub(crate) mod keeper;
 pub(crate) mod prober;
+mod reports;
 pub(crate) mod salvage;
 pub(crate) mod scrub;

@@ -13,11 +13,13 @@ use rustix::fs::{AtFlags, CWD, linkat};
 use crate::disk::files::{create, has_room, is_shared, sync_parent};
 
 const COPY_BYTES: usize = 1 << 20;
+/// `lsm-tree` passes over names that begin so.
+const UNFINISHED_PREFIX: &str = "._";
+const UNFINISHED_SUFFIX: &str = ".unfinished";
 
 /// Puts a new file at `path`, once `fill` has written it. Returns it, open for reading and writing.
 pub(crate) fn replace(path: &Path, fill: impl FnOnce(&File) -> io::Result<()>) -> io::Result<File> {
-    // `lsm-tree` passes over names that begin with `._`.
-    let unfinished = renamed(path, "._", ".unfinished");
+    let unfinished = renamed(path, UNFINISHED_PREFIX, UNFINISHED_SUFFIX);
     let file = create(&unfinished)?;
     let written = fill(&file).and_then(|()| file.sync_all());
     if let Err(error) = written.and_then(|()| std::fs::rename(&unfinished, path)) {
@@ -26,6 +28,17 @@ pub(crate) fn replace(path: &Path, fill: impl FnOnce(&File) -> io::Result<()>) -
     }
     sync_parent(path)?;
     Ok(file)
+}
+
+/// Deletes what an interrupted [`replace`] has left in a folder. None may be under way there.
+pub(crate) fn remove_unfinished(folder: &Path) {
+    let is_unfinished = |name: &str| name.starts_with(UNFINISHED_PREFIX) && name.ends_with(UNFINISHED_SUFFIX);
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        if entry.file_name().to_str().is_some_and(is_unfinished) {
+            // A file that stays costs only space.
+            let _ = std::fs::remove_file(entry.path());
+        }
+    }
 }
 
 /// Puts a copy of the first `bytes` of an open file at `path`.

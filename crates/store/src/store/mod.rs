@@ -3,6 +3,7 @@
 //! comes through [`Completions`], under the token that the caller gave the operation.
 
 mod at_hand;
+mod files;
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -22,7 +23,6 @@ use torc_core::model::storage::{
 
 use crate::api::completions::Completions;
 use crate::api::error::OpenError;
-use crate::api::missing_files::{FilesState, MissingFiles};
 use crate::api::options::{Budget, Faults, StoreOptions};
 use crate::api::stats::StoreStats;
 use crate::base::lock::lock;
@@ -47,7 +47,6 @@ use crate::reads::scan::Scan;
 use crate::shared::state::Shared;
 use crate::tables::trees::Tables;
 use crate::wal::recovery::recover;
-use crate::wal::segment::Segment;
 use crate::wal::unflushed::IndexedSegment;
 
 /// The token of the commits that replace damaged records with their cached copies. The core does not use it.
@@ -60,6 +59,7 @@ const INLINE_SCAN_RECORDS: u32 = 64;
 const CACHE_PARTS: u64 = 16;
 /// The number of concurrent reads that may wait for the disk.
 const LOADERS: usize = 4;
+const KEEPER_THREAD: &str = "torc-keeper";
 
 /// An open store, and what it has read at startup.
 pub struct Opened {
@@ -134,8 +134,9 @@ impl Store {
         let mut writer = writer.map_err(OpenError::io(dir))?;
         let boot = boot(dir, &shared, &mut raft_logs, &mut writer)?;
         directory.complete().map_err(OpenError::io(dir))?;
+        let keeper = Keeper::new(directory, &shared.tables);
+        keeper.remove_leftovers();
         shared.log.fill_reserve();
-        let keeper = Arc::new(Mutex::new(Keeper::new(directory, &shared.tables)));
         let mut store = Self {
             shared,
             scrubber: Arc::default(),
@@ -154,7 +155,7 @@ impl Store {
             cache_hits: 0,
             cache_misses: 0,
             records_written: 0,
-            keeper,
+            keeper: Arc::new(Mutex::new(keeper)),
         };
         store.fit_cache();
         let begun = store.start_threads(options.clone(), writer, full_segments);
@@ -177,7 +178,7 @@ impl Store {
         self.spawn("torc-watch", move |shared| watch(shared, &options))?;
         self.spawn("torc-prober", probe)?;
         let keeper = Arc::clone(&self.keeper);
-        self.spawn("torc-keeper", move |shared| keep(shared, &keeper))?;
+        self.spawn(KEEPER_THREAD, move |shared| keep(shared, &keeper))?;
         for _ in 0..LOADERS {
             self.spawn("torc-loader", |shared| shared.loaders.run(shared))?;
         }
@@ -329,25 +330,6 @@ impl Store {
     pub fn abandon(mut self) -> io::Result<()> {
         self.close();
         lock(&self.keeper).directory.disown()
-    }
-
-    /// The files that were last found missing, if any were since the store was opened.
-    #[must_use]
-    pub fn missing_files(&self) -> Option<MissingFiles> {
-        lock(&self.shared.missing_files).clone()
-    }
-
-    /// What is known to keep the store from being opened again now.
-    #[must_use]
-    pub fn why_no_restart(&self) -> Option<String> {
-        if let Some(missing) = self
-            .missing_files()
-            .filter(|missing| missing.state != FilesState::Saved)
-        {
-            return Some(missing.to_string());
-        }
-        let is_damaged = self.shared.log.bytes_of(Segment::is_damaged) > 0;
-        is_damaged.then(|| "a damaged segment of the log is not replaced yet, and may prevent a start".into())
     }
 
     #[must_use]

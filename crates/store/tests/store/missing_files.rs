@@ -61,12 +61,48 @@ fn await_state(tested: &mut Tested, state: &FilesState) {
     tested.until(|store| store.missing_files().is_some_and(|missing| missing.state == *state));
 }
 
+/// The state after a check that has seen all of a harm. No record is read meanwhile, which could begin a repair.
+fn checked_state(tested: &Tested) -> Option<FilesState> {
+    let requested_at = tested.store.request_files_check();
+    while !tested.store.has_checked_files_since(requested_at) {
+        assert!(requested_at.elapsed() < TIMEOUT, "no check has ended");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    tested.store.missing_files().map(|missing| missing.state)
+}
+
+#[test]
+fn the_keeper_rests_between_checks_however_often_it_is_asked() {
+    let tested = Dir::in_memory().open();
+    let begun = Instant::now();
+    for _ in 0..=10 {
+        assert_eq!(checked_state(&tested), None);
+    }
+    assert!(begun.elapsed() >= 10 * Duration::from_millis(15));
+}
+
+#[test]
+fn a_start_deletes_what_an_interrupted_save_has_left() {
+    let dir = filled().stop();
+    let left = [
+        "._identity.unfinished",
+        "store/log/._00000001.log.unfinished",
+        "store/tables/facts/tables/._0.unfinished",
+        "store/tables/records/blobs/._9.unfinished",
+    ];
+    shell(&dir, &format!("touch ._foreign foreign.unfinished {}", left.join(" ")));
+    holds_all(&mut dir.open());
+    assert_eq!(left.map(|file| dir.join(file).exists()), [false; 4]);
+    shell(&dir, "rm ._foreign foreign.unfinished");
+}
+
 #[test]
 fn what_is_still_open_is_put_back_while_the_store_serves() {
     for harm in SAVABLE {
         println!("{harm}");
         let mut tested = filled();
         shell(&tested.dir, harm);
+        assert!(checked_state(&tested).is_some());
         await_state(&mut tested, &FilesState::Saved);
         tested.dir.refuses("is in use");
         tested.run([put(key(200), record(&value(200)))]);
@@ -116,11 +152,9 @@ fn deletions_amid_flushes_and_merges_lose_nothing_and_those_alone_raise_no_alarm
 
 #[test]
 fn no_commit_is_answered_while_a_restart_would_lose_it() {
-    let other = Dir::in_memory().open().stop();
-    let other = other.options.dir.display();
     for (harm, cure) in [
         ("mv store/log old; touch store/log", "rm store/log"),
-        (&format!("mv ../data ../old; mv {other} ../data"), "mv ../data ../other"),
+        ("mv ../data ../old; mv $other ../data", "mv ../data ../other"),
         (
             "cp -r store/tables/facts/tables kept; truncate -s 0 store/tables/facts/tables/*",
             "cp kept/* store/tables/facts/tables",
@@ -128,16 +162,13 @@ fn no_commit_is_answered_while_a_restart_would_lose_it() {
     ] {
         // If the keeper comes between the two steps of the harm, it saves the files. Then another store is tried.
         let harmed = (0..10).find_map(|_| {
-            let mut tested = filled();
-            shell(&tested.dir, harm);
-            tested.until(|store| {
-                store
-                    .missing_files()
-                    .is_some_and(|missing| missing.state != FilesState::Saving)
-            });
-            tested.store.why_no_restart().map(|_| tested)
+            let (tested, other) = (filled(), Dir::in_memory().open().stop());
+            shell(&tested.dir, &format!("other={:?}; {harm}", other.options.dir));
+            let is_stuck = matches!(checked_state(&tested), Some(FilesState::Unsaved(_) | FilesState::Lost));
+            is_stuck.then_some(tested)
         });
         let mut tested = harmed.expect(harm);
+        assert!(tested.store.why_no_restart().is_some());
         tested.tells(|health| health.space == DiskSpace::Gone);
         let commits = tested.store.stats().commits;
         let token = tested.submit(put(key(200), record(&value(200))));
@@ -174,7 +205,8 @@ fn a_truncated_table_or_value_file_is_repaired_as_a_corrupt_one() {
         let mut tested = filled();
         let file = tested.dir.files(folder).remove(0);
         std::fs::write(&file, "").expect("writable");
-        tested.until(|store| store.missing_files().is_some());
+        assert!(checked_state(&tested).is_some());
+        tested.tells(|health| health.space == DiskSpace::Scarce);
         let until = Instant::now() + TIMEOUT;
         while let Some(why) = tested.store.why_no_restart() {
             assert!(why.contains(folder) && Instant::now() < until, "{why}");
@@ -186,7 +218,6 @@ fn a_truncated_table_or_value_file_is_repaired_as_a_corrupt_one() {
             }
             std::thread::sleep(Duration::from_millis(50));
         }
-        tested.tells(|health| health.space == DiskSpace::Scarce);
         tested.stop().open().holds(150..200, value);
     }
 }

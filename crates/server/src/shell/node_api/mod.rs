@@ -5,6 +5,8 @@ mod faults;
 pub mod relay;
 mod status;
 
+use std::time::Duration;
+
 use http::Method;
 use torc_core::access::{Need, Rights, allows};
 use torc_core::protocol::work::Work;
@@ -21,7 +23,11 @@ use crate::shell::state::Shell;
 use crate::shell::{backups, health, metrics};
 use status::status;
 
-/// Answers a request that is not about records. Only operators' orders and queries about Raft groups have to wait.
+/// How long `may-stop` waits for the check of the store's files. It is less than the timeout of a relayed request.
+const FILES_CHECK_TIME_MAX: Duration = Duration::from_secs(3);
+const FILES_CHECK_POLL: Duration = Duration::from_millis(10);
+
+/// Answers a request that is not about records. Only orders, checks and queries about Raft groups have to wait.
 pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights: &Rights) -> HttpReply {
     if matches!(
         request,
@@ -35,10 +41,12 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             let name = &shell.shared.config.cluster;
             HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
         }
-        NodeRequest::MayStop => refusal_to_stop(shell).unwrap_or_else(|| may_stop(shell.engine.borrow().node())),
-        NodeRequest::MachineMayStop => {
-            refusal_to_stop(shell).unwrap_or_else(|| machine_may_stop(shell.engine.borrow().node()))
-        }
+        NodeRequest::MayStop => Box::pin(refusal_to_stop(shell))
+            .await
+            .unwrap_or_else(|| may_stop(shell.engine.borrow().node())),
+        NodeRequest::MachineMayStop => Box::pin(refusal_to_stop(shell))
+            .await
+            .unwrap_or_else(|| machine_may_stop(shell.engine.borrow().node())),
         // Boxed, or every request of every client would carry this large future.
         NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
             .await
@@ -102,14 +110,18 @@ fn pace(shell: &Shell, work: Work) -> HttpReply {
 }
 
 /// Refuses a stop after which the node could not start again. The code is one that makes a rollout wait.
-fn refusal_to_stop(shell: &Shell) -> Option<HttpReply> {
-    let why = shell.engine.borrow().store().why_no_restart()?;
+async fn refusal_to_stop(shell: &Shell) -> Option<HttpReply> {
+    let requested_at = shell.engine.borrow().store().request_files_check();
+    let mut is_checked = false;
+    while !is_checked && requested_at.elapsed() < FILES_CHECK_TIME_MAX {
+        tokio::time::sleep(FILES_CHECK_POLL).await;
+        is_checked = shell.engine.borrow().store().has_checked_files_since(requested_at);
+    }
     let name = &shell.shared.config.name;
-    Some(
-        Problem::new(
-            Code::Unavailable,
-            format!("{name} must keep running, unless you rebuild it: {why}"),
-        )
-        .reply(),
-    )
+    let message = match shell.engine.borrow().store().why_no_restart() {
+        Some(why) => format!("{name} must keep running, unless you rebuild it: {why}"),
+        None if is_checked => return None,
+        None => format!("{name} is still checking its files after {FILES_CHECK_TIME_MAX:?}; ask again"),
+    };
+    Some(Problem::new(Code::Unavailable, message).reply())
 }

@@ -157,6 +157,11 @@ impl Cluster {
         });
     }
 
+    /// Waits until nothing moves, and every node sees all others ready and all groups in use serve.
+    pub fn await_settled(&self) {
+        done(&torc(self, &["cluster", "wait", "--timeout", "90"]));
+    }
+
     /// The leader of a consistent bucket and the two other nodes, once all three are healthy.
     pub fn roles(&self, bucket: &str) -> [usize; 3] {
         done(&torc(self, &["cluster", "wait", "--timeout", "40"]));

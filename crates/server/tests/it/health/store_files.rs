@@ -43,18 +43,32 @@ fn files_that_all_nodes_lose_at_once_are_found_and_saved() {
     }
     for node in &cluster.nodes {
         come(node, &[&table::STORE_FILES_MISSING]).go_in_time(node);
-        // A slow `rm` may go on after the node's first save, and is noticed only by its next check.
-        eventually("the files are back", WAIT, || {
-            let files = ["log/00000001.log", "tables/facts/current", "tables/records/current"];
-            files.iter().all(|file| node.dir.join("store").join(file).exists())
-        });
         eventually("it may stop", WAIT, || node.get(MAY_STOP).status == 200);
+        for file in ["log/00000001.log", "tables/facts/current", "tables/records/current"] {
+            assert!(node.dir.join("store").join(file).exists(), "{file}");
+        }
     }
     write(&cluster[0], "2");
     cluster.kill_all();
     cluster.start_all();
     read(&cluster[1], "1");
     read(&cluster[1], "2");
+}
+
+#[test]
+fn a_node_that_may_stop_right_after_a_deletion_survives_a_kill() {
+    let mut cluster = Cluster::start(&small(3));
+    write(&cluster[0], "1");
+    for (at, question) in [(1, MAY_STOP), (2, "/v1/cluster/machine_may_stop")] {
+        cluster.await_settled();
+        let node = &mut cluster[at];
+        shell(node, "rm store/log/*.log");
+        eventually("it may stop", WAIT, || node.get(question).status == 200);
+        node.kill();
+        node.start();
+        node.await_ready();
+        read(node, "1");
+    }
 }
 
 #[test]
@@ -86,9 +100,13 @@ fn a_truncated_table_is_replaced_from_the_other_replicas() {
     cluster[2].start();
     cluster[2].await_ready();
     eventually("the log is flushed", WAIT, || {
+        // An idle store keeps its segments.
+        cluster[2].ask("PUT", "/v1/kv/redis/busy", &[], b"v");
         !cluster[2].dir.join("store/log/00000001.log").exists()
     });
     shell(&cluster[2], "truncate -s 0 store/tables/records/tables/*");
+    // The question has the files checked now, before a background read begins their repair.
+    cluster[2].get(MAY_STOP);
     come(&cluster[2], &[&table::STORE_FILES_MISSING]).go_in_time(&cluster[2]);
     cluster[2].stop();
     cluster[2].start();
