@@ -209,23 +209,39 @@ fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_re
             ["mended", "lost", "rebuilt"].map(count) == [2.0, 2.0, 0.0]
         });
     }
-    assert_eq!(read_all(&cluster, 0), COUNT - 1);
-    assert!((0..CONSISTENT_COUNT).all(|at| has_consistent_value(&cluster, at) == (at != 40)));
+    eventually("all other records are served", REPAIR_TIME_MAX, || {
+        read_all(&cluster, 0) == COUNT - 1
+            && (0..CONSISTENT_COUNT).all(|at| has_consistent_value(&cluster, at) == (at != 40))
+    });
     for (node, lost) in lost.into_iter().enumerate() {
         let dropped = torc_with(&cluster, node, &["admin", "scrub", "--drop-lost"], b"");
         assert!(dropped.status.success(), "{dropped:?}");
         lost.go(&cluster[node]);
     }
     for target in ["/v1/kv/default/k40", "/v1/kv/strong/k40"] {
-        cluster[0].get(target).expect(404);
+        eventually("the lost record is removed", REPAIR_TIME_MAX, || {
+            cluster[0].get(target).status == 404
+        });
         cluster[0].ask("PUT", target, &[], b"new").expect(204);
     }
+}
+
+/// The consistent bucket's values that are in no value file, in their stored order. That differs between clusters.
+fn consistent_values_in_tables(cluster: &Cluster) -> Vec<usize> {
+    let page = cluster[0].json("/v1/keys/strong");
+    let items = page["items"].as_array().expect("a list");
+    let keys = items.iter().map(|item| item["key"].as_str().expect("a key"));
+    let numbers = keys.map(|key| key[1..].parse::<usize>().expect("a number"));
+    numbers.filter(|at| !at.is_multiple_of(10)).collect()
 }
 
 #[test]
 fn bad_blocks_at_all_nodes_lose_nothing() {
     let mut cluster = written();
-    damage_all(&mut cluster, [&[1, 41], &[12, 42], &[23, 43]]);
+    // A block that is damaged at all nodes would be lost, so the values lie several blocks apart.
+    let stored = consistent_values_in_tables(&cluster);
+    let [first, second, third] = [4, 11, 18].map(|at| [stored[at], stored[at + 21]]);
+    damage_all(&mut cluster, [&first, &second, &third]);
     eventually("all of it is repaired", REPAIR_TIME_MAX, || {
         (0..3).all(|node| metric(&cluster, node, "torc_discarded_files_total") > 0.0)
             && read_all(&cluster, 0) == COUNT

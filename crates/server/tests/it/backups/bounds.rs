@@ -82,7 +82,7 @@ fn when_all_disks_fill_up_a_restore_replaces_nothing_and_a_backup_still_saves_al
 fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
     for bucket in ["redis", "strong"] {
         let target = Target::new();
-        let mut cluster = target.cluster(1, "backup.patience_seconds = 2");
+        let mut cluster = target.cluster(1, "");
         let mut random = torc_core::base::random::Random::new(1);
         for number in 0..50 {
             let value = Vec::from_iter((0..250).flat_map(|_| random.next_u64().to_le_bytes()));
@@ -107,7 +107,12 @@ fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
         let mut bytes = std::fs::read(largest).expect("a file");
         bytes[50_000] ^= 4;
         std::fs::write(largest, bytes).expect("our file");
+        // Only the damaged record may use up this patience, and no election.
+        cluster[0].set("backup.patience_seconds", "2");
         cluster.start_all();
+        eventually("the groups have leaders", SOON, || {
+            cluster[0].groups().iter().all(|group| group["state"] != "stopped")
+        });
         assert_has(
             &refused(&cluster, "backup now --full"),
             &format!("all but bucket '{bucket}'"),

@@ -23,7 +23,7 @@ fn a_redis_database_whose_bucket_was_dropped_is_found() {
         let missing = come(node, &[&table::DATABASE_WITHOUT_BUCKET]);
         let cause = format!("Redis database {database} is not served: there is no bucket 'jobs'");
         assert_eq!(missing.cause(0), cause);
-        assert!(state().contains(expected), "{}", state());
+        eventually(expected, WAIT, || state().contains(expected));
         done(&torc(&cluster, &["cluster", "set-database", database, "redis"]));
         missing.go(node);
     }

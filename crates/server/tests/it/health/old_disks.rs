@@ -73,11 +73,13 @@ fn groups_that_have_lost_committed_entries_say_so_and_converge() {
 fn a_wiped_node_names_the_bucket_of_which_it_had_the_only_copies() {
     let mut cluster = Cluster::start(&small(3));
     cluster.make_bucket("single", r#"{"n": 1}"#);
+    cluster.await_settled();
     cluster[2].kill();
     std::fs::remove_dir_all(&cluster[2].dir).expect("a folder of this test");
     cluster[2].start();
     cluster.await_ready();
     let seen = come(&cluster[2], &[&table::SOURCES_INCOMPLETE]);
+    eventually("it is logged", WAIT, || cluster[2].log().contains("were left to fill"));
     let log = cluster[2].log();
     let doubts = Vec::from_iter(log.lines().filter(|line| line.contains("were left to fill")));
     assert!(matches!(doubts[..], [line] if line.contains("single")), "{doubts:?}");

@@ -67,6 +67,8 @@ fn with_all_ports(nodes: u16) -> Cluster {
     cluster.make_bucket("k8s", ETCD);
     cluster.make_bucket("copy", ETCD);
     Gateway::at(&cluster[0], "k8s").put("k", "v");
+    // Until the next report, the findings may say that the new group has no leader.
+    cluster.await_settled();
     cluster
 }
 
@@ -134,7 +136,9 @@ fn a_full_disk_raises_every_alarm_and_fails_no_probe_of_readiness_or_liveness() 
     await_reply(node, "INFO server", "torc_health:healthy");
     await_reply(node, "INFO persistence", "aof_last_write_status:ok");
     assert_eq!((alarms(node), etcd_probe(node, "/health")), (Value::Null, 200));
-    assert_eq!(get(&node.dynamodb_address(), "/"), (200, "healthy: test".into()));
+    eventually("no slow sync is a finding", WAIT, || {
+        get(&node.dynamodb_address(), "/") == (200, "healthy: test".into())
+    });
 }
 
 #[test]
@@ -199,10 +203,26 @@ fn cluster_info_counts_the_slots_of_stopped_groups_at_a_node_that_is_ready() {
     for key in 0..64 {
         redis.insist(&[b"SET", format!("key{key}").as_bytes(), b"v"]);
     }
+    let groups_of_jobs = || {
+        let mut groups = cluster[0].json("/v1/cluster")["groups"]
+            .as_array()
+            .expect("a list")
+            .clone();
+        groups.retain(|group| group["bucket"] == "jobs");
+        groups
+    };
+    // A group is listed before it has taken over its slots.
+    eventually("the splits are over", WAIT, || {
+        groups_of_jobs()
+            .iter()
+            .filter(|group| group["state"] == "serving")
+            .count()
+            == 8
+    });
+    cluster.await_settled();
     await_reply(&cluster[0], "CLUSTER INFO", "cluster_state:ok");
-    let mut groups = cluster[0].json("/v1/cluster")["groups"].take();
-    let groups = groups.as_array_mut().expect("a list");
-    groups.retain(|group| group["bucket"] == "jobs" && group["homes"] == json!(["n3"]));
+    let mut groups = groups_of_jobs();
+    groups.retain(|group| group["homes"] == json!(["n3"]));
     assert!((1..8).contains(&groups.len()), "{groups:?}");
     cluster[2].kill();
     let failed = format!("cluster_slots_fail:{}\r", 2_048 * groups.len());

@@ -9,11 +9,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::fixtures::{BASE_PORT, assert_nothing_was_repaired, claim_ports, client_of, unpacked};
+use super::fixtures::{BASE_PORT, assert_nothing_was_repaired, claim_ports, client_of, start_cluster, unpacked};
 use super::questions::{Client, Question};
 use super::read;
 use crate::etcd::{Gateway, encoded, number};
-use crate::harness::{Cluster, Dev, Settings, done, eventually, torc};
+use crate::harness::{Cluster, Settings, done, eventually, torc};
 
 const ALL_ROUNDS: &[&str] = &["table", "log", "last"];
 const SAVED_ROUNDS: &[&str] = &["table", "log"];
@@ -144,7 +144,7 @@ fn new_node(fixture: &TempDir) -> (Cluster, Client) {
 fn the_killed_cluster_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     let (dir, expected) = unpack();
-    let dev = Dev::start(&dir.path().join("cluster"), BASE_PORT, &["--etcd"]);
+    let dev = start_cluster(&dir.path().join("cluster"), &["--etcd"]);
     let mut gateways = [10, 20, 30].map(|offset| gateway_at(BASE_PORT + offset));
     // A read would repair a replica that has lost its record.
     for round in ALL_ROUNDS {

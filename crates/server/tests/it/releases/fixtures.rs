@@ -63,6 +63,19 @@ pub(super) fn claim_ports() -> TcpListener {
     claim.expect("it is bound")
 }
 
+/// Starts the cluster of a fixture, and waits for its groups: nodes are ready before those have elected leaders.
+pub(super) fn start_cluster(dir: &Path, flags: &[&str]) -> Dev {
+    let dev = Dev::start(dir, BASE_PORT, flags);
+    for node in 0..dev.nodes.len() {
+        eventually("the groups have leaders", Duration::from_secs(60), || {
+            let status = client_of(&dev, node).get("/v1/status").json();
+            let groups = status["groups"].as_array().expect("groups");
+            groups.iter().all(|group| group["state"] != "stopped")
+        });
+    }
+    dev
+}
+
 pub(super) fn client_of(dev: &Dev, node: usize) -> Client {
     Client {
         http: dev.http(node),
@@ -83,7 +96,7 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
     for release in FIXTURES {
         let (dir, expected) = unpack(release);
         let dir = dir.path().join("cluster");
-        let dev = Dev::start(&dir, BASE_PORT, &[]);
+        let dev = start_cluster(&dir, &[]);
         expected.check_copies(&mut client_of(&dev, 0));
         for node in 0..dev.nodes.len() {
             let mut client = client_of(&dev, node);

@@ -8,9 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::fixtures::{BASE_PORT, claim_ports, client_of, unpacked};
+use super::fixtures::{claim_ports, client_of, start_cluster, unpacked};
 use super::questions::Client;
-use crate::harness::{Cluster, Dev, Settings, done, torc};
+use crate::harness::{Cluster, Settings, done, torc};
 
 const RELEASES: [&str; 2] = ["0.3.0", "0.4.0"];
 const ITEMS: i64 = 60;
@@ -115,7 +115,7 @@ fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
 
 fn open_and_write_on(release: &str) {
     let dir = unpacked(release, "tables");
-    let dev = Dev::start(&dir.path().join("cluster"), BASE_PORT, &[]);
+    let dev = start_cluster(&dir.path().join("cluster"), &[]);
     for node in 0..dev.nodes.len() {
         let mut client = client_of(&dev, node);
         check_keys(&mut client);

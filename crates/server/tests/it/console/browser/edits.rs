@@ -77,10 +77,10 @@ fn a_new_value_keeps_the_type_and_the_exact_expiry_even_beyond_ten_years_or_agai
 fn an_unchanged_draft_writes_nothing_even_over_a_newer_value() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);
-    redis.call("SET job ana EX 600");
+    redis.insist(&[b"SET", b"job", b"ana", b"EX", b"600"]);
     open(&browser, &cluster[0], "strong", "job");
     browser.click("Edit");
-    redis.call("SET job bob EX 600");
+    redis.insist(&[b"SET", b"job", b"bob", b"EX", b"600"]);
     let revision = redis.call("TORC.REVISION job");
     browser.click("Read again");
     browser.sees(".sibling", "bob");
