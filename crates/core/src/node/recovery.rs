@@ -139,6 +139,9 @@ impl Node {
                 self.clear_out(place);
             } else if is_kept || !ring.is_replica(self.site.id, place) {
                 self.site.replica_states.set(place, Some(replica_state));
+            } else if replica_state != ReplicaState::Complete {
+                // The replica was incomplete before the restart, so it may lack more than its unsynced writes.
+                self.rebuild.doubts.note_loss(place);
             }
         }
         ring.places().for_each(|place| self.take_up(place));

@@ -1,7 +1,7 @@
 //! Rebuilds and moves whose sources are damaged, unreadable or being rebuilt themselves.
 
 use torc_core::base::id::NodeId;
-use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::bucket::{Bucket, Conflict, Durability};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{BootState, ReplicaState};
 use torc_core::protocol::effect::Notice;
@@ -113,6 +113,32 @@ fn replicas_that_all_resume_a_rebuild_of_several_pages_get_every_record_that_one
     cluster.run_until(|cluster| cluster.nodes.values().all(|node| node.rebuilding().is_empty()));
     assert_eq!(replicas.map(|node| held(&cluster, node)), [keys; 3]);
     assert_ne!(doubters(&cluster), []);
+}
+
+/// A crash makes every replica of a buffered bucket rebuild, which must not hide a loss from before the crash.
+#[test]
+fn a_crash_of_all_replicas_of_a_buffered_bucket_raises_doubt_only_if_it_interrupts_their_rebuild() {
+    for (state, is_doubted) in [(ReplicaState::Complete, false), (ReplicaState::Rebuilding, true)] {
+        let bucket = Bucket {
+            durability: Durability::Buffered,
+            ..Bucket::available(DEFAULT, "default", Conflict::Siblings)
+        };
+        let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
+        for node in cluster.names.clone() {
+            cluster.cut(node);
+            let places = cluster.all_complete(node).into_iter();
+            let boot = BootState {
+                incarnation: 2,
+                lineage: vec![99 + u64::from(node.0), 7],
+                replica_states: places.map(|(place, _)| (place, state)).collect(),
+                ..BootState::default()
+            };
+            cluster.restart(node, boot);
+        }
+        cluster.repair();
+        cluster.run_until(|cluster| cluster.nodes.values().all(|node| node.rebuilding().is_empty()));
+        assert_eq!(!doubters(&cluster).is_empty(), is_doubted, "{state:?}");
+    }
 }
 
 #[test]

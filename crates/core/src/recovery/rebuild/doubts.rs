@@ -13,23 +13,31 @@ use crate::site::Site;
 /// A bucket is reported at most this often, in milliseconds: one loss may touch thousands of its partitions.
 const REPORT_MS: u64 = 60_000;
 
+/// Why a place is being rebuilt.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Cause {
+    /// The place is new, or its bucket does not promise to survive the last restart. All its replicas may be rebuilding
+    /// at once.
+    Routine,
+    /// Durable records may be gone. This outranks a routine cause.
+    Loss,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Doubts {
     /// Places whose last pull has found too few complete copies.
     unproven: BTreeSet<Place>,
-    /// Places whose rebuild follows no known loss: they are new, or their bucket does not promise to survive the last
-    /// restart. All their replicas may be rebuilding at once.
-    routine: BTreeSet<Place>,
+    causes: BTreeMap<Place, Cause>,
     reported_at: BTreeMap<BucketId, Time>,
 }
 
 impl Doubts {
     pub(crate) fn note_routine(&mut self, place: Place) {
-        self.routine.insert(place);
+        self.causes.entry(place).or_insert(Cause::Routine);
     }
 
     pub(crate) fn note_loss(&mut self, place: Place) {
-        self.routine.remove(&place);
+        self.causes.insert(place, Cause::Loss);
     }
 
     pub(super) fn on_sources_read(&mut self, place: Place, is_proven: bool) {
@@ -43,7 +51,7 @@ impl Doubts {
     /// All pages of a place are durable. `has_lost_disk` says that a place which looks new may have had records.
     pub(crate) fn on_pulled(&mut self, place: Place, has_lost_disk: bool, site: &mut Site) {
         let is_unproven = self.unproven.remove(&place);
-        let is_routine = self.routine.remove(&place) && !has_lost_disk;
+        let is_routine = self.causes.remove(&place) == Some(Cause::Routine) && !has_lost_disk;
         let (bucket, now) = (place.1, site.now.time);
         if !is_unproven || is_routine || site.class_of(bucket) == StorageClass::Memory {
             return;
