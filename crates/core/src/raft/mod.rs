@@ -56,7 +56,7 @@ const BROKEN_MS: u64 = 100;
 const ABANDONED_MS: u64 = 3_000;
 /// A term or an index that is further ahead than this is corrupt: after the highest one nobody could ever lead or
 /// write.
-const LEAP_MAX: u64 = 1 << 48;
+pub(crate) const LEAP_MAX: u64 = 1 << 48;
 
 /// What a member finds on its disk.
 #[derive(Clone, Hash, Debug, Default)]

@@ -5,6 +5,7 @@ mod deletions;
 mod leaders;
 mod memory;
 mod quiescence;
+mod rescues;
 mod snapshots;
 mod stale_reads;
 mod stopping;

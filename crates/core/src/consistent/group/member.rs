@@ -305,7 +305,7 @@ impl GroupMember {
         let part =
             part_of(raft_log.group, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
         Status {
-            member_id: raft_log.is_member().then(|| raft_log.member_id()),
+            member_id: (raft_log.is_member() || raft_log.is_superseded()).then(|| raft_log.member_id()),
             era: raft_log.era,
             term: raft.term(),
             is_leading: raft_log.is_leading(),
@@ -327,6 +327,12 @@ impl GroupMember {
     /// Handles another node's status. A member that is behind restarts its log, and so gives up its records, only for a
     /// current leader that lacks none.
     pub(crate) fn on_status(&mut self, status: &Status, site: &mut Site) {
+        if self.raft_log.is_superseded() {
+            if let Some(successor) = self.raft_log.successor(status, site) {
+                *self = Self::new(successor);
+            }
+            return;
+        }
         if let Some(leader) = status
             .member_id
             .filter(|_| status.is_leading && status.era == self.raft_log.era && status.term < self.raft_log.raft.term())

@@ -152,6 +152,10 @@ impl BucketGroup {
                     raft_log.found(descriptor.era, descriptor.voters, site);
                     self.member = Some(GroupMember::new(raft_log));
                 }
+                Some(mut member) if member.raft_log.raft.last().index > 0 => {
+                    member.raft_log.supersede(site);
+                    self.member = Some(GroupMember::new(member.raft_log));
+                }
                 Some(_) => self.removal = Some(ReplicaRemoval::begin(self.id, site)),
                 None => self.take_member_id(descriptor.era, site),
             }
@@ -200,7 +204,7 @@ impl BucketGroup {
                 node: member_id.node,
             });
         // A voter hears from its leader directly, so it believes a polled status only if that names a later term.
-        let is_voter = || raft_log.is_some_and(|raft_log| raft_log.raft.voters().contains(&raft_log.member_id()));
+        let is_voter = || raft_log.is_some_and(RaftLog::is_voter);
         let is_news =
             |told: &Leader| (told.era, told.term) > (era, term) || !is_voter() || self.role(site) != Role::Replica;
         let told = self
@@ -375,7 +379,8 @@ impl BucketGroup {
             site,
         );
         let is_leaving = self.member.is_some() && !self.is_to_hold(site);
-        if is_late || is_leaving || needs_leader {
+        let is_superseded = |member: &GroupMember| member.raft_log.is_superseded();
+        if is_late || is_leaving || needs_leader || self.member.as_ref().is_some_and(is_superseded) {
             self.poll_statuses(site);
         }
         if let Some(member) = self.member.as_mut().filter(|member| member.raft_log.is_member()) {

@@ -133,9 +133,14 @@ impl StatusPoll {
         let descriptor = site.routing.ring().cluster().descriptor(group);
         let (descriptor, part) = descriptor.zip(part_of(group, site)).ok_or(NoRescue::NotNeeded)?;
         let holders = holders(part, site);
+        // A member that an earlier rescue has passed over keeps its log of the old era until the survivor serves.
+        let is_superseded = |status: &Status| {
+            let is_passed_over = status.member_id.is_some_and(|id| !descriptor.voters.contains(&id));
+            status.era < descriptor.era && status.last.index > 0 && is_passed_over
+        };
         let fresh = |node: NodeId| {
             self.fresh(node, site.now.time)
-                .filter(|status| status.era == descriptor.era)
+                .filter(|status| status.era == descriptor.era || is_superseded(status))
         };
         let all: Vec<(MemberId, &Status)> = holders
             .iter()
@@ -155,16 +160,17 @@ impl StatusPoll {
             return Err(NoRescue::Unheard(*node));
         }
         let is_caught_up = |status: &Status| status.start.is_some() && status.last.index > 0;
+        let progress = |status: &Status| (status.last.index > 0, status.era, status.last);
         let (_, longest) = all
             .iter()
-            .max_by_key(|(_, status)| status.last)
+            .max_by_key(|(_, status)| progress(status))
             .ok_or(NoRescue::NotNeeded)?;
         // A recent replica with damaged records is preferred to an intact one that is behind the start of the longest
         // log: the latter has missed more than the former has lost.
-        let is_recent = |status: &Status| status.last.index >= longest.trimmed;
+        let is_recent = |status: &Status| status.era == longest.era && status.last.index >= longest.trimmed;
         let worth = |status: &Status| {
             let has_records = status.last.index > 0 && !status.is_refilling;
-            (has_records, is_recent(status), is_caught_up(status), status.last)
+            (has_records, is_recent(status), is_caught_up(status), progress(status))
         };
         let (member_id, best) = all
             .iter()
@@ -172,7 +178,7 @@ impl StatusPoll {
             .ok_or(NoRescue::NotNeeded)?;
         let left = all
             .iter()
-            .filter(|(member_id, _)| longest.voters.contains(member_id))
+            .filter(|(member_id, status)| status.era == descriptor.era && longest.voters.contains(member_id))
             .count();
         if left > longest.voters.len() / 2 && is_caught_up(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);

@@ -95,7 +95,7 @@ impl RaftLog {
         Some((lack.next.clone(), end.clone()))
     }
 
-    fn widen_lack(&mut self, (start, end): (Bytes, Bytes), is_refill: bool) {
+    pub(super) fn widen_lack(&mut self, (start, end): (Bytes, Bytes), is_refill: bool) {
         self.holes
             .retain(|hole| self.lack.is_some() && (hole.start < start || hole.end > end));
         self.holes.push(start.clone()..end.clone());

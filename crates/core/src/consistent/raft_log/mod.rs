@@ -10,6 +10,7 @@ mod clock;
 mod compaction;
 mod lack;
 pub(super) mod loader;
+mod superseded;
 mod time_notes;
 
 use std::collections::VecDeque;
@@ -113,8 +114,10 @@ pub(crate) struct RaftLog {
     /// Entries that were dropped when the log restarted for a snapshot transfer: the number of that save, and their
     /// bytes. They may still take memory in the store's queue until the save is answered.
     discarded: VecDeque<(u64, u64)>,
-    /// Member id and era are durable. Until then the member sends nothing.
+    /// Member id and era are durable, and the log is not superseded. Otherwise the member sends nothing.
     is_member: bool,
+    /// A rescue has founded the group anew from another member's log.
+    is_superseded: bool,
     clock: GroupClock,
     /// Every member has the log up to here, as the leader last reported in [`Header::shared`].
     shared: u64,
@@ -188,6 +191,7 @@ impl RaftLog {
             stored: 0,
             discarded: VecDeque::new(),
             is_member: false,
+            is_superseded: false,
             clock: GroupClock::at(0, site.now.time),
             shared: 0,
             awaited: FastMap::default(),
@@ -205,6 +209,7 @@ impl RaftLog {
         // A rescue (a founding after the loss of a majority) accepts this member's records even if some are lacking,
         // since no other copy is left.
         (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
+        self.is_superseded = false;
         let content = Content::Voters(voters);
         self.restart_raft(&[Entry { term, content }], site);
     }
@@ -240,6 +245,10 @@ impl RaftLog {
 
     pub(crate) fn is_member(&self) -> bool {
         self.is_member
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
+        !self.is_superseded && self.raft.voters().contains(&self.head.member_id)
     }
 
     pub(crate) fn is_leading(&self) -> bool {
@@ -518,7 +527,7 @@ impl RaftLog {
             self.stored = upto;
         }
         match awaited {
-            Awaited::MemberId => self.is_member = true,
+            Awaited::MemberId => self.is_member = !self.is_superseded,
             Awaited::Save(number) => {
                 self.discarded.retain(|(save, _)| *save > number);
                 self.act(site, |raft, now, out| raft.on_saved(now, number, out));

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 const VALUE_BYTES: usize = 500;
 
 /// Nodes with the keys `a` and `0k` to `59k`, and the names of the latter.
-fn written(nodes: usize) -> (Cluster, Vec<RecordKey>) {
+pub(super) fn written(nodes: usize) -> (Cluster, Vec<RecordKey>) {
     let mut cluster = Cluster::upgraded(nodes, 4);
     let pairs: String = (0..60)
         .map(|key| format!(" {key}k {}", "v".repeat(VALUE_BYTES)))

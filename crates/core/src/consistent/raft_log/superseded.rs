@@ -1,0 +1,61 @@
+//! A log is *superseded* when a rescue has founded its group anew from another member, the *survivor*. Log and records
+//! stay until the survivor serves, since a further rescue needs them if it is lost first. Meanwhile the member takes no
+//! part in Raft. Then a snapshot transfer replaces its records page by page.
+
+use crate::consistent::raft_log::clock::GroupClock;
+use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX, draw_member_id};
+use crate::consistent::records;
+use crate::protocol::consistent::Status;
+use crate::raft::{Ballot, Head, LEAP_MAX};
+use crate::site::Site;
+
+impl RaftLog {
+    /// Takes the member out of Raft. The disk does not record that: after a restart the ring shows it again.
+    pub(crate) fn supersede(&mut self, site: &mut Site) {
+        if !self.is_superseded {
+            self.is_superseded = true;
+            self.reported_over_budget = false;
+            self.restart_raft(&[], site);
+        }
+    }
+
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.is_superseded
+    }
+
+    /// The log that replaces this one, if `status` is of a leader that serves the group's current era. One write drops
+    /// the old entries and marks all records as lacking, so that no crash lets old records pass for current ones.
+    pub(crate) fn successor(&self, status: &Status, site: &mut Site) -> Option<Self> {
+        let era = site.routing.ring().cluster().descriptor(self.group)?.era;
+        let start = status.start.clone()?;
+        // Until the leader has applied an entry of its own term, `start` may name the voters of the old era.
+        let serves = status.is_leading && status.era == era && start.at.term == status.term;
+        let last = self.raft.last();
+        let index_leap = start.at.index.saturating_sub(last.index);
+        let term_leap = start.at.term.saturating_sub(last.term);
+        if !serves || index_leap.max(term_leap) > LEAP_MAX {
+            return None;
+        }
+        let applied = start.at.index;
+        let head = Head {
+            member_id: draw_member_id(site),
+            ballot: Ballot {
+                term: status.term,
+                vote: None,
+            },
+            committed: applied,
+            start,
+        };
+        let mut successor = Self {
+            era,
+            applied,
+            stored: applied,
+            clock: GroupClock::at(status.time_ms.min(TIME_MS_MAX), site.now.time),
+            ..Self::of(self.group, head, Vec::new(), site)?
+        };
+        successor.widen_lack(records::bounds(self.bucket()), true);
+        successor.tell_lack(site);
+        successor.write(Awaited::MemberId, &[], site);
+        Some(successor)
+    }
+}

@@ -1,0 +1,94 @@
+//! Rescues whose survivor fails before the other members have copied it. Their own records are all that is left then.
+
+use torc_core::base::id::{GroupId, NodeId};
+use torc_core::cluster::Command;
+use torc_core::model::storage::BootState;
+use torc_core::protocol::effect::Input;
+use torc_redis::Reply;
+
+use super::damage::written;
+use super::{N1, STRONG};
+use crate::cluster::Cluster;
+
+/// A group whose members have all lost the same 2 of 60 keys, and the command of its rescue. The survivor comes first.
+fn stopped() -> (Cluster, Command, [NodeId; 3]) {
+    let (mut cluster, names) = written(3);
+    for disk in cluster.disks.values_mut() {
+        disk.damage_block(&names[5..7]);
+    }
+    cluster.scrub_all();
+    cluster.run_for_ms(10_000);
+    cluster.step(N1, Input::PollGroups);
+    cluster.deliver();
+    let rescue = cluster.nodes[&N1]
+        .bucket_rescue(GroupId::of(STRONG))
+        .expect("no copy is whole");
+    let mut nodes = cluster.names.clone();
+    nodes.sort_by_key(|node| *node != rescue.survivor);
+    (cluster, rescue.command, nodes.try_into().expect("three nodes"))
+}
+
+fn restart(cluster: &mut Cluster, node: NodeId) {
+    cluster.cut(node);
+    let boot = BootState {
+        incarnation: 2,
+        lineage: vec![99 + u64::from(node.0), 7],
+        logs: cluster.disks[&node].logs.values().cloned().collect(),
+        replica_states: cluster.all_complete(node),
+        ..BootState::default()
+    };
+    cluster.restart(node, boot);
+    cluster.bring_back(node);
+}
+
+fn assert_second_rescue_keeps_the_keys(mut cluster: Cluster, [survivor, a, b]: [NodeId; 3]) {
+    cluster.decide(|_| Command::Remove(survivor));
+    cluster.rescue(a);
+    let keys: String = (0..60).map(|key| format!(" {key}k")).collect();
+    assert_eq!(cluster.call(a, &format!("EXISTS{keys}")), Ok(Reply::Integer(58)));
+    cluster.until_equal(a, b);
+    cluster.until_equal(b, a);
+}
+
+#[test]
+fn a_second_rescue_has_the_other_copies_if_the_survivor_dies_before_it_serves() {
+    let (mut cluster, rescue, nodes @ [survivor, a, b]) = stopped();
+    cluster.cut(survivor);
+    cluster.decide(|_| rescue);
+    cluster.run_for_ms(2_000);
+    restart(&mut cluster, a);
+    cluster.run_for_ms(10_000);
+    for node in [a, b] {
+        let copy = cluster.copy(node);
+        assert!(!copy.is_leading && !copy.is_voter, "the old era is over");
+    }
+    assert_second_rescue_keeps_the_keys(cluster, nodes);
+}
+
+#[test]
+fn a_second_rescue_has_the_other_copies_if_the_survivor_can_read_no_snapshot() {
+    let (mut cluster, rescue, nodes @ [survivor, a, b]) = stopped();
+    let disk = cluster.disks.get_mut(&survivor).expect("a disk");
+    disk.unreadable = disk.records.keys().cloned().collect();
+    cluster.decide(|_| rescue);
+    cluster.run_for_ms(5_000);
+    assert!(!cluster.copy(a).is_caught_up && !cluster.copy(b).is_caught_up);
+    cluster.cut(survivor);
+    assert_second_rescue_keeps_the_keys(cluster, nodes);
+}
+
+#[test]
+fn members_that_have_waited_for_the_survivor_vote_again_and_keep_no_record_that_it_lacks() {
+    let (mut cluster, rescue, [survivor, a, b]) = stopped();
+    cluster.cut(survivor);
+    let records = &mut cluster.disks.get_mut(&survivor).expect("a disk").records;
+    let name = records.keys().find(|key| key.as_bytes().ends_with(b"k")).cloned();
+    records.remove(&name.expect("a key"));
+    cluster.decide(|_| rescue);
+    cluster.run_for_ms(2_000);
+    cluster.bring_back(survivor);
+    for node in [a, b] {
+        cluster.until_equal(node, survivor);
+        cluster.run_until(|cluster| cluster.copy(node).is_voter);
+    }
+}
