@@ -166,7 +166,11 @@ pub fn is_unused(endpoint: &Endpoint) -> bool {
 
 /// True if `torc dev` runs with its default ports. Linux lists the socket by which it takes requests.
 fn runs_dev() -> bool {
-    let name = socket_name(BASE_PORT).replace('\0', " @");
+    let name = socket_name(BASE_PORT);
+    if !cfg!(target_os = "linux") {
+        return Path::new(&name).exists() && is_served(DEV_ADDRESS);
+    }
+    let name = name.replace('\0', " @");
     lines_of("/proc/net/unix").any(|line| line.ends_with(&name))
 }
 
@@ -306,9 +310,14 @@ pub fn is_served(address: &str) -> bool {
     sockets.any(|socket| TcpStream::connect_timeout(&socket, CONNECT_TIME_MAX).is_ok())
 }
 
-/// The name of the abstract socket at which the `torc dev` of this base port listens.
+/// The name of the socket at which the `torc dev` of this base port listens. Only Linux has abstract sockets, which
+/// need no file. On macOS each user has a temporary directory of their own.
 pub fn socket_name(base_port: u16) -> String {
-    format!("\0torc-dev-{base_port}")
+    if cfg!(target_os = "linux") {
+        return format!("\0torc-dev-{base_port}");
+    }
+    let file = std::env::temp_dir().join(format!("torc-dev-{base_port}.sock"));
+    file.display().to_string()
 }
 
 #[cfg(test)]

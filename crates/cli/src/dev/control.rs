@@ -1,8 +1,8 @@
 //! The control socket by which `torc dev --add` reaches a running `torc dev`: one line of JSON each way, over a Unix
-//! socket named after the cluster's base port. The socket has no file, so nothing is left behind. Only the same user is
-//! served.
+//! socket named after the cluster's base port. Only the same user is served.
 
-use std::path::Path;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -27,13 +27,48 @@ type ChangeRequest = Option<u16>;
 /// The nodes that were started for it, or why that failed.
 type Started = Result<Vec<Entry>, String>;
 
+/// The control socket. Dropping it removes its file.
+pub struct Listener {
+    pub socket: UnixListener,
+    /// `None` for an abstract socket.
+    file: Option<PathBuf>,
+}
+
+impl Listener {
+    fn bind(name: &str) -> io::Result<Self> {
+        let file = (!name.starts_with('\0')).then(|| PathBuf::from(name));
+        // A supervisor that was killed has left its file behind.
+        if let Some(file) = &file
+            && let Err(error) = std::os::unix::net::UnixStream::connect(file)
+            && error.kind() == ErrorKind::ConnectionRefused
+        {
+            std::fs::remove_file(file)?;
+        }
+        let socket = UnixListener::bind(name)?;
+        Ok(Self { socket, file })
+    }
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        if let Some(file) = &self.file {
+            let _ = std::fs::remove_file(file);
+        }
+    }
+}
+
 /// Listens for change requests.
 ///
 /// # Errors
-/// Another cluster has this base port.
-pub fn listen(base_port: u16) -> anyhow::Result<UnixListener> {
-    UnixListener::bind(socket_name(base_port))
-        .with_context(|| format!("another `torc dev` has the base port {base_port}; choose another --base-port"))
+/// Another cluster has this base port, or the socket's file can't be made.
+pub fn listen(base_port: u16) -> anyhow::Result<Listener> {
+    let name = socket_name(base_port);
+    match Listener::bind(&name) {
+        Err(error) if error.kind() == ErrorKind::AddrInUse => {
+            bail!("another `torc dev` has the base port {base_port}; choose another --base-port")
+        }
+        bound => bound.with_context(|| format!("cannot listen on {name:?}")),
+    }
 }
 
 /// Reads a change request, has it fulfilled, and answers.
@@ -106,4 +141,31 @@ pub async fn add(args: &DevArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     }
     println!("ready");
     Ok(ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_socket_file_is_taken_over_only_from_a_dead_supervisor_and_removed_at_the_end() -> io::Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let _entered = runtime.enter();
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("dev.sock");
+        let name = file.display().to_string();
+        drop(UnixListener::bind(&file)?);
+        // A child that another test is just starting may hold the socket for a moment.
+        while std::os::unix::net::UnixStream::connect(&file).is_ok() {
+            std::thread::sleep(ready::POLL);
+        }
+
+        let listener = Listener::bind(&name)?;
+        let refusal = Listener::bind(&name).err().map(|error| error.kind());
+        assert_eq!(refusal, Some(ErrorKind::AddrInUse));
+        assert!(file.exists());
+        drop(listener);
+        assert!(!file.exists());
+        Ok(())
+    }
 }

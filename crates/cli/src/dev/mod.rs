@@ -9,6 +9,7 @@ mod etcd;
 mod lab;
 mod plan;
 mod process;
+mod program;
 mod ready;
 mod scale;
 mod secure;

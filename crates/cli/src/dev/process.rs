@@ -12,6 +12,7 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use super::cluster_file::Entry;
 use super::plan::NodePlan;
+use super::program;
 
 /// One node while the cluster runs.
 pub struct Process {
@@ -85,7 +86,7 @@ impl Process {
 
 /// A node's process, in a group of its own: Ctrl-C reaches this process, which stops the nodes in order.
 fn spawn(node: &NodePlan) -> anyhow::Result<(Child, Option<ChildStdin>)> {
-    let program = std::env::current_exe().context("cannot find this program's file")?;
+    let program = program::path()?;
     let errors =
         File::create(node.dir.join("stderr")).with_context(|| format!("cannot write to {}", node.dir.display()))?;
     let mut command = Command::new(program);

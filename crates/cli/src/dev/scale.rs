@@ -5,6 +5,7 @@ use std::str::FromStr;
 use toml::{Table, Value};
 
 use super::plan::NODES_MAX;
+use super::program;
 
 /// The autoscaler's delays, short enough for a person to watch it work.
 const SECONDS: [(&str, i64); 3] = [
@@ -48,7 +49,7 @@ pub fn configure(file: &mut Table, scale: Option<Scale>, base_port: u16) -> anyh
         .unwrap_or_default();
     let command = table.get("command").and_then(Value::as_str).unwrap_or_default();
     if let Some(Scale { min, max }) = scale {
-        let program = std::env::current_exe()?.display().to_string().replace('\'', r"'\''");
+        let program = program::path()?.display().to_string().replace('\'', r"'\''");
         let command = format!("'{program}' {ADD} --base-port {base_port} --nodes \"$SCALE_NODES\"");
         table.insert("mode".into(), "apply".into());
         table.insert("command".into(), command.into());

@@ -13,6 +13,7 @@ use tokio::signal::unix::{Signal as SignalStream, SignalKind, signal};
 use tokio::time::sleep;
 
 use super::cluster_file::{self, Entry};
+use super::control::Listener;
 use super::databases::{self, Database};
 use super::etcd;
 use super::lab::{Act, Lab, Order, Orders};
@@ -55,7 +56,7 @@ impl Supervisor {
             () = stopped(&mut interrupt, &mut terminate) => Ok(None),
         };
         let result = match started {
-            Ok(Some(requests)) => self.watch(&requests, &mut interrupt, &mut terminate).await,
+            Ok(Some(requests)) => self.watch(&requests.socket, &mut interrupt, &mut terminate).await,
             Ok(None) => Ok(()),
             Err(error) => {
                 self.crashed = true;
@@ -75,7 +76,7 @@ impl Supervisor {
     }
 
     /// Starts all nodes and waits until they are ready. Gives the socket of `torc dev --add`.
-    async fn start(&mut self, databases: &[Database], has_lab: bool, as_json: bool) -> anyhow::Result<UnixListener> {
+    async fn start(&mut self, databases: &[Database], has_lab: bool, as_json: bool) -> anyhow::Result<Listener> {
         let requests = control::listen(self.plan.base_port)?;
         if has_lab {
             self.lab = Some(Lab::open(self.plan.base_port).await?);

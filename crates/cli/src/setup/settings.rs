@@ -244,7 +244,8 @@ fn complete(settings: &mut Table, nodes: u16, layout: &Layout) -> anyhow::Result
 
 /// The host name without its domain.
 fn machine_name(has_join: bool) -> anyhow::Result<String> {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
+    let system = rustix::system::uname();
+    let name = system.nodename().to_str();
     let name = name.context("this machine's name is unknown; give --name")?;
     let name = name.trim().split('.').next().unwrap_or_default();
     ensure!(

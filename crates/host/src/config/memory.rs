@@ -15,9 +15,27 @@ const LIMITS_V1: &[&str] = &["memory.limit_in_bytes"];
 
 /// The machine's memory; `None` where the system does not say.
 pub fn machine_bytes() -> Option<u64> {
+    // Some containers show their own share in /proc/meminfo.
+    meminfo_bytes().or_else(kernel_bytes)
+}
+
+fn meminfo_bytes() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     Some(total.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? << 10)
+}
+
+#[cfg(target_os = "linux")]
+fn kernel_bytes() -> Option<u64> {
+    let system = rustix::system::sysinfo();
+    u64::try_from(u128::from(system.totalram) * u128::from(system.mem_unit)).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn kernel_bytes() -> Option<u64> {
+    let mut sysctl = std::process::Command::new("/usr/sbin/sysctl");
+    let output = sysctl.args(["-n", "hw.memsize"]).output().ok()?;
+    String::from_utf8_lossy(&output.stdout).trim().parse().ok()
 }
 
 /// The memory limits of a process, in bytes.
@@ -113,6 +131,12 @@ pub fn share_of(limit_bytes: u64) -> ByteSize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_size_of_the_memory_is_known_without_proc() {
+        let bytes = kernel_bytes().expect("known");
+        assert!((256 << 20..1 << 47).contains(&bytes), "{bytes}");
+    }
 
     #[test]
     fn the_lowest_limit_on_the_way_up_counts_in_either_version() {

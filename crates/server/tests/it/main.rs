@@ -76,3 +76,4 @@ mod vector_clocks;
 mod watches;
 mod web_pages;
 mod wiped;
+mod without_proc;

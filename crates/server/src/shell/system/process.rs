@@ -7,7 +7,8 @@ pub fn resident_bytes() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm")
         .ok()
         .and_then(|text| text.split_whitespace().nth(1)?.parse::<u64>().ok());
-    pages.unwrap_or(0) * rustix::param::page_size() as u64
+    // Before Linux 6.4, `rustix::param` may panic without /proc.
+    pages.map_or(0, |pages| pages * rustix::param::page_size() as u64)
 }
 
 /// The most resident memory so far, in bytes; 0 if the system does not say.
@@ -27,7 +28,6 @@ pub fn cpu_seconds() -> f64 {
 /// CPU time of each thread that runs now, in seconds; threads of one name together. Empty if the system does not say.
 pub fn thread_cpu_seconds() -> BTreeMap<String, f64> {
     let mut seconds = BTreeMap::new();
-    let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
     let main = std::process::id().to_string();
     for task in std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
         // A thread may end while it is looked at.
@@ -38,6 +38,7 @@ pub fn thread_cpu_seconds() -> BTreeMap<String, f64> {
             continue;
         };
         let name = if task.file_name() == *main { "node" } else { name };
+        let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
         *seconds.entry(name.to_owned()).or_default() += ticks as f64 / ticks_per_second;
     }
     seconds
@@ -66,6 +67,7 @@ mod tests {
 
     #[test]
     fn memory_and_cpu_time_are_known() {
+        #[cfg(target_os = "linux")]
         assert!(resident_bytes() > 100_000 && peak_resident_bytes() > 100_000);
         let before = cpu_seconds();
         let mut sum = 0_u64;
