@@ -50,12 +50,6 @@ fn is_closed(mut stream: &TcpStream) -> bool {
 /// With the last file handle gone, the next flush of the store fails, and the store is out of service until a restart.
 #[test]
 fn idle_clients_leave_the_store_the_files_that_it_needs() {
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
-    let raised = rustix::process::Rlimit {
-        current: limit.maximum,
-        ..limit
-    };
-    rustix::process::setrlimit(rustix::process::Resource::Nofile, raised).expect("a limit below the hard one");
     let cluster = Cluster::start(&Settings {
         nodes: 1,
         top: "memory_max = \"32MiB\"",

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use crate::harness::{Cluster, Http, Reply, Resp, Settings, eventually};
+use crate::harness::{Cluster, Http, Reply, Resp, Settings, eventually, resident_kib};
 
 /// Bytes that one pipeline asks for: several times what a queue takes.
 const PIPELINE_BYTES: usize = 80 << 20;
@@ -28,12 +28,7 @@ fn get(key: usize) -> Vec<u8> {
 }
 
 fn resident_bytes(pid: u32) -> u64 {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a child of ours");
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .expect("VmRSS");
-    line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") << 10
+    resident_kib(pid) << 10
 }
 
 /// Asks for all keys again and again in one pipeline, and reads the answers as they come. A read that has waited for a

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
 
-use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
+use rustix::fs::OFlags;
 use rustix::process::Signal;
 
-use crate::harness::{Cluster, Settings, eventually};
+use crate::harness::{Cluster, Settings, eventually, make_fifo};
 
 /// SIGHUP ended the node, and uncleanly.
 #[test]
@@ -65,7 +65,7 @@ fn a_reader_of_the_log_that_stalls_keeps_the_node_neither_from_serving_nor_from_
     node.stop();
     let log = node.config.with_extension("log");
     std::fs::remove_file(&log).expect("a log");
-    mkfifoat(CWD, &log, Mode::RWXU).expect("a pipe");
+    make_fifo(&log);
     let mut options = File::options();
     options
         .read(true)

@@ -98,7 +98,7 @@ impl Dir {
     pub fn copy(&self) -> Self {
         let try_copy = |_| {
             let (copy, mut command) = (Self::in_memory(), Command::new("cp"));
-            command.arg("-rT").args([self.join(""), copy.join("")]);
+            command.arg("-R").args([self.join("."), copy.join("")]);
             command.status().expect("starts").success().then_some(copy)
         };
         // An open store makes and removes a link whenever it looks for a merge. `cp` fails if a file vanishes.

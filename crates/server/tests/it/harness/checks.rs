@@ -87,7 +87,6 @@ impl Cluster {
 mod tests {
     use std::net::TcpStream;
     use std::panic::{AssertUnwindSafe, catch_unwind};
-    use std::path::Path;
     use std::sync::Barrier;
     use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -135,8 +134,9 @@ mod tests {
         assert!(!dir.exists());
 
         END_OF_HANG.wait();
+        let pid = rustix::process::Pid::from_raw(pid.cast_signed()).expect("a pid");
         eventually("the node is reaped", WAIT, || {
-            !Path::new(&format!("/proc/{pid}")).exists()
+            rustix::process::test_kill_process(pid).is_err()
         });
     }
 }

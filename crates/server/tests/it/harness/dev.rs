@@ -10,6 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::node::TORC;
+use super::system::has_ended;
 use super::{Http, eventually};
 
 pub struct Dev {
@@ -79,15 +80,6 @@ impl Dev {
         });
         status.code()
     }
-}
-
-/// True for a process that is gone, or that has ended and only waits for whoever has adopted it to take note.
-fn has_ended(pid: Pid) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()));
-    // `pid (name) state …`
-    stat.map_or(true, |stat| {
-        stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('Z'))
-    })
 }
 
 impl Drop for Dev {

@@ -13,6 +13,7 @@ mod node;
 mod resp;
 mod secured;
 mod small_disk;
+mod system;
 mod turn;
 pub mod wire;
 
@@ -28,6 +29,7 @@ pub use node::{Node, TORC};
 pub use resp::{Reply, Resp, command};
 pub use secured::{TOKEN, write_secret};
 pub use small_disk::{SmallDisk, quick_disk};
+pub use system::{make_fifo, resident_kib};
 pub use torc_testkit::http::{Answer, Http, percent};
 pub use turn::Turn;
 
@@ -35,16 +37,6 @@ pub use turn::Turn;
 /// `cargo xtask ci` looks for this line, and names the test as not run.
 pub fn not_run(reason: &str) {
     println!("not run: {reason}");
-}
-
-/// The resident memory of a process.
-pub fn resident_kib(pid: u32) -> u64 {
-    let text = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a child of ours");
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .expect("VmRSS");
-    line.trim().trim_end_matches(" kB").parse().expect("a number")
 }
 
 /// Tries until it holds, or fails with what was waited for. Says how long it took (`--nocapture`).

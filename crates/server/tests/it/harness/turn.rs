@@ -3,6 +3,8 @@
 
 use std::net::{TcpListener, TcpStream};
 
+use super::system::raise_files_limit;
+
 /// Blocks of a hundred ports are tried between these.
 const PORTS: std::ops::Range<u16> = 21_000..31_000;
 const BLOCK: u16 = 100;
@@ -16,6 +18,7 @@ pub struct Turn {
 
 impl Turn {
     pub fn take() -> Self {
+        raise_files_limit();
         let (base_port, claim) = claim_block();
         Self {
             base_port,

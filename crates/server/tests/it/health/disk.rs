@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 
-use rustix::fs::{CWD, Mode, OFlags, mkfifoat};
+use rustix::fs::OFlags;
 use torc_core::base::id::{ActorEpoch, ActorId, NodeId};
 use torc_core::model::causality::{ClientContext, Context, token};
 use torc_core::model::seal::Seals;
 use torc_frontends::findings::table;
 
 use super::{WAIT, come, come_while, restart_with, small};
-use crate::harness::{Cluster, command, done, eventually, torc};
+use crate::harness::{Cluster, command, done, eventually, make_fifo, torc};
 
 #[test]
 fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
@@ -130,7 +130,7 @@ fn a_log_that_nobody_reads_is_found_to_drop_lines() {
     let mut cluster = Cluster::configure(&small(1));
     let node = &mut cluster[0];
     let log = node.config.with_extension("log");
-    mkfifoat(CWD, &log, Mode::RWXU).expect("a pipe");
+    make_fifo(&log);
     let mut options = File::options();
     let pipe = options
         .read(true)

@@ -149,8 +149,8 @@ fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
     assert_eq!(tables.get(&name(1), Wait::Always), Ok(Some(name(1))));
 }
 
-#[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_replaced_table_stays_open_no_longer() {
     let dir = directory();
     let tables = Tables::open(dir.path(), 1 << 20).expect("new");

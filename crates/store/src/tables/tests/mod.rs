@@ -527,7 +527,8 @@ fn lacks_handles_and_space() {
         failures[round % 2] += usize::from(flushed.is_err()) + usize::from(merged.is_err());
         // Check a copy of the directory too, which is what a kill would leave.
         let copy = directory();
-        let copying = Command::new("cp").arg("-rT").args([dir.path(), copy.path()]).status();
+        let contents = dir.path().join(".");
+        let copying = Command::new("cp").arg("-R").arg(contents).arg(copy.path()).status();
         assert!(copying.expect("starts").success());
         for tables in [&tables, &Tables::open(copy.path(), CACHE_BYTES).expect("sound")] {
             let found = tables.get(b"a", Wait::Always).expect("readable").expect("there");
