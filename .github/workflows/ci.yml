@@ -29,3 +29,16 @@ jobs:
           docker run --rm --init --privileged --shm-size 2g --volume "$PWD:/src" --workdir /src \
             --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" rust:1-bookworm \
             sh -c 'git config --global safe.directory /src && rustup component add clippy rustfmt && .ci/run'
+
+  # The README's commands, with nothing but Rust and a C compiler.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: rustup update stable --no-self-update
+      - run: cargo build --locked
+      - run: .ci/try-dev target/debug/torc
+      - run: cargo test --locked --no-fail-fast
