@@ -59,8 +59,34 @@ jobs:
           path: target/artifacts
           if-no-files-found: error
 
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with:
+          persist-credentials: false
+
+      - name: Build
+        run: |
+          rustup update stable --no-self-update
+          brew install coreutils gnu-tar
+          PATH=$(brew --prefix coreutils)/libexec/gnubin:$(brew --prefix gnu-tar)/libexec/gnubin:$PATH
+          cargo xtask dist
+
+      - name: Start a cluster from the tarball
+        run: |
+          tar -xf target/artifacts/torc-*-macos-arm64.tar.gz -C "$RUNNER_TEMP" --strip-components=1
+          .ci/try-dev "$RUNNER_TEMP/bin/torc"
+
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: macos
+          path: target/artifacts
+          if-no-files-found: error
+
   publish:
-    needs: build
+    needs: [build, macos]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -81,16 +107,20 @@ jobs:
         run: |
           version=${GITHUB_REF_NAME#v}
           repository=ghcr.io/${GITHUB_REPOSITORY,,}
-          printf '%s\n' "VERSION=$version" "REPOSITORY=$repository" >> "$GITHUB_ENV"
+          image=$repository:$version
+          printf '%s\n' "VERSION=$version" "REPOSITORY=$repository" "IMAGE=$image" >> "$GITHUB_ENV"
           mkdir release
           for arch in amd64 arm64; do
             (cd "built/$arch" && sha256sum --check SHA256SUMS)
             mv "built/$arch"/*.deb "built/$arch"/*.tar.gz release
             mv "built/$arch/torc-image.tar" "release/torc-image-$arch.tar"
           done
-          sed --in-place "s|^image: \"\"|image: $repository:$version|" deploy/helm/torc/values.yaml
+          (cd built/macos && sha256sum --check SHA256SUMS)
+          mv built/macos/*.tar.gz release
+          sed --in-place "s|^image: \"\"|image: $image|" deploy/helm/torc/values.yaml
           helm package deploy/helm/torc --destination release
-          cp deploy/compose.yaml release
+          sed "s|image: localhost/torc$|image: $image|; /pull_policy: never/d" deploy/compose.yaml \
+            > release/compose.yaml
           (cd release && sha256sum -- * > ../SHA256SUMS)
           mv SHA256SUMS release
 
@@ -101,12 +131,11 @@ jobs:
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
-          image=$REPOSITORY:$VERSION
           for arch in amd64 arm64; do
-            skopeo copy "oci-archive:release/torc-image-$arch.tar" "docker://$image-$arch"
+            skopeo copy "oci-archive:release/torc-image-$arch.tar" "docker://$IMAGE-$arch"
           done
-          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
-          digest=$(skopeo inspect --raw "docker://$image" | sha256sum)
+          docker buildx imagetools create --tag "$IMAGE" "$IMAGE-amd64" "$IMAGE-arm64"
+          digest=$(skopeo inspect --raw "docker://$IMAGE" | sha256sum)
           echo "digest=sha256:${digest%% *}" >> "$GITHUB_OUTPUT"
           helm push "release/torc-$VERSION.tgz" "oci://$REPOSITORY/charts"
 

@@ -61,7 +61,7 @@ const CHECKS: &[(&str, &[Tool])] = &[
         UPGRADE_WITH_ROLLOUT,
         &[SKOPEO, OPENSSL, HELM, KUBECTL, ETCD, KUBERNETES_1_34],
     ),
-    ("workflow", &[Conda("actionlint", "actionlint=1.7"), SHELLCHECK]),
+    ("workflow", &[Conda("actionlint", "actionlint=1.7"), SHELLCHECK, HELM]),
 ];
 
 pub fn names() -> PossibleValuesParser {

@@ -1,6 +1,7 @@
 //! `cargo xtask dist`: the tarball, the Debian package and the container image, for this machine's architecture.
 //!
 //! No Docker engine is needed. All dates are those of the last commit, so the same programs give the same bytes.
+//! On macOS it makes only the tarball, and needs GNU's `tar` and `sha256sum` on the path.
 
 mod check;
 mod deb;
@@ -103,8 +104,9 @@ fn build_migrate(root: &Path, profile: &str, folder: &str) -> anyhow::Result<Pat
 }
 
 fn pack(root: &Path, torc: &Path, migrate: &Path, output: &Path) -> anyhow::Result<()> {
+    let is_mac = cfg!(target_os = "macos");
     ensure!(
-        packages::is_present("dpkg-deb"),
+        is_mac || packages::is_present("dpkg-deb"),
         "the package and the image are made from Debian's tools and libraries: run this on Debian or Ubuntu"
     );
     let (command, package) = ("strip", "binutils");
@@ -120,7 +122,10 @@ fn pack(root: &Path, torc: &Path, migrate: &Path, output: &Path) -> anyhow::Resu
         date: date(root)?,
     };
     stage_common(&release, torc, migrate)?;
-    let names = [tarball::make(&release)?, deb::make(&release)?, image::make(&release)?];
+    let mut names = vec![tarball::make(&release)?];
+    if !is_mac {
+        names.extend([deb::make(&release)?, image::make(&release)?]);
+    }
     let sums = read(Command::new("sha256sum").current_dir(output).args(&names))?;
     fs::write(output.join("SHA256SUMS"), sums + "\n")?;
     for name in names.iter().map(String::as_str).chain(["SHA256SUMS"]) {
@@ -135,7 +140,7 @@ fn stage_common(release: &Release, torc: &Path, migrate: &Path) -> anyhow::Resul
         let to = common.join("bin").join(name);
         stage::copy(from, &to)?;
         // The names of functions stay, for backtraces.
-        read(Command::new("strip").arg("--strip-debug").arg(&to))?;
+        read(Command::new("strip").arg("-S").arg(&to))?;
         let version = read(Command::new(&to).arg("--version"))?;
         ensure!(
             version.split_whitespace().take(2).eq([name, VERSION]),

@@ -4,7 +4,7 @@ use super::{Release, VERSION, architecture, stage};
 
 /// Makes the tarball, and returns its file name.
 pub fn make(release: &Release) -> anyhow::Result<String> {
-    let name = format!("torc-{VERSION}-linux-{}", architecture()?);
+    let name = format!("torc-{VERSION}-{}-{}", std::env::consts::OS, architecture()?);
     let top = release.scratch.join(&name);
     stage::copy_folder(&release.common, &top)?;
     let documents = top.join("share/doc/torc");
