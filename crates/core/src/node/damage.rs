@@ -36,6 +36,12 @@ impl Node {
         self.site.damage.losses()
     }
 
+    /// How many of [`Node::losses`] are single records.
+    #[must_use]
+    pub fn lost_records(&self) -> usize {
+        self.site.damage.lost_records()
+    }
+
     /// Repairs damaged records from the other replicas.
     pub(super) fn repair(&mut self) {
         for key in self.site.damage.take_due(self.site.now.time) {

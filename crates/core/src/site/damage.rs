@@ -184,6 +184,10 @@ impl Damage {
         self.lost.len() + self.lost_ranges.len()
     }
 
+    pub(crate) fn lost_records(&self) -> usize {
+        self.lost.len()
+    }
+
     /// True if a member of a Raft group is to ask the others for this record now.
     pub(crate) fn take_fetch(&mut self, key: &RecordKey, now: Time) -> bool {
         if self.is_paused(key.bucket(), now) {
@@ -224,7 +228,9 @@ impl Damage {
 
     /// True once after more records were found than fit, when those that did fit are repaired or lost.
     pub(crate) fn take_overflow(&mut self) -> bool {
-        self.records.len() == self.lost.len() && std::mem::take(&mut self.has_overflowed)
+        // With more losses than can be remembered, every pass would find the same ones again, and call for another.
+        let has_room = self.lost_ranges.len() < DAMAGED_MAX;
+        has_room && self.records.len() == self.lost.len() && std::mem::take(&mut self.has_overflowed)
     }
 
     /// Forgets a record that was replaced or removed.
@@ -390,6 +396,20 @@ mod tests {
             (damage.next_in(BucketId(1), Time(0)), damage.losses()),
             (Some(key(DAMAGED_MAX)), DAMAGED_MAX)
         );
+    }
+
+    #[test]
+    fn more_losses_than_can_be_remembered_call_for_no_scrub_until_they_are_accepted() {
+        let keys = Vec::from_iter((0..=2 * DAMAGED_MAX as u64).map(|at| RecordKey::new(BucketId(1), at, b"k", &[])));
+        let mut damage = Damage::default();
+        let calls = [(); 3].map(|()| {
+            keys.iter().for_each(|key| _ = damage.note(key));
+            keys.iter().for_each(|key| _ = damage.note_lost(key, Time(0)));
+            damage.take_overflow()
+        });
+        assert_eq!(calls, [true, false, false]);
+        damage.accept_losses();
+        assert!(damage.take_overflow());
     }
 
     #[test]

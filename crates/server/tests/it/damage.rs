@@ -235,6 +235,23 @@ fn consistent_values_in_tables(cluster: &Cluster) -> Vec<usize> {
     numbers.filter(|at| !at.is_multiple_of(10)).collect()
 }
 
+/// The node was healthy after a restart, until its scrub came to the records again.
+#[test]
+fn lost_records_stay_a_finding_across_a_restart() {
+    let mut cluster = written();
+    damage_all(&mut cluster, [&[40], &[40], &[40]]);
+    come(&cluster[0], &[&table::RECORDS_LOST]);
+    eventually("the loss is saved", REPAIR_TIME_MAX, || {
+        cluster[0].dir.join("losses").exists()
+    });
+    // Without the other replicas, the node can't find out again that they lack the records too.
+    (0..3).for_each(|node| cluster[node].kill());
+    cluster[0].start();
+    let lost = come(&cluster[0], &[&table::RECORDS_LOST]);
+    cluster[0].ask("DELETE", "/v1/admin/lost", &[], b"").expect(200);
+    lost.go(&cluster[0]);
+}
+
 #[test]
 fn bad_blocks_at_all_nodes_lose_nothing() {
     let mut cluster = written();

@@ -1,6 +1,6 @@
 //! Log messages for the node's events. Each says what happened and, where something can be done, what to do.
 
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{GroupId, NodeId};
 use torc_core::cluster::ring::Ring;
 use torc_core::gossip::failure_detector::Reason;
 use torc_core::gossip::liveness::Liveness;
@@ -59,7 +59,13 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             );
         }
         Notice::LostRecord { key } => {
-            tracing::error!(key = ?key, "a record is damaged, and no replica has a good copy: what it held is lost");
+            // The records of a split bucket lie under the ids of its groups.
+            let bucket = ring.cluster().bucket_of(GroupId::of(key.bucket()));
+            tracing::error!(
+                bucket = name_of(bucket.unwrap_or(key.bucket())),
+                key = ?key,
+                "a record is damaged, and no replica has a good copy: what it held is lost"
+            );
         }
         Notice::LostRange { bucket } => tracing::error!(
             bucket = name_of(*bucket),

@@ -66,24 +66,15 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
         report.add_worded(format!("{cause}: check the disk"), kind.found(cause));
     }
     if let damaged @ 1.. = shell.engine.borrow().node().damaged_records() {
-        report.add(table::DAMAGE_UNREPAIRED.found(format!(
-            "{damaged} records are damaged on this node's disk and not repaired yet: they are read from the other \
-             replicas"
-        )));
+        let cause = format!("{damaged} records are damaged on this node's disk and not repaired yet");
+        let warning = format!("{cause}: they are read from the other replicas");
+        report.add_worded(warning, table::DAMAGE_UNREPAIRED.found(cause));
     } else if let files @ 1.. = store.unrepaired_files {
         let cause = format!("{files} files are damaged on this node's disk and not replaced yet");
         let remedy = "If this lasts, the log says why. Free disk space, and resume the scrub if it is paused.";
         report.add(table::DAMAGE_UNREPAIRED.found(cause).with_remedy(remedy));
     }
-    if let losses @ 1.. = shell.engine.borrow().node().losses() {
-        let cause = format!("{losses} records or ranges of records are lost: no replica has a good copy");
-        let mut lost = table::RECORDS_LOST.found(cause);
-        if store.unrepaired_files > 0 {
-            lost.remedy
-                .insert_str(0, "If you have a copy of the damaged file, put that back first. ");
-        }
-        report.add(lost);
-    }
+    report.extend(super::losses::finding(shell, store.unrepaired_files > 0));
 }
 
 /// Reports a key whose context, the version vector of its writes, has outgrown its bound.

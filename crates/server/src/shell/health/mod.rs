@@ -13,6 +13,7 @@ mod counters;
 mod disk;
 mod etcd_loads;
 mod full_disk;
+pub mod losses;
 mod publishing;
 pub mod readiness;
 pub mod restarts;
@@ -63,6 +64,7 @@ impl Report {
 pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(publishing::keep_reporting(Rc::clone(shell)));
     tokio::task::spawn_local(etcd_loads::watch(Rc::clone(shell)));
+    tokio::task::spawn_local(losses::keep_saving(Rc::clone(shell)));
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }

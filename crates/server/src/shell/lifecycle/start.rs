@@ -96,6 +96,7 @@ fn assemble(
     let health = Health {
         args: Some(args.clone()),
         restarts: health::restarts::record(&config.dir, &boot, clock.now().wall),
+        earlier_losses: health::losses::read(&config.dir),
         ..Health::default()
     };
     let mut out = Outbox::new();

@@ -79,6 +79,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             let losses = shell.engine.borrow().node().losses();
             tracing::warn!(losses, "an operator removes the lost records");
             shell.engine.borrow_mut().drop_lost();
+            shell.health.borrow_mut().earlier_losses = Default::default();
             pace(shell, Work::Scrub)
         }
         NodeRequest::SetPace(work, change) => {

@@ -28,8 +28,18 @@ pub struct Health {
     pub args: Option<ServeArgs>,
     /// The node's latest restarts, the oldest first. The last one began this run.
     pub restarts: Vec<Restart>,
+    /// What was lost before this run, until an operator accepts it.
+    pub earlier_losses: Losses,
     /// The etcd buckets whose unfinished load stands still.
     pub half_loaded: BTreeSet<BucketId>,
+}
+
+/// How much has no good copy at any replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Losses {
+    pub records: usize,
+    /// Ranges of records whose keys are unknown.
+    pub ranges: usize,
 }
 
 /// A start of the node other than its first.
