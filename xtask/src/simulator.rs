@@ -15,6 +15,8 @@ use crate::children;
 pub enum Job {
     /// Runs many seeds and reports those that break a property.
     Sweep,
+    /// Sweeps one kind of seeds and those of them that once failed, and notes new failures.
+    Search,
     /// Runs one seed again and prints the last steps of each node.
     Repro,
     /// Runs every planted bug until it is caught.
@@ -39,10 +41,11 @@ fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
     command.args(["run", "--quiet", "--locked", "--package", "torc-sim"]);
     // One seed is run again after every edit, and `fast` takes minutes to build.
     if job != Job::Repro {
-        command.args(["--profile", "fast", "--features", "mutants"]);
+        command.args(["--profile", "fast", "--no-default-features", "--features", "mutants"]);
     }
     let name = match job {
         Job::Sweep => "sweep",
+        Job::Search => "search",
         Job::Repro => "repro",
         Job::Kinds => "kinds",
         Job::Mutants => "mutants",
@@ -66,7 +69,7 @@ mod tests {
                 .join(" ")
         };
         for (job, name) in [(Job::Mutants, "mutants"), (Job::Sweep, "sweep"), (Job::Kinds, "kinds")] {
-            let end = format!("torc-sim --profile fast --features mutants -- {name} --seeds 3");
+            let end = format!("torc-sim --profile fast --no-default-features --features mutants -- {name} --seeds 3");
             assert!(words(job).ends_with(&end), "{name}");
         }
         assert!(!words(Job::Repro).contains("--features"));

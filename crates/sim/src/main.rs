@@ -1,20 +1,22 @@
 //! The simulator's program: it searches and replays seeds, and measures the core. `cargo xtask` builds and calls it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Instant;
 
 use torc_sim::coverage::Situation;
 use torc_sim::run::run;
+use torc_sim::search::failed_seeds;
 use torc_sim::search::sweep::sweep;
 use torc_sim::setup::kinds::{KINDS, RunKind};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const USAGE: &str = "usage: torc-sim kinds | sweep --seeds N [--from S] | sweep --kind NAME [--seeds N] | repro SEED \
-    [--steps N] | hash SEED | mutants --seeds N [NAME…] | scenarios --seeds N | rate | cost | groups | placement | \
-    gossip [--nodes N --seconds S]";
+const USAGE: &str = "usage: torc-sim kinds | sweep --seeds N [--from S] | sweep --kind NAME [--seeds N] | \
+    search --kind NAME [--tenth 0..9] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | \
+    scenarios --seeds N | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 /// A sweep of so many seeds prints its coverage, and fails if that has a gap.
@@ -24,7 +26,10 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let (words, options) = split(&arguments);
     // A panic of a seed's run is a finding like any other: the report says it once, with its seed.
-    let runs_seeds = matches!(words.first(), Some(&("sweep" | "repro" | "hash" | "mutants")));
+    let runs_seeds = matches!(
+        words.first(),
+        Some(&("sweep" | "search" | "repro" | "hash" | "mutants"))
+    );
     if runs_seeds && std::env::var_os("TORC_SIM_PANICS").is_none() {
         std::panic::set_hook(Box::new(|_| {}));
     }
@@ -39,6 +44,13 @@ fn main() -> ExitCode {
         (Some("sweep"), _, Some(seeds)) => match number("--from") {
             Some(first) => sweep_command(first, seeds),
             None => plain_sweep_command(seeds),
+        },
+        (Some("search"), ..) => match (
+            options.get("--kind").and_then(|name| RunKind::named(name)),
+            number("--tenth"),
+        ) {
+            (Some(kind), tenth @ (None | Some(0..10))) => search_command(kind, tenth),
+            _ => usage_error(USAGE),
         },
         (Some("repro"), Some(seed), _) => repro_command(seed, number("--steps").unwrap_or(60) as usize),
         #[cfg(feature = "mutants")]
@@ -118,7 +130,34 @@ fn plain_sweep_command(seeds: u64) -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// Runs the seeds of a kind that once failed, and then its long search or a tenth of that.
+fn search_command(kind: RunKind, tenth: Option<u64>) -> ExitCode {
+    let file = Path::new(failed_seeds::FILE);
+    let failed_once = match failed_seeds::read(file) {
+        Ok(seeds) => seeds,
+        Err(error) => return usage_error(&format!("{}: {error}", file.display())),
+    };
+    for seed in failed_once.into_iter().filter(|seed| RunKind::of(*seed) == kind) {
+        if sweep_command(seed, 1) != ExitCode::SUCCESS {
+            return ExitCode::FAILURE;
+        }
+    }
+    let seeds = kind.row().search(tenth);
+    sweep_and_report(seeds.start, seeds.end - seeds.start, |seed| {
+        if let Err(error) = failed_seeds::add(file, seed) {
+            eprintln!(
+                "cannot add seed {seed} to {}, so add it yourself: {error}",
+                file.display()
+            );
+        }
+    })
+}
+
 fn sweep_command(first: u64, seeds: u64) -> ExitCode {
+    sweep_and_report(first, seeds, |_| {})
+}
+
+fn sweep_and_report(first: u64, seeds: u64, on_failure: impl Fn(u64)) -> ExitCode {
     let started = Instant::now();
     let (mut done, mut steps) = (0_u64, 0_u64);
     let mut failed = Vec::new();
@@ -133,6 +172,7 @@ fn sweep_command(first: u64, seeds: u64) -> ExitCode {
         if let Some(violation) = report.violation {
             println!("seed {}: {violation}", report.seed);
             failed.push(report.seed);
+            on_failure(report.seed);
         }
         if done.is_multiple_of(500) {
             println!(

@@ -1,5 +1,6 @@
 //! Searches over many seeds: for a broken property, and for a seed that catches each deliberately planted bug.
 
+pub mod failed_seeds;
 #[cfg(feature = "mutants")]
 pub mod mutants;
 pub mod sweep;

@@ -48,6 +48,18 @@ pub struct KindRow {
     pub description: &'static str,
 }
 
+impl KindRow {
+    /// The seeds of a long search, or one of their tenths, which are numbered from 0 to 9.
+    #[must_use]
+    pub fn search(&self, tenth: Option<u64>) -> Range<u64> {
+        let start_of = |tenth: u64| self.seeds.start + self.search_seeds * tenth / 10;
+        match tenth {
+            Some(tenth) => start_of(tenth)..start_of(tenth + 1),
+            None => start_of(0)..start_of(10),
+        }
+    }
+}
+
 /// Every kind of run, in the order of their first seeds.
 pub static KINDS: &[KindRow] = &[
     KindRow {

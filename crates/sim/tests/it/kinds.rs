@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::path::Path;
 use std::process::{Command, Output};
 
 use torc_core::base::limits::BACKLOG_BYTES_MAX;
+use torc_sim::search::failed_seeds;
 use torc_sim::setup::Setup;
 use torc_sim::setup::kinds::{KINDS, RunKind};
 
@@ -118,4 +120,32 @@ fn a_sweep_refuses_an_unknown_kind_and_a_second_first_seed() {
             "{options}"
         );
     }
+}
+
+#[test]
+fn the_ten_tenths_of_a_search_have_each_of_its_seeds_once() {
+    for row in KINDS {
+        let all = row.seeds.start..row.seeds.start + row.search_seeds;
+        assert_eq!(row.search(None), all);
+        assert!(
+            (0..10).flat_map(|tenth| row.search(Some(tenth))).eq(all),
+            "{}",
+            row.name
+        );
+    }
+}
+
+#[test]
+fn a_failed_seed_is_listed_once_and_a_line_that_is_no_seed_is_an_error() -> std::io::Result<()> {
+    failed_seeds::read(Path::new(failed_seeds::FILE))?;
+    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("failed-seeds-{}", std::process::id()));
+    std::fs::write(&file, "# Why.\r\n\n7 # What it showed.")?;
+    for seed in [9, 7, 9] {
+        failed_seeds::add(&file, seed)?;
+    }
+    assert_eq!(failed_seeds::read(&file)?, [7, 9].into());
+    assert!(std::fs::read_to_string(&file)?.ends_with("showed.\n9\n"));
+    std::fs::write(&file, "7, 9")?;
+    assert!(failed_seeds::read(&file).is_err());
+    std::fs::remove_file(file)
 }
