@@ -22,7 +22,12 @@ cargo() {
   shift
   local words=()
   while (($#)); do
-    if [[ $1 == --path ]]; then words+=(--manifest-path "$2/Cargo.toml"); shift; else words+=("$1"); fi
+    case $1 in
+      --path) words+=(--manifest-path "$2/Cargo.toml"); shift ;;
+      # Only `install` needs this to read the lock file, and only it lets the patches pass then.
+      --locked) ;;
+      *) words+=("$1") ;;
+    esac
     shift
   done
   command "${CARGO:-cargo}" tree --offline --prefix none --edges no-dev "${words[@]}"
@@ -56,7 +61,18 @@ pub fn follow(root: &Path) -> anyhow::Result<String> {
         packed.contains("torc") && unpacked == packed,
         "the recipe in {PAGE} builds {unpacked:?} from the packages, which are {packed:?}"
     );
+    let settings = folder.join(format!("torc-{VERSION}/.cargo/config.toml"));
+    ensure!(
+        release_profile(&settings)? == release_profile(&root.join("Cargo.toml"))?,
+        "copy the profile `release` from Cargo.toml to crates/server/.cargo/config.toml, where the package has it"
+    );
     Ok(format!("the manual's recipe finds all {} crates", packed.len()))
+}
+
+fn release_profile(file: &Path) -> anyhow::Result<Option<toml::Value>> {
+    let text = fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let settings: toml::Table = text.parse()?;
+    Ok(settings.get("profile").and_then(|all| all.get("release")).cloned())
 }
 
 fn recipe_in(page: &str) -> Option<&str> {
