@@ -12,7 +12,7 @@ const BUILD_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 /// Release 0.4.0.
 pub const COMMIT: &str = "a621e019ea14ed5b1b26abbd42446d969682d0ae";
 
-/// Builds the previous release once, as the tests are built, and returns the path of its program.
+/// Builds the previous release once, optimised a little, and returns the path of its program.
 pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     let folder = root.join("target/releases").join(COMMIT);
     let program = folder.join("torc");
@@ -32,7 +32,9 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
         BUILD_TIME_MAX,
     )?;
     let words = ["build", "--locked", "--package", "torc", "--target-dir", "target"];
-    children::run(children::cargo(&source).args(words), BUILD_TIME_MAX)?;
+    let mut cargo = children::cargo(&source);
+    cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+    children::run(cargo.args(words), BUILD_TIME_MAX)?;
     std::fs::rename(source.join("target/debug/torc"), &program)?;
     std::fs::remove_dir_all(source)?;
     std::fs::remove_file(archive)?;

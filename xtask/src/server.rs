@@ -134,9 +134,9 @@ pub fn build_as_shipped(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "dist").map(|()| root.join("target/dist/torc"))
 }
 
-/// Builds `torc` as the tests do.
+/// Builds `torc` as CI's process tests do: optimised a little, with checks kept on.
 pub fn build_quickly(root: &Path) -> anyhow::Result<PathBuf> {
-    build_with(root, "dev").map(|()| root.join("target/debug/torc"))
+    build_with(root, "checked").map(|()| root.join("target/checked/torc"))
 }
 
 fn build_with(root: &Path, profile: &str) -> anyhow::Result<()> {

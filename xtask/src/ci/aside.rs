@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use super::test_count::TestCount;
-use crate::children::{self, cargo};
+use crate::children;
 
 pub const STEP_TIME_MAX: Duration = Duration::from_secs(45 * 60);
 
@@ -18,14 +17,4 @@ pub fn output_file(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
     let folder = root.join("target/ci");
     std::fs::create_dir_all(&folder)?;
     Ok(folder.join(name).with_extension("txt"))
-}
-
-/// Runs the ignored tests that cargo's `words` choose. If they are fewer than `count_min`, one has been renamed.
-pub fn ignored_tests(root: &Path, step: &str, words: &str, count_min: u32) -> anyhow::Result<String> {
-    let mut tests = cargo(root);
-    tests.args(["test", "--locked"]).args(words.split(' '));
-    cargo_aside(root, step, tests.args(["--", "--ignored"]))?;
-    let passed = TestCount::read(&std::fs::read_to_string(output_file(root, step)?)?).passed;
-    anyhow::ensure!(passed >= count_min, "`{words}` names only {passed} tests");
-    Ok(format!("{passed} tests passed"))
 }

@@ -2,13 +2,15 @@
 //! which must pass before a capability is called done. They take hours, so it runs only the steps that have not yet
 //! passed on their present inputs.
 //!
-//! Everything is built once. Process tests mostly wait, so all other steps run beside them. A failed step does not
-//! hide the others, unless they need what it makes. At the end no process that a step started may be alive.
+//! Process tests mostly wait, so all other steps run beside them. A failed step does not hide the others, unless they
+//! need what it makes. At the end no process that a step started may be alive.
 
 mod aside;
+mod builds;
 mod clients;
 mod history;
 mod inputs;
+mod macos;
 mod migrate;
 mod outcome;
 mod plan;
@@ -27,17 +29,18 @@ mod tree;
 use std::path::Path;
 use std::time::Instant;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 
 pub use self::clients::prepare as prepare_clients;
 use self::history::History;
 use self::plan::{Round, Step};
 use self::run::Run;
+use self::simulation::{FULL_SEARCH, SEARCH};
 use self::steps::{AFTER_AN_EDIT, PLAN};
 use crate::base::not_run;
 use crate::children;
 
-#[derive(clap::Args)]
+#[derive(clap::Args, Default)]
 pub struct Options {
     /// Steps to run, one after another, with those that they need; all but the long checks if none is named.
     /// `search:KIND` is one kind of seeds, and `search` every kind that has not yet passed on these sources.
@@ -45,6 +48,12 @@ pub struct Options {
     /// The long checks too. A step that has passed is not run again until its inputs change.
     #[arg(long, conflicts_with = "steps")]
     all: bool,
+    /// Search all seeds of the simulator, not a tenth: `full-search` takes the place of `search`.
+    #[arg(long)]
+    all_seeds: bool,
+    /// Leave out `quick-tests`, since plain `cargo test` has just passed.
+    #[arg(long, conflicts_with_all = ["steps", "all", "status"])]
+    after_cargo_test: bool,
     /// First forget every outcome that counts for this tree, the simulator's too.
     #[arg(long)]
     fresh: bool,
@@ -53,16 +62,42 @@ pub struct Options {
     status: bool,
 }
 
+impl Options {
+    /// The steps and parts that the command line names.
+    fn names(&self) -> Vec<String> {
+        let in_full = |name: &String| match name.strip_prefix(SEARCH.name) {
+            Some(part) if self.all_seeds => format!("{}{part}", FULL_SEARCH.name),
+            _ => name.clone(),
+        };
+        self.steps.iter().map(in_full).collect()
+    }
+
+    fn chosen(&self) -> anyhow::Result<Vec<&'static Step>> {
+        if !self.steps.is_empty() {
+            return plan::find(PLAN, &self.names());
+        }
+        let is_all = self.all || self.status;
+        ensure!(
+            is_all || !self.all_seeds,
+            "--all-seeds needs --all, or the step `search`"
+        );
+        let rounds = PLAN.iter().filter(|round| is_all || !round.is_long);
+        let mut steps = Vec::from_iter(rounds.flat_map(Round::steps));
+        let other_search = if self.all_seeds { SEARCH } else { FULL_SEARCH };
+        steps.retain(|step| step.name != other_search.name);
+        if self.after_cargo_test {
+            steps.retain(|step| step.name != "quick-tests");
+        }
+        Ok(steps)
+    }
+}
+
 /// Runs the named steps, or the plan.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let started = Instant::now();
     let is_all = options.all || options.status;
-    let steps = if options.steps.is_empty() {
-        let rounds = PLAN.iter().filter(|round| is_all || !round.is_long);
-        rounds.flat_map(Round::steps).collect()
-    } else {
-        plan::find(PLAN, &options.steps)?
-    };
+    let steps = options.chosen()?;
+    let names = options.names();
     // Without git there is no history, and only `--all` needs one.
     let history = match History::open(root) {
         Err(error) if is_all => return Err(error),
@@ -73,7 +108,7 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     {
         history.forget()?;
     }
-    let run = Run::new(root, &options.steps, history);
+    let run = Run::new(root, &names, history);
     children::adopt_orphans()?;
     if !options.steps.is_empty() {
         one_by_one(&run, &steps);
@@ -157,11 +192,31 @@ mod tests {
     }
 
     #[test]
-    fn what_a_step_needs_is_in_an_earlier_round() {
+    fn what_a_step_needs_is_earlier_in_its_lane_or_in_an_earlier_round() {
         for (at, round) in PLAN.iter().enumerate() {
-            for step in round.steps() {
-                assert!(plan::find(&PLAN[..at], step.needs).is_ok(), "{}", step.name);
+            for lane in round.lanes {
+                let mut done = Vec::from_iter(PLAN[..at].iter().flat_map(Round::steps).map(|step| step.name));
+                for step in *lane {
+                    assert!(step.needs.iter().all(|name| done.contains(name)), "{}", step.name);
+                    done.push(step.name);
+                }
             }
         }
+    }
+
+    #[test]
+    fn all_has_every_step_that_tests_name_and_one_of_the_two_searches() -> anyhow::Result<()> {
+        for all_seeds in [false, true] {
+            let options = Options {
+                all: true,
+                all_seeds,
+                ..Options::default()
+            };
+            let names = Vec::from_iter(options.chosen()?.iter().map(|step| step.name));
+            assert!(test_steps::STEPS.iter().all(|(step, _)| names.contains(step)));
+            assert_eq!(names.contains(&"full-search"), all_seeds);
+            assert_eq!(names.contains(&"search"), !all_seeds);
+        }
+        Ok(())
     }
 }

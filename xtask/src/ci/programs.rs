@@ -12,10 +12,7 @@ use serde_json::Value;
 pub enum Kind {
     /// Tests that start real nodes, and mostly wait for them.
     ProcessTests,
-    /// The store on a real disk, and runs of the simulator.
-    LongTests,
-    /// Any other tests.
-    QuickTests,
+    OtherTests,
     /// `torc`.
     Server,
     /// `torc-sim`.
@@ -27,27 +24,49 @@ pub struct Program {
     pub path: PathBuf,
     /// The folder of its package.
     pub package: PathBuf,
+    /// What chooses its package on cargo's command line.
+    pub package_id: String,
+    /// What chooses it within the package, such as `--lib`.
+    pub target_flag: String,
 }
 
 impl Program {
     /// The program that a line of cargo's `--message-format json` names, if it is of one of the kinds.
-    pub fn read(line: &str) -> Option<Self> {
-        let message: Value = serde_json::from_str(line).ok()?;
+    pub fn read(message: &Value) -> Option<Self> {
         let path = message["executable"].as_str()?.into();
         let mut package = PathBuf::from(message["manifest_path"].as_str()?);
         package.pop();
         let target = &message["target"];
         let kind = match message["profile"]["test"].as_bool()? {
             true if target["kind"][0] == "test" && package.ends_with("server") => Kind::ProcessTests,
-            true if target["kind"][0] == "test" && (package.ends_with("store") || package.ends_with("sim")) => {
-                Kind::LongTests
-            }
-            true => Kind::QuickTests,
+            true => Kind::OtherTests,
             false if target["name"] == "torc" => Kind::Server,
             false if target["name"] == "torc-sim" => Kind::Simulator,
             false => return None,
         };
-        Some(Self { kind, path, package })
+        let target_flag = match target["kind"][0].as_str()? {
+            "lib" => "--lib".to_owned(),
+            other => format!("--{other}={}", target["name"].as_str()?),
+        };
+        let package_id = message["package_id"].as_str()?.to_owned();
+        Some(Self {
+            kind,
+            path,
+            package,
+            package_id,
+            target_flag,
+        })
+    }
+
+    #[cfg(test)]
+    pub fn at(kind: Kind, folder: &std::path::Path, name: &str) -> Self {
+        Self {
+            kind,
+            path: folder.join(name),
+            package: folder.into(),
+            package_id: String::new(),
+            target_flag: String::new(),
+        }
     }
 
     pub fn has_tests(&self) -> bool {

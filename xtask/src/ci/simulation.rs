@@ -7,16 +7,23 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 
-use super::aside::{STEP_TIME_MAX, ignored_tests};
+use super::aside::STEP_TIME_MAX;
 use super::inputs::Inputs;
 use super::plan::{Part, Step, Work};
+use super::{test_steps, tree};
 use crate::simulator::{self, Job};
 
+/// A tenth of the seeds. Each commit takes the next tenth.
 pub const SEARCH: Step = Step {
     name: "search",
     needs: &[],
     inputs: Inputs::Simulator,
-    work: Work::InParts(search),
+    work: Work::InParts(|root| search(root, Some(tree::commit_count(root).unwrap_or(0) % 10))),
+};
+pub const FULL_SEARCH: Step = Step {
+    name: "full-search",
+    work: Work::InParts(|root| search(root, None)),
+    ..SEARCH
 };
 pub const MUTANTS: Step = Step {
     name: "mutants",
@@ -28,7 +35,7 @@ pub const RAFT: Step = Step {
     name: "raft",
     needs: &[],
     inputs: Inputs::Simulator,
-    work: Work::Whole(raft),
+    work: Work::Whole(|root| test_steps::run(root, "raft")),
 };
 
 /// Seeds that each planted bug has to be caught within.
@@ -44,13 +51,18 @@ struct SeedKind {
 }
 
 /// A long sweep of each kind of seeds. The simulator lists the kinds, so none can be forgotten here.
-fn search(root: &Path) -> anyhow::Result<Vec<Part>> {
+fn search(root: &Path, tenth: Option<u64>) -> anyhow::Result<Vec<Part>> {
     let part = |line: &str| {
         let (root, SeedKind { name, seeds }) = (root.to_owned(), parse(line)?);
-        let words = ["--kind", &name, "--seeds", &seeds.to_string()].map(str::to_owned);
+        let mut words = vec!["--kind".to_owned(), name.clone()];
+        let mut remark = format!("{seeds} seeds");
+        if let Some(tenth) = tenth {
+            words.extend(["--tenth".to_owned(), tenth.to_string()]);
+            remark = format!("tenth {tenth} of {remark}");
+        }
         let run = Box::new(move || {
-            simulator::run(&root, Job::Sweep, &words, KIND_TIME_MAX)?;
-            Ok(format!("{seeds} seeds"))
+            simulator::run(&root, Job::Search, &words, KIND_TIME_MAX)?;
+            Ok(remark.clone())
         });
         Ok(Part { name, run })
     };
@@ -72,11 +84,6 @@ fn mutants(root: &Path) -> anyhow::Result<String> {
     let words = ["--seeds".to_owned(), MUTANT_SEEDS.to_string()];
     simulator::run(root, Job::Mutants, &words, STEP_TIME_MAX)?;
     Ok(format!("each caught within {MUTANT_SEEDS} seeds"))
-}
-
-/// Raft's long tests: every order of a few events, and many random runs.
-fn raft(root: &Path) -> anyhow::Result<String> {
-    ignored_tests(root, "raft", "--profile fast --package torc-core --lib raft", 2)
 }
 
 #[cfg(test)]

@@ -5,14 +5,15 @@ use std::process::Command;
 
 use anyhow::Context;
 
-use super::aside::{STEP_TIME_MAX, cargo_aside, ignored_tests};
+use super::aside::{STEP_TIME_MAX, cargo_aside, output_file};
 use super::plan::{Round, Step, product_step, step};
 use super::programs::Kind;
-use super::test_steps::{self, build, built};
-use super::{clients, simulation};
+use super::test_count::TestCount;
+use super::test_steps::{self, build};
+use super::{builds, clients, simulation};
 use crate::children::cargo;
 use crate::packages::tools::{self, Tool};
-use crate::{children, dynamodb, etcd, packages, previous_release, site, tidy};
+use crate::{children, dynamodb, etcd, previous_release, site, tidy};
 
 /// Seeds of the sweep that every run has.
 const SWEEP_SEEDS: u32 = 100;
@@ -25,7 +26,11 @@ const FOR_PROCESS_TESTS: &[&str] = &["build", "clients"];
 pub const PLAN: &[Round] = &[
     Round {
         lanes: &[
-            &[step("build", &[], build)],
+            &[
+                step("build", &[], build),
+                step("quick-tests", &["build"], test_steps::quick),
+                step("optimised-build", &["build"], test_steps::build_optimised),
+            ],
             &[
                 step("fmt", &[], fmt),
                 step("tidy", &[], tidy_step),
@@ -38,9 +43,10 @@ pub const PLAN: &[Round] = &[
     },
     Round {
         lanes: &[
-            &[step("tests", FOR_PROCESS_TESTS, test_steps::ordinary)],
+            &[step("tests", FOR_PROCESS_TESTS, |root| test_steps::run(root, "tests"))],
             &[
                 step("clippy", &[], clippy),
+                step("shared-builds", &["build"], builds::check_sharing),
                 step("deny", &[], deny),
                 step("package", &[], package),
                 step("sweep", &["build"], sweep),
@@ -50,16 +56,21 @@ pub const PLAN: &[Round] = &[
         is_long: false,
     },
     Round {
-        lanes: &[&[
-            product_step("large-commands", FOR_PROCESS_TESTS, test_steps::large_commands),
-            product_step("console", FOR_PROCESS_TESTS, test_steps::console),
-        ]],
+        lanes: &[&[product_step("large-commands", FOR_PROCESS_TESTS, |root| {
+            test_steps::run(root, "large-commands")
+        })]],
         is_long: false,
     },
     Round {
+        lanes: &[&[product_step("console", FOR_PROCESS_TESTS, test_steps::console)]],
+        is_long: true,
+    },
+    Round {
         lanes: &[
-            &[step("slow-tests", FOR_PROCESS_TESTS, test_steps::slow)],
-            &[step("docs", &[], docs)],
+            &[step("slow-tests", FOR_PROCESS_TESTS, |root| {
+                test_steps::run(root, "slow-tests")
+            })],
+            &[step("docs", &[], docs), product_step("macos", &[], super::macos::check)],
         ],
         is_long: true,
     },
@@ -82,16 +93,21 @@ pub const PLAN: &[Round] = &[
                 product_step("etcd-kubernetes", &[], |root| etcd::step(root, "kubernetes")),
                 product_step("etcd-robustness", &[], |root| etcd::step(root, "robustness")),
                 product_step("dist", &[], crate::dist::step),
-                product_step("failing-calls", &[], failing_calls),
+                product_step("failing-calls", FOR_PROCESS_TESTS, |root| {
+                    test_steps::run(root, "failing-calls")
+                }),
                 product_step("judge", &[], judge),
                 product_step("redis-suite", &[], redis_suite),
             ],
             // The other lane mostly waits.
             &[
                 simulation::SEARCH,
+                simulation::FULL_SEARCH,
                 simulation::MUTANTS,
                 simulation::RAFT,
-                product_step("collection-costs", &["build"], collection_costs),
+                product_step("collection-costs", &["build"], |root| {
+                    test_steps::run(root, "collection-costs")
+                }),
                 product_step("backfill-mutants", &[], backfill_mutants),
             ],
         ],
@@ -104,7 +120,9 @@ pub const PLAN: &[Round] = &[
     },
     // No request may fail, and one does if its replica is starved for 300 ms.
     Round {
-        lanes: &[&[product_step("long-cut", &["build"], long_cut)]],
+        lanes: &[&[product_step("long-cut", &["build"], |root| {
+            test_steps::run(root, "long-cut")
+        })]],
         is_long: true,
     },
     // Flushes and compactions yield to other threads, and the cuts wait for them.
@@ -125,15 +143,14 @@ pub const PLAN: &[Round] = &[
     },
 ];
 
-/// The quick tests have the processors to themselves, so that their answer comes soon.
+/// The tests without nodes have the processors to themselves, so that their answer comes soon.
 pub const AFTER_AN_EDIT: &[Step] = &[
     step("build", &[], build),
-    step("quick tests", &["build"], |root| {
-        test_steps::changed(root, &[Kind::QuickTests])
+    step("other tests", &["build"], |root| {
+        test_steps::changed(root, Kind::OtherTests)
     }),
-    step("clients", &[], clients::prepare),
-    step("long tests", &["quick tests", "clients"], |root| {
-        test_steps::changed(root, &[Kind::ProcessTests, Kind::LongTests])
+    step("process tests", &["other tests"], |root| {
+        test_steps::changed(root, Kind::ProcessTests)
     }),
 ];
 
@@ -185,7 +202,7 @@ fn docs(root: &Path) -> anyhow::Result<String> {
 fn package(root: &Path) -> anyhow::Result<String> {
     let mut command = cargo(root);
     command.args(["package", "--workspace", "--locked", "--allow-dirty", "--no-verify"]);
-    for unpublished in ["torc-sim", "torc-testkit", "xtask"] {
+    for unpublished in ["torc-features", "torc-sim", "torc-testkit", "xtask"] {
         command.args(["--exclude", unpublished]);
     }
     cargo_aside(root, "package", &mut command)?;
@@ -211,29 +228,27 @@ fn deny(root: &Path) -> anyhow::Result<String> {
 
 /// The build of the tests is quick enough for a few seeds.
 fn sweep(root: &Path) -> anyhow::Result<String> {
-    let simulator = built(root)?.iter().find(|program| program.kind == Kind::Simulator);
+    let programs = test_steps::programs_of(root, "tests")?;
+    let simulator = programs.iter().find(|program| program.kind == Kind::Simulator);
     let simulator = simulator.context("the build of the tests has not made `torc-sim`")?;
     let words = ["sweep", "--seeds", &SWEEP_SEEDS.to_string()];
     children::run(simulator.command().args(words), STEP_TIME_MAX)?;
     Ok(format!("{SWEEP_SEEDS} seeds"))
 }
 
-/// Commands on collections of a million elements read and write only what they must.
-fn collection_costs(root: &Path) -> anyhow::Result<String> {
-    let words = "--workspace --test it a_command_touches_only_its_paths_among_a_million";
-    ignored_tests(root, "collection-costs", words, 1)
-}
-
 /// The tests of DynamoDB's tables find the bugs that are planted in backfills and in the repair after a rescue.
 fn backfill_mutants(root: &Path) -> anyhow::Result<String> {
-    let words = "--package torc-dynamodb --features mutants --test it the_planted_bug";
-    ignored_tests(root, "backfill-mutants", words, 2)
-}
-
-/// Two data centres count while their link is cut for five minutes, as a black hole and by resets.
-fn long_cut(root: &Path) -> anyhow::Result<String> {
-    let words = "--workspace --test it no_request_fails_in_five_minutes";
-    ignored_tests(root, "long-cut", words, 2)
+    let mut tests = cargo(root);
+    tests.args("test --locked --profile checked --package torc-dynamodb --features mutants --test it".split(' '));
+    cargo_aside(
+        root,
+        "backfill-mutants",
+        tests.args(["the_planted_bug", "--", "--ignored"]),
+    )?;
+    let output = std::fs::read_to_string(output_file(root, "backfill-mutants")?)?;
+    let passed = TestCount::read(&output).passed;
+    anyhow::ensure!(passed >= 2, "only {passed} tests are named `the_planted_bug…`");
+    Ok(format!("{passed} tests passed"))
 }
 
 fn frameworks(root: &Path) -> anyhow::Result<String> {
@@ -242,13 +257,6 @@ fn frameworks(root: &Path) -> anyhow::Result<String> {
 
 fn redis_suite(root: &Path) -> anyhow::Result<String> {
     crate::redis_suite::check(root).map(|()| String::new())
-}
-
-/// Each kind of system call of the store fails in turn.
-fn failing_calls(root: &Path) -> anyhow::Result<String> {
-    let (command, package) = ("strace", "strace");
-    packages::ensure(&[packages::Program { command, package }])?;
-    ignored_tests(root, "failing-calls", "--workspace --test store any_call_may_fail", 1)
 }
 
 /// The tests of the program that judges the histories of `cargo xtask chaos`.

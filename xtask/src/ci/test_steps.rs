@@ -1,59 +1,121 @@
-//! The steps that build the tests, and those that run a choice of them.
+//! The steps that run tests. Plain `cargo test` runs the quick ones. Every other test names its step, as in
+//! `#[ignore = "needs Chromium: cargo xtask ci console"]`, and runs there in an optimised build.
 
 use std::path::Path;
-use std::sync::OnceLock;
+use std::time::Duration;
 
 use anyhow::ensure;
 
-use super::aside::{STEP_TIME_MAX, output_file};
+use super::aside::STEP_TIME_MAX;
+use super::builds;
 use super::programs::{Kind, Program};
 use super::testing::stamps::Stamp;
-use super::testing::{self, CLUSTERS_MAX, SlowTests, Test};
-use crate::children::{self, cargo};
+use super::testing::{self, Limits, Test};
 use crate::packages;
 
-/// Process tests whose commands take a second or two of CPU time, and must end within four. They run alone.
-const LARGE_COMMANDS: [&str; 2] = [
-    "redis_sizes::a_transaction_takes_32_mib_of_commands_and_gives_64_mib_of_replies",
-    "redis_databases::a_cluster_that_is_founded_for_redis_has_sixteen_separate_consistent_databases",
+/// How the reason begins for a function that checks nothing, such as one that writes a fixture.
+const NO_TEST: &str = "no test: ";
+
+/// Process tests wait for most of their time, so many run at once.
+const ORDINARY: Limits = Limits {
+    clusters_max: 8,
+    time_max: Duration::from_secs(10 * 60),
+};
+const ALONE: Limits = Limits {
+    clusters_max: 1,
+    ..ORDINARY
+};
+const LONG: Limits = Limits {
+    clusters_max: 2,
+    time_max: STEP_TIME_MAX,
+};
+
+/// The steps that an ignored test may name.
+pub const STEPS: [(&str, Limits); 10] = [
+    ("tests", ORDINARY),
+    // These tests compute more than they wait.
+    (
+        "slow-tests",
+        Limits {
+            clusters_max: 4,
+            ..ORDINARY
+        },
+    ),
+    // These commands take a second or two of CPU time, and must end within four.
+    ("large-commands", ALONE),
+    // Chromium would starve the nodes of more tests.
+    (
+        "console",
+        Limits {
+            clusters_max: 2,
+            ..ORDINARY
+        },
+    ),
+    ("prometheus", ALONE),
+    ("s3", ALONE),
+    ("failing-calls", LONG),
+    ("collection-costs", LONG),
+    ("long-cut", LONG),
+    ("raft", LONG),
 ];
 
 pub fn build(root: &Path) -> anyhow::Result<String> {
-    Ok(format!("{} programs", built(root)?.len()))
+    let programs = builds::unoptimised(root)?;
+    testing::list(programs)?.iter().try_for_each(ensure_it_runs)?;
+    Ok(format!("{} programs", programs.len()))
 }
 
-/// Builds the tests and the simulator, once for all steps.
-pub fn built(root: &Path) -> anyhow::Result<&'static [Program]> {
-    static BUILT: OnceLock<Vec<Program>> = OnceLock::new();
-    if let Some(programs) = BUILT.get() {
-        return Ok(programs);
-    }
-    let messages = output_file(root, "build")?;
-    let mut command = cargo(root);
-    command.args("test --workspace --locked --no-run --message-format json-render-diagnostics".split(' '));
-    children::run(command.stdout(std::fs::File::create(&messages)?), STEP_TIME_MAX)?;
-    let messages = std::fs::read_to_string(messages)?;
-    Ok(BUILT.get_or_init(|| messages.lines().filter_map(Program::read).collect()))
+fn ensure_it_runs(test: &Test) -> anyhow::Result<()> {
+    let needs_step = test.why_ignored.as_ref().is_some_and(|why| !why.starts_with(NO_TEST));
+    let steps = STEPS.map(|(step, _)| step);
+    ensure!(
+        !needs_step || test.step().is_some_and(|step| steps.contains(&step)),
+        "no step runs `{}`: write #[ignore = \"REASON: cargo xtask ci STEP\"], with one of {}",
+        test.name,
+        steps.join(", ")
+    );
+    Ok(())
 }
 
-fn all_tests(root: &Path) -> anyhow::Result<Vec<Test<'static>>> {
-    let tests = testing::list(built(root)?.iter().filter(|program| program.has_tests()))?;
-    ensure!(!tests.is_empty(), "the build has made no tests");
+/// Builds the programs of the step `tests` before its round, in which the lints need the processors.
+pub fn build_optimised(root: &Path) -> anyhow::Result<String> {
+    Ok(format!("{} programs", programs_of(root, "tests")?.len()))
+}
+
+/// Builds the programs that have tests of a step, optimised.
+pub fn programs_of(root: &Path, step: &str) -> anyhow::Result<Vec<Program>> {
+    let tests = tests_of(builds::unoptimised(root)?, step)?;
+    builds::optimised(root, tests.iter().map(|test| test.program))
+}
+
+fn tests_of<'a>(programs: &'a [Program], step: &str) -> anyhow::Result<Vec<Test<'a>>> {
+    let mut tests = testing::list(programs)?;
+    tests.retain(|test| test.step() == Some(step));
+    ensure!(!tests.is_empty(), "no test names the step `{step}`");
     Ok(tests)
 }
 
-/// The step `tests`: all tests that no other step has.
-pub fn ordinary(root: &Path) -> anyhow::Result<String> {
-    ordinary_of(root, |_, _| true)
+/// Runs the tests that name this step.
+pub fn run(root: &Path, step: &str) -> anyhow::Result<String> {
+    let row = STEPS.into_iter().find(|(name, _)| *name == step);
+    let (_, limits) = row.expect("every step that runs tests has its limits");
+    let programs = programs_of(root, step)?;
+    let tests = tests_of(&programs, step)?;
+    testing::run(root, step, &tests, limits)?.conclude()
 }
 
-/// The ordinary tests in those programs of some kinds that have changed since they passed.
-pub fn changed(root: &Path, kinds: &[Kind]) -> anyhow::Result<String> {
-    ordinary_of(root, |program, stamp| kinds.contains(&program.kind) && !stamp.holds())
+/// The step `quick-tests`: what plain `cargo test` runs.
+pub fn quick(root: &Path) -> anyhow::Result<String> {
+    quick_of(root, |_, _| true)
 }
 
-fn ordinary_of(root: &Path, is_chosen: impl Fn(&Program, &Stamp) -> bool) -> anyhow::Result<String> {
-    let programs = built(root)?;
+/// The quick tests in those programs of a kind that have changed since they passed.
+pub fn changed(root: &Path, kind: Kind) -> anyhow::Result<String> {
+    quick_of(root, |program, stamp| program.kind == kind && !stamp.holds())
+}
+
+fn quick_of(root: &Path, is_chosen: impl Fn(&Program, &Stamp) -> bool) -> anyhow::Result<String> {
+    let programs = builds::unoptimised(root)?;
     let mut chosen = Vec::new();
     for program in programs.iter().filter(|program| program.has_tests()) {
         let stamp = Stamp::of(program, programs)?;
@@ -63,57 +125,49 @@ fn ordinary_of(root: &Path, is_chosen: impl Fn(&Program, &Stamp) -> bool) -> any
             chosen.push((program, stamp));
         }
     }
-    let mut tests = all_tests(root)?;
-    let slow = SlowTests::among(&tests)?;
-    tests.retain(|test| chosen.iter().any(|(program, _)| program.path == test.program.path));
-    let count = tests.len();
-    tests.retain(|test| !test.is_ignored && !slow.contains(test) && !LARGE_COMMANDS.contains(&test.name.as_str()));
-    let report = testing::run(root, "tests", &tests, CLUSTERS_MAX)?;
+    let mut tests = testing::list(chosen.iter().map(|(program, _)| *program))?;
+    tests.retain(|test| test.why_ignored.is_none());
+    let report = testing::run(root, "quick-tests", &tests, ORDINARY)?;
     for (program, stamp) in chosen {
         stamp.write(report.has_passed(program))?;
     }
-    let (remark, left) = (report.conclude()?, count - tests.len());
-    Ok(format!("{remark}; {left} more are ignored or have a step of their own"))
+    report.conclude()
 }
 
-pub fn slow(root: &Path) -> anyhow::Result<String> {
-    let mut tests = all_tests(root)?;
-    let slow = SlowTests::among(&tests)?;
-    tests.retain(|test| slow.contains(test));
-    // These tests compute more than they wait.
-    testing::run(root, "slow-tests", &tests, CLUSTERS_MAX / 2)?.conclude()
-}
-
-/// The one process test that needs a Prometheus server.
 pub fn prometheus(root: &Path) -> anyhow::Result<String> {
     packages::ensure_all(&[("prometheus", "prometheus")])?;
-    let name = "security::certificates::prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address";
-    process_tests(root, "prometheus", &[name], 1)
+    run(root, "prometheus")
 }
 
 pub fn s3(root: &Path) -> anyhow::Result<String> {
     // The test finds the program where this installs it.
     packages::from_conda_forge(root, "seaweedfs=4.18", "bin/weed")?;
-    process_tests(root, "s3", &["backups::s3::"], 1)
+    run(root, "s3")
 }
 
-/// The process tests that drive Chromium. It would starve the nodes of the other tests.
 pub fn console(root: &Path) -> anyhow::Result<String> {
     packages::ensure_all(&[("chromium", "chromium"), ("chromedriver", "chromium-driver")])?;
-    process_tests(root, "console", &["console::browser::"], 2)
+    run(root, "console")
 }
 
-pub fn large_commands(root: &Path) -> anyhow::Result<String> {
-    process_tests(root, "large-commands", &LARGE_COMMANDS, 1)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Runs the process tests whose names begin with one of `prefixes`, ignored or not.
-fn process_tests(root: &Path, step: &str, prefixes: &[&str], clusters_max: usize) -> anyhow::Result<String> {
-    let mut tests = testing::list(built(root)?.iter().filter(|program| program.kind == Kind::ProcessTests))?;
-    tests.retain(|test| prefixes.iter().any(|prefix| test.name.starts_with(prefix)));
-    for prefix in prefixes {
-        let exists = tests.iter().any(|test| test.name.starts_with(prefix));
-        ensure!(exists, "no process test's name begins with `{prefix}`");
+    #[test]
+    fn an_ignored_test_must_name_a_step_that_runs_tests() {
+        let program = Program::at(Kind::OtherTests, Path::new("."), "tests");
+        let runs = |why: Option<&str>| {
+            let test = Test {
+                program: &program,
+                name: "name".to_owned(),
+                why_ignored: why.map(str::to_owned),
+            };
+            ensure_it_runs(&test).is_ok()
+        };
+        assert!(runs(None) && runs(Some("needs curl: cargo xtask ci tests")) && runs(Some("no test: it prints")));
+        for why in ["", "slow", "slow: cargo xtask ci fmt", "slow: cargo xtask ci slow"] {
+            assert!(!runs(Some(why)), "{why}");
+        }
     }
-    testing::run(root, step, &tests, clusters_max)?.conclude()
 }

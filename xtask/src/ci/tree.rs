@@ -51,6 +51,11 @@ pub fn clean_commit(root: &Path) -> Option<String> {
     git(root, "rev-parse HEAD").ok().filter(|_| changes.is_empty())
 }
 
+/// How many commits lead to the one that is checked out.
+pub fn commit_count(root: &Path) -> Option<u64> {
+    git(root, "rev-list --count HEAD").ok()?.parse().ok()
+}
+
 fn git(root: &Path, words: &str) -> anyhow::Result<String> {
     let mut git = Command::new("git");
     // Without this flag, `git status` rewrites the index.

@@ -26,6 +26,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "torc-etcd",
             "torc-core",
             "torc-frontends",
+            "torc-features",
         ],
     ),
     (
@@ -80,7 +81,11 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("torc-testkit", &[]),
-    ("xtask", &["torc-redis", "torc-core", "torc-sim", "torc-testkit"]),
+    ("torc-features", &[]),
+    (
+        "xtask",
+        &["torc-redis", "torc-core", "torc-sim", "torc-testkit", "torc-features"],
+    ),
     ("torc-migrate", &["torc-core", "torc-store"]),
     ("torc-judge", &[]),
 ];
@@ -143,7 +148,8 @@ fn check_manifest(source: &Source) -> Vec<Violation> {
     for (table, dependency, details) in dependencies_of(&manifest) {
         let line = line_of(source, dependency);
         let is_ours = ALLOWED.iter().any(|(known, _)| *known == dependency);
-        let is_for_tests = table == "dev-dependencies" && ALLOWED_IN_TESTS.contains(&(name, dependency));
+        let tests_may = dependency == "torc-features" || ALLOWED_IN_TESTS.contains(&(name, dependency));
+        let is_for_tests = table == "dev-dependencies" && tests_may;
         if is_ours && !allowed.contains(&dependency) && !is_for_tests {
             let what = format!("`{name}` depends on `{dependency}`");
             let fix = format!(

@@ -1,9 +1,9 @@
 //! Runs tests, each in a process of its own. So one that hangs is ended alone, and the cost of each can be measured.
 
 mod one_test;
-mod slow;
 pub mod stamps;
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 use std::process::Command;
@@ -13,38 +13,59 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 
 use self::one_test::{Ending, Verdict};
-pub use self::slow::SlowTests;
 use super::aside::output_file;
 use super::programs::{Kind, Program};
 use crate::base::not_run::NotRun;
 use crate::children;
 
-/// How many process tests, and so clusters, run at once. They wait for most of their time.
-pub const CLUSTERS_MAX: usize = 8;
-
-const PROCESS_TEST_TIME_MAX: Duration = Duration::from_secs(4 * 60);
-/// The other tests wait for nothing, but the longest compute for a minute, and share the processors.
-const TEST_TIME_MAX: Duration = Duration::from_secs(10 * 60);
+#[derive(Clone, Copy)]
+pub struct Limits {
+    /// How many process tests, and so clusters, run at once.
+    pub clusters_max: usize,
+    /// A test that takes longer is ended, and fails.
+    pub time_max: Duration,
+}
 
 pub struct Test<'a> {
     pub program: &'a Program,
     pub name: String,
-    /// It has the attribute `ignore`, so only a step that asks for it runs it.
-    pub is_ignored: bool,
+    /// The text of its attribute `ignore`, if it has one.
+    pub why_ignored: Option<String>,
+}
+
+impl Test<'_> {
+    /// The step that an ignored test names.
+    pub fn step(&self) -> Option<&str> {
+        let (_, step) = self.why_ignored.as_ref()?.rsplit_once(": cargo xtask ci ")?;
+        Some(step)
+    }
 }
 
 /// All tests of these programs.
 pub fn list<'a>(programs: impl IntoIterator<Item = &'a Program>) -> anyhow::Result<Vec<Test<'a>>> {
     let mut tests = Vec::new();
-    for program in programs {
-        let ignored = names(program.command().arg("--ignored"))?;
+    for program in programs.into_iter().filter(|program| program.has_tests()) {
+        let mut reasons = reasons(program)?;
         tests.extend(names(&mut program.command())?.into_iter().map(|name| Test {
             program,
-            is_ignored: ignored.contains(&name),
+            why_ignored: reasons.remove(&name),
             name,
         }));
     }
     Ok(tests)
+}
+
+/// Why each ignored test is ignored. A listing does not say that, but a run of only those tests does.
+fn reasons(program: &Program) -> anyhow::Result<BTreeMap<String, String>> {
+    let ignored = names(program.command().arg("--ignored"))?;
+    let mut reasons = BTreeMap::from_iter(ignored.iter().map(|name| (name.clone(), String::new())));
+    if !ignored.is_empty() {
+        let output = children::said(program.command().arg("--exact").args(&ignored))?;
+        let results = output.lines().filter_map(|line| line.strip_prefix("test "));
+        let given = results.filter_map(|result| result.split_once(" ... ignored, "));
+        reasons.extend(given.map(|(name, why)| (name.to_owned(), why.to_owned())));
+    }
+    Ok(reasons)
 }
 
 fn names(program: &mut Command) -> anyhow::Result<Vec<String>> {
@@ -56,24 +77,24 @@ fn names(program: &mut Command) -> anyhow::Result<Vec<String>> {
 /// How each test of a run has ended.
 pub struct Report<'a>(Vec<(&'a Test<'a>, Ending)>);
 
-/// Runs the tests: `clusters_max` process tests at once, and beside them one other test for each processor. Their times
+/// Runs the tests: several process tests at once, and beside them one other test for each processor. Their times
 /// are written to `target/ci/STEP-times.txt`.
-pub fn run<'a>(root: &Path, step: &str, tests: &'a [Test<'a>], clusters_max: usize) -> anyhow::Result<Report<'a>> {
+pub fn run<'a>(root: &Path, step: &str, tests: &'a [Test<'a>], limits: Limits) -> anyhow::Result<Report<'a>> {
     let is_process_test = |test: &&Test| test.program.kind == Kind::ProcessTests;
     let (waiting, computing): (Vec<_>, Vec<_>) = tests.iter().partition(is_process_test);
     let processors = std::thread::available_parallelism().map_or(2, usize::from);
     let queues = [
-        (Mutex::new(waiting.into_iter()), clusters_max, PROCESS_TEST_TIME_MAX),
-        (Mutex::new(computing.into_iter()), processors, TEST_TIME_MAX),
+        (Mutex::new(waiting.into_iter()), limits.clusters_max),
+        (Mutex::new(computing.into_iter()), processors),
     ];
     let endings = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for (queue, workers, time_max) in &queues {
+        for (queue, workers) in &queues {
             for _ in 0..*workers {
                 scope.spawn(|| {
                     let next = || queue.lock().expect("no holder panics").next();
                     while let Some(test) = next() {
-                        let ending = one_test::run(test, *time_max);
+                        let ending = one_test::run(test, limits.time_max);
                         endings.lock().expect("no holder panics").push((test, ending));
                     }
                 });
@@ -129,6 +150,7 @@ fn fake_program(folder: &Path) -> anyhow::Result<Program> {
         case "$*" in
             --ignored\ --list*) echo 'hangs: test' ;;
             --list*) printf '%s: test\n' passes fails lacks_root hangs ;;
+            --exact\ hangs) echo 'test hangs ... ignored, slow: cargo xtask ci slow-tests' ;;
             *\ passes) echo 'test result: ok. 1 passed; 0 failed' ;;
             *\ lacks_root) echo 'not run: it needs root'; echo 'test result: ok. 1 passed; 0 failed' ;;
             *\ fails) printf 'ready\nthread panicked at a.rs:1:1:\nno answer\n--- log of n1\n' >&2; exit 101 ;;
@@ -139,11 +161,7 @@ fn fake_program(folder: &Path) -> anyhow::Result<Program> {
     let mut write = Command::new("sh");
     write.args(["-c", r#"printf %s "$0" > tests && chmod +x tests"#, script]);
     children::said(write.current_dir(folder))?;
-    Ok(Program {
-        kind: Kind::QuickTests,
-        path: folder.join("tests"),
-        package: folder.into(),
-    })
+    Ok(Program::at(Kind::OtherTests, folder, "tests"))
 }
 
 #[cfg(test)]
@@ -155,8 +173,16 @@ mod tests {
         let folder = tempfile::tempdir()?;
         let program = fake_program(folder.path())?;
         let mut tests = list([&program])?;
-        tests.retain(|test| !test.is_ignored);
-        let report = run(folder.path(), "step", &tests, 1)?;
+        assert_eq!(
+            Vec::from_iter(tests.iter().map(Test::step)),
+            [None, None, None, Some("slow-tests")]
+        );
+        tests.retain(|test| test.why_ignored.is_none());
+        let limits = Limits {
+            clusters_max: 1,
+            time_max: Duration::from_secs(60),
+        };
+        let report = run(folder.path(), "step", &tests, limits)?;
         assert_eq!(
             report.conclude().expect_err("a test failed").to_string(),
             "1 of 3 tests failed\nfails failed: thread panicked at a.rs:1:1:\nno answer\n\
@@ -166,11 +192,11 @@ mod tests {
         assert!(tests.iter().all(|test| times.contains(&test.name)), "{times}");
 
         tests.retain(|test| test.name != "fails");
-        let report = run(folder.path(), "step", &tests, 1)?;
+        let report = run(folder.path(), "step", &tests, limits)?;
         assert!(report.conclude().expect_err("one did not run").is::<NotRun>());
         assert!(!report.has_passed(&program));
 
-        let report = run(folder.path(), "step", &tests[..1], 1)?;
+        let report = run(folder.path(), "step", &tests[..1], limits)?;
         assert_eq!(report.conclude()?, "1 tests passed");
         assert!(report.has_passed(&program));
         Ok(())

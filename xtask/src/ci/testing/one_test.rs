@@ -101,7 +101,7 @@ mod tests {
         let test = Test {
             program: &fake_program(folder.path())?,
             name: name.to_owned(),
-            is_ignored: false,
+            why_ignored: None,
         };
         Ok(run(&test, time_max).verdict)
     }

@@ -53,11 +53,8 @@ mod tests {
     #[test]
     fn a_program_counts_as_passed_until_it_fails_or_its_binary_changes() -> anyhow::Result<()> {
         let folder = tempfile::tempdir()?;
-        let all = [(Kind::ProcessTests, "tests"), (Kind::Server, "torc")].map(|(kind, name)| Program {
-            kind,
-            path: folder.path().join(name),
-            package: folder.path().into(),
-        });
+        let all = [(Kind::ProcessTests, "tests"), (Kind::Server, "torc")]
+            .map(|(kind, name)| Program::at(kind, folder.path(), name));
         File::create(&all[0].path)?;
         let binary = File::create(&all[1].path)?;
         let stamp = || Stamp::of(&all[0], &all);
