@@ -53,6 +53,25 @@ fn redis_cli_writes_at_one_node_and_reads_at_another() {
 }
 
 #[test]
+fn the_help_of_redis_cli_shows_arguments() {
+    let cluster = Cluster::of_three();
+    let port = port(&cluster[0]);
+    for (topic, arguments) in [
+        ("zrange", "key from to [BYSCORE|BYLEX] [REV] [LIMIT offset count]"),
+        ("sort", "[GET pattern [GET pattern ...]]"),
+        ("client unblock", "client-id [TIMEOUT|ERROR]"),
+        ("torc.lock", "key ttl-ms owner"),
+    ] {
+        for protocol in ["-2", "-3"] {
+            let mut command = Command::new("redis-cli");
+            command.args([protocol, "-p", &port, "help"]).args(topic.split(' '));
+            let help = text(&run(&mut command));
+            assert!(help.contains(arguments), "{protocol} help {topic}: {help}");
+        }
+    }
+}
+
+#[test]
 fn redis_benchmark_runs_with_and_without_pipelining() {
     let cluster = Cluster::of_three();
     for more in [&["-P", "1"], &["-P", "16"]] {

@@ -3,6 +3,7 @@
 use crate::resp::commands::call::{Call, CommandPlan};
 use torc_redis::{are_movable, key_positions};
 
+use crate::resp::commands::docs;
 use crate::resp::matcher::keep_matching;
 use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, WRITE};
 use crate::resp::wire::refused::Refused;
@@ -47,22 +48,8 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
                 }
             }
         }
-        b"docs" => {
-            let shown: Vec<&CommandSpec> = if named.is_empty() {
-                all().collect()
-            } else {
-                named.into_iter().flatten().collect()
-            };
-            call.reply.map(shown.len());
-            for spec in shown {
-                call.reply.bulk(spec.name.as_bytes());
-                call.reply.map(3);
-                for (key, value) in [("summary", spec.summary), ("since", "1.0.0"), ("group", spec.group)] {
-                    call.reply.bulk(key.as_bytes());
-                    call.reply.bulk(value.as_bytes());
-                }
-            }
-        }
+        b"docs" if named.is_empty() => docs::write(all().map(|spec| spec.name.as_bytes()), &mut call.reply),
+        b"docs" => docs::write(call.args.from(2).words(), &mut call.reply),
         b"getkeys" if !named.is_empty() => keys_of(call, named[0])?,
         b"count" | b"help" | b"getkeys" => return Err(call.subcommand_arity()),
         _ => return Err(call.unknown_subcommand()),

@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 pub(crate) mod config;
 pub(crate) mod counters;
 pub(crate) mod databases;
+mod docs;
 pub(crate) mod expiry;
 pub(crate) mod handlers;
 pub(crate) mod hashes;

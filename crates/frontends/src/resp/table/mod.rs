@@ -4,6 +4,7 @@
 
 pub(crate) mod needs;
 pub(crate) mod unsupported;
+pub(crate) mod usage;
 
 use std::sync::LazyLock;
 

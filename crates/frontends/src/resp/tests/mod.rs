@@ -2,6 +2,7 @@
 
 mod access;
 mod discovery;
+mod docs;
 mod hash_scans;
 mod jobs;
 mod memcached;
