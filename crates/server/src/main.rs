@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use torc_cli::help::{manuals, synonyms};
+use torc_cli::help::{manuals, overview, synonyms};
 use torc_cli::{GlobalArgs, dev, doctor, print_line, setup, token};
 use torc_host::config::flags::ServeArgs;
 use torc_host::escaping;
@@ -66,7 +66,7 @@ fn command() -> clap::Command {
         "bench" => torc_cli::bench::with_usual_values(task),
         _ => task,
     });
-    command
+    overview::with_overview(command)
 }
 
 /// The version text, which tells which directories this program opens and which nodes it works with.
