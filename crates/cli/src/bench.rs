@@ -1,5 +1,6 @@
 //! `torc bench` with the address, the CA and the key that the other commands use.
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
@@ -12,10 +13,13 @@ use torc_host::http_client::{Credentials, Endpoint};
 use crate::client::address::is_served;
 use crate::client::failover::Nodes;
 use crate::client::wrong_port;
+use crate::export_import::output::{Output, misleading_name};
 use crate::failure::Failure;
 use crate::flags::values;
+use crate::input::gzip;
 use crate::session::global_args::GlobalArgs;
 use crate::session::{Session, namesakes};
+use crate::terminal::note;
 
 /// Gives the flags of `torc bench` the parsers for paths, times and sizes that the other commands use.
 pub fn with_usual_values(command: clap::Command) -> clap::Command {
@@ -60,7 +64,28 @@ pub fn run(mut args: BenchArgs, global: &GlobalArgs) -> anyhow::Result<ExitCode>
         tls: is_tls.then(|| profile.credentials.tls()).transpose()?,
         key: profile.credentials.key().map(Secret::expose),
     };
-    torc_bench::run(args, login)
+    if let Some(warning) = args.svg.as_deref().and_then(misleading_name) {
+        note(&format!("warning: {warning}"));
+    }
+    match args.svg.take_if(|path| gzip::has_ending(path)) {
+        Some(path) => run_with_gzipped_plot(args, login, &path),
+        None => torc_bench::run(args, login),
+    }
+}
+
+fn run_with_gzipped_plot(mut args: BenchArgs, login: Login<'_>, path: &Path) -> anyhow::Result<ExitCode> {
+    let unwritable = || format!("cannot write {}", path.display());
+    let mut output = Output::create(path).with_context(unwritable)?;
+    let plain = tempfile::NamedTempFile::new().with_context(unwritable)?;
+    args.svg = Some(plain.path().to_owned());
+    let code = torc_bench::run(args, login)?;
+    let plot = std::fs::read(plain.path()).with_context(unwritable)?;
+    // A run that was refused has drawn nothing.
+    if !plot.is_empty() {
+        output.write(&plot).with_context(unwritable)?;
+        output.finish().with_context(unwritable)?;
+    }
+    Ok(code)
 }
 
 /// Checks the port and the bucket first. A wrong one would otherwise show only after the whole run, as a count of

@@ -19,7 +19,7 @@ use torc_host::config::home;
 use torc_redis::Piece;
 
 use super::lines::{Content, Line};
-use super::output::Output;
+use super::output::{Output, misleading_name};
 use super::pieces::Pieces;
 use super::proof::{self, NO_RECORDS, Prover, Sum};
 use super::settings::Settings;
@@ -45,7 +45,8 @@ const PAGE_ITEMS: usize = 1_000;
 pub struct ExportArgs {
     /// The bucket, or ddb.NAME for a DynamoDB table
     pub bucket: Option<String>,
-    /// The file to write; an older one stays until the new one is complete [default: standard output]
+    /// The file to write, in gzip if its name ends in .gz; an older one stays until the new one is complete [default:
+    /// standard output]
     #[arg(long, short, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
     pub output: Option<PathBuf>,
     /// Where to write a table's schema and the check of its items [default: NAME.table.json beside the file of -o]
@@ -93,6 +94,11 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         let text = "--table names a file for the schema of a DynamoDB table, ddb.NAME";
         return Err(Failure::local("bad_request", text));
     }
+    let named = args.output.iter().chain(&args.table);
+    let warnings = Vec::from_iter(named.filter_map(|path| misleading_name(path)));
+    for warning in warnings.iter().filter(|_| !session.json) {
+        note(&format!("warning: {warning}"));
+    }
     let (mut progress, mut missing) = (ProgressMeter::new("exported", None), Vec::new());
     let mut formatters = WorkerPool::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
@@ -129,7 +135,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         };
         let written = match table {
             Some(table) => {
-                let beside = path.filter(|_| matches!(output, Output::File(..)));
+                let beside = path.filter(|_| output.path().is_some());
                 let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
                 tables::export::write(table, output, schema, session, |items| {
                     progress.add(items, 0);
@@ -161,6 +167,9 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         let mut summary = json!({ "records": records });
         if let Some(directory) = directory.filter(|directory| !directory.left_out.is_empty()) {
             summary["left_out"] = directory.left_out.into();
+        }
+        if !warnings.is_empty() {
+            summary["warnings"] = warnings.into();
         }
         let summary = summary.to_string();
         // Without a file, standard output carries the export, so the summary goes to standard error.

@@ -3,7 +3,7 @@
 pub mod export;
 pub mod import;
 mod lines;
-mod output;
+pub mod output;
 mod pieces;
 mod proof;
 mod settings;

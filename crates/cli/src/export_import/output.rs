@@ -1,14 +1,29 @@
 //! An export's destination. A file replaces an older one only when it is complete and synced: until then, and if the
-//! export fails, the older one is untouched.
+//! export fails, the older one is untouched. A name that ends in `.gz` gets gzip.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use tempfile::NamedTempFile;
 
-pub enum Output {
+use crate::input::gzip;
+
+/// The endings of compressed files and archives that Torc does not write.
+const FOREIGN_ENDINGS: [&str; 13] = [
+    "7z", "br", "bz2", "lz", "lz4", "lzma", "tar", "tgz", "xz", "z", "zip", "zst", "zstd",
+];
+
+pub struct Output {
+    sink: Sink,
+    /// Compresses into a buffer, which each write empties into the sink.
+    encoder: Option<GzEncoder<Vec<u8>>>,
+}
+
+enum Sink {
     /// Standard output, a pipe, a device: written as it comes.
     Stream(Box<dyn Write>),
     /// A temporary file beside the one that it will replace; removed if dropped before that.
@@ -18,7 +33,10 @@ pub enum Output {
 impl Output {
     /// Standard output.
     pub fn stdout() -> Self {
-        Self::Stream(Box::new(io::stdout()))
+        Self {
+            sink: Sink::Stream(Box::new(io::stdout())),
+            encoder: None,
+        }
     }
 
     /// The file at `path`, whether there is one or not.
@@ -26,6 +44,59 @@ impl Output {
     /// # Errors
     /// The file system's error, with the path.
     pub fn create(path: &Path) -> io::Result<Self> {
+        let sink = Sink::create(path)?;
+        let is_gzip = gzip::has_ending(path) || sink.path().is_some_and(gzip::has_ending);
+        let encoder = is_gzip.then(|| GzEncoder::new(Vec::new(), Compression::fast()));
+        Ok(Self { sink, encoder })
+    }
+
+    /// The file that it will replace, however its name was spelt.
+    pub fn path(&self) -> Option<&Path> {
+        self.sink.path()
+    }
+
+    /// Writes all of it.
+    ///
+    /// # Errors
+    /// If the write fails.
+    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let Some(encoder) = &mut self.encoder else {
+            return self.sink.write(bytes);
+        };
+        encoder.write_all(bytes)?;
+        // Without the flush, a full disk might show only in `finish`, when a table's other file is in place already.
+        encoder.flush()?;
+        self.sink.write(&std::mem::take(encoder.get_mut()))
+    }
+
+    /// Renames the finished file into place.
+    ///
+    /// # Errors
+    /// If the file system fails. The older file is still there.
+    pub fn finish(mut self) -> io::Result<()> {
+        if let Some(encoder) = self.encoder.take() {
+            self.sink.write(&encoder.finish()?)?;
+        }
+        self.sink.finish()
+    }
+}
+
+/// The warning for a name that promises a format which the file will not have.
+pub fn misleading_name(path: &Path) -> Option<String> {
+    let ending = path.extension()?.to_str()?;
+    let is_foreign = FOREIGN_ENDINGS
+        .iter()
+        .any(|foreign| ending.eq_ignore_ascii_case(foreign));
+    is_foreign.then(|| {
+        format!(
+            "{} gets plain text despite its name; only a name in .gz is compressed",
+            path.display()
+        )
+    })
+}
+
+impl Sink {
+    fn create(path: &Path) -> io::Result<Self> {
         // What a link leads to is replaced, not the link.
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let old = fs::metadata(&path).ok();
@@ -46,30 +117,21 @@ impl Output {
         Ok(Self::File(file, folder_of(&path).canonicalize()?.join(name)))
     }
 
-    /// The file that it will replace, however its name was spelt.
-    pub fn path(&self) -> Option<&Path> {
+    fn path(&self) -> Option<&Path> {
         match self {
             Self::Stream(_) => None,
             Self::File(_, path) => Some(path),
         }
     }
 
-    /// Writes all of it.
-    ///
-    /// # Errors
-    /// If the write fails.
-    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         match self {
             Self::Stream(stream) => stream.write_all(bytes),
             Self::File(file, _) => file.write_all(bytes),
         }
     }
 
-    /// Renames the finished file into place.
-    ///
-    /// # Errors
-    /// If the file system fails. The older file is still there.
-    pub fn finish(self) -> io::Result<()> {
+    fn finish(self) -> io::Result<()> {
         match self {
             Self::Stream(mut stream) => stream.flush(),
             Self::File(file, path) => {

@@ -34,9 +34,14 @@ pub fn found(path: PathBuf) -> PathBuf {
     }
 }
 
+/// True if the name ends in `.gz`.
+pub fn has_ending(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("gz"))
+}
+
 /// The path as it was before `gzip`.
 pub fn without_ending(path: &Path) -> PathBuf {
-    match path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("gz")) {
+    match has_ending(path) {
         true => path.with_extension(""),
         false => path.to_owned(),
     }

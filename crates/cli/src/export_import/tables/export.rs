@@ -1,11 +1,8 @@
 //! The export of a table: its items by a consistent scan, and then its schema file.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 use std::path::PathBuf;
 
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use serde_json::json;
 use torc_core::access::TABLE_PREFIX;
 use twox_hash::XxHash3_64;
@@ -80,9 +77,6 @@ pub fn write(
         let text = "the schema needs a file of its own, and this is that of the items; name another with --table";
         return Err(Failure::local("bad_request", text));
     }
-    let is_gzip = output
-        .path()
-        .is_some_and(|path| path.extension().is_some_and(|extension| extension == "gz"));
     let (mut sum, mut request) = (Sum::default(), json!({ "TableName": name, "ConsistentRead": true }));
     loop {
         let (mut page, mut lines) = (call(session, Intent::Read, "Scan", &request)?, String::new());
@@ -92,8 +86,7 @@ pub fn write(
         for item in items {
             lines.extend(["{\"Item\":", &canonical(item, &mut sum), "}\n"]);
         }
-        let bytes = if is_gzip { gzip(&lines) } else { Ok(lines.into_bytes()) };
-        bytes.and_then(|bytes| output.write(&bytes)).map_err(unwritable)?;
+        output.write(lines.as_bytes()).map_err(unwritable)?;
         after_page(count)?;
         match page.get("LastEvaluatedKey") {
             Some(key) => request["ExclusiveStartKey"] = key.clone(),
@@ -116,11 +109,4 @@ pub fn write(
         .and_then(|()| output.finish())
         .and_then(|()| schema_output.finish());
     finished.map(|()| sum).map_err(unwritable)
-}
-
-/// One member of a gzip file.
-fn gzip(lines: &str) -> io::Result<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(lines.as_bytes())?;
-    encoder.finish()
 }
