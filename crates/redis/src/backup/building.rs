@@ -70,7 +70,7 @@ async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<
             (stream.serial, stream.history.added) = (id.0, stream.history.added.max(stream.len() + 1));
             stream
                 .sequence
-                .insert(stream.len(), id.entry(stream.parts.keep(&fields)?))
+                .insert(stream.len(), id.entry(stream.parts.keep("entry", &fields)?))
                 .await?;
         }
         Element::LastId(id) => stream.serial = stream.serial.max(id.0),

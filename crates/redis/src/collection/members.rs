@@ -103,7 +103,7 @@ impl Collection<'_> {
             return self.insert(found, field, value).await.map(|()| true);
         };
         self.parts.release(&old.value);
-        let value = self.parts.keep(value)?;
+        let value = self.parts.keep("value", value)?;
         self.members.replace(found.rank, Entry { value, ..old }).await?;
         Ok(false)
     }
@@ -162,11 +162,12 @@ impl Collection<'_> {
 
     async fn insert(&mut self, found: Lookup, key: &Bytes, value: &Bytes) -> Result<()> {
         self.serial = self.serial.wrapping_add(1);
+        let what = if self.kind == Kind::Hash { "field" } else { "member" };
         let entry = Entry {
             order: found.hash,
             note: self.serial as u64,
-            key: self.parts.keep(key)?,
-            value: self.parts.keep(value)?,
+            key: self.parts.keep(what, key)?,
+            value: self.parts.keep("value", value)?,
         };
         self.members.insert(found.rank, entry).await
     }

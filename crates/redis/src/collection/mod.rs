@@ -268,7 +268,7 @@ impl<'a> Collection<'a> {
 
     /// Inserts an element into a list.
     pub(crate) async fn insert_at(&mut self, rank: u64, value: &Bytes) -> Result<()> {
-        let value = self.parts.keep(value)?;
+        let value = self.parts.keep("element", value)?;
         self.sequence
             .insert(
                 rank,

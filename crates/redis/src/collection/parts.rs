@@ -61,10 +61,11 @@ impl Parts<'_> {
         }
     }
 
-    /// Makes a text for an entry. A long one is written as a part.
-    pub(crate) fn keep(&self, bytes: &Bytes) -> Result<Text> {
-        self.tx.check_value(bytes.len())?;
-        self.tx.check_share(self.key, bytes.len())?;
+    /// Makes a text for an entry. A long one is written as a part. `what` names it in the error if it is too long.
+    pub(crate) fn keep(&self, what: &str, bytes: &Bytes) -> Result<Text> {
+        let too_long = |error| Error::of_size(what, error);
+        self.tx.check_value(bytes.len()).map_err(too_long)?;
+        self.tx.check_share(self.key, bytes.len()).map_err(too_long)?;
         Ok(self.keep_any(bytes))
     }
 

@@ -4,6 +4,7 @@ use torc_core::model::keyspace::{ExpiryChange, Update};
 
 use crate::resp::answer::Answer;
 use crate::resp::commands::call::{Call, CommandPlan};
+use crate::resp::commands::hashes::check_field;
 use crate::resp::wire::refused::Refused;
 
 /// `INCR key`, `INCRBY key step`
@@ -21,6 +22,7 @@ pub(crate) fn decr(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 /// `HINCRBY key field step`
 pub(crate) fn hincrby(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let (field, by) = (call.args.bytes(2), call.args.integer(3)?);
+    check_field(&field)?;
     call.update(Update::HashIncr { field, by }, Answer::Integer)
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn hset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         check_sizes(call)?;
         return in_parts(call, what);
     }
+    check_field(call.args.at(2))?;
     let field = (call.args.bytes(2), call.args.bytes(3));
     call.update(Update::HashSet(vec![field]), answer)
 }
@@ -42,19 +43,27 @@ pub(super) fn in_parts(call: &mut Call<'_>, what: Gathering) -> Result<CommandPl
 
 /// Checks the sizes of all fields first, so that a write in parts is refused before any part is written.
 fn check_sizes(call: &mut Call<'_>) -> Result<(), Refused> {
-    let value_bytes_max = u64::from(call.bucket()?.value_bytes_max);
+    let limit = u64::from(call.bucket()?.value_bytes_max);
     for index in (2..call.args.len()).step_by(2) {
-        let [field, value] = [index, index + 1].map(|index| call.args.at(index).len() as u64);
-        let cause = if field > SORT_KEY_BYTES_MAX as u64 {
-            let (limit, actual) = (SORT_KEY_BYTES_MAX as u64, field);
-            Cause::KeyTooLarge { limit, actual }
-        } else if value > value_bytes_max {
-            let (limit, actual) = (value_bytes_max, value);
-            Cause::ValueTooLarge { limit, actual }
-        } else {
-            continue;
-        };
-        return Err(Refused(of_failure(&Failure::refused(cause))));
+        check_field(call.args.at(index))?;
+        let actual = call.args.at(index + 1).len() as u64;
+        if actual > limit {
+            return Err(Refused(of_failure(&Failure::refused(Cause::ValueTooLarge {
+                limit,
+                actual,
+            }))));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a field that is too long to be written. The coordinator would too, but its error speaks of a key.
+pub(super) fn check_field(field: &[u8]) -> Result<(), Refused> {
+    let bytes = field.len();
+    if bytes > SORT_KEY_BYTES_MAX {
+        return Err(Refused::of(format!(
+            "TOOLARGE the field has {bytes} bytes; an available bucket allows {SORT_KEY_BYTES_MAX}"
+        )));
     }
     Ok(())
 }

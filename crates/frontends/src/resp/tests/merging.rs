@@ -164,6 +164,19 @@ fn a_member_that_is_too_long_is_named_and_nothing_is_added() {
 }
 
 #[test]
+fn a_field_that_is_too_long_is_named_and_nothing_is_set() {
+    let longest = "f".repeat(SORT_KEY_BYTES_MAX);
+    let refusal = "-TOOLARGE the field has 1025 bytes; an available bucket allows 1024";
+    merging(None).script(&format!(
+        "HSET h {longest}f 1 => {refusal}
+         HSET h a 1 {longest}f 1 => {refusal}
+         HINCRBY h {longest}f 1 => {refusal}
+         HINCRBY h {longest} 1 => :1
+         HLEN h => :1"
+    ));
+}
+
+#[test]
 fn other_buckets_refuse_counters_and_sets_and_name_the_merging_kind() {
     let mut client = Client::new();
     for bucket in ["redis", "default"] {

@@ -75,7 +75,7 @@ async fn lset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return Err(Error::NO_SUCH_KEY);
     }
     let rank = rank_of(&list, &words[2])?.ok_or(Error::fixed("ERR index out of range"))?;
-    let value = list.parts.keep(&words[3])?;
+    let value = list.parts.keep("element", &words[3])?;
     let old = list.sequence.at(rank).await?;
     list.sequence
         .replace(

@@ -67,10 +67,11 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if !allowed.contains(&id) {
         return Err(ID_TOO_LOW);
     }
-    tx.check_value(rest[1..].iter().map(Bytes::len).sum())?;
+    let bytes = rest[1..].iter().map(Bytes::len).sum();
+    tx.check_value(bytes).map_err(|error| Error::of_size("entry", error))?;
     let mut fields = Vec::new();
     rest[1..].iter().for_each(|word| put_bytes(&mut fields, word));
-    let entry = id.entry(stream.parts.keep(&fields.into())?);
+    let entry = id.entry(stream.parts.keep("entry", &fields.into())?);
     stream.sequence.insert(stream.len(), entry).await?;
     stream.serial = id.0;
     stream.history.added = (stream.history.added + 1).min(i64::MAX as u64);
