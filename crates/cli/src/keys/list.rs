@@ -54,7 +54,8 @@ pub struct ListArgs {
 pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
     let bucket = percent::encode(args.bucket.as_bytes());
     let mut left = args.limit.unwrap_or(u64::MAX);
-    let mut start = args.start.clone();
+    // `start` is kept percent-encoded, as a page's `next` is.
+    let mut start = args.start.as_ref().map(|start| percent::encode(start.as_bytes()));
     let (mut gathered, mut revision) = (Vec::new(), None);
     // A search reads whole pages however few keys are wanted, since few of a page may match.
     let mut page_items = PAGE_ITEMS;
@@ -68,7 +69,6 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
             ("key", args.key.clone()),
             ("prefix", args.prefix.clone()),
             ("match", args.pattern.clone()),
-            ("start", start.clone()),
             ("limit", Some(page_items.to_string())),
             ("r", args.r.clone()),
             ("consistency", args.consistency.clone()),
@@ -77,7 +77,10 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
             timeout,
         ];
         let what = if args.key.is_some() { "kv" } else { "keys" };
-        let target = format!("/v1/{what}/{bucket}{}", percent::query(&pairs));
+        let mut target = format!("/v1/{what}/{bucket}{}", percent::query(&pairs));
+        if let Some(start) = &start {
+            target += &format!("&start={start}");
+        }
         let page = session.json_of(&target)?;
         // The first page's revision is kept: a watch from there misses nothing that has changed during the listing.
         revision = revision.or(page.get("revision").cloned());
