@@ -70,7 +70,8 @@ pub(super) fn with_notes(mut job: Value, notes: &[String]) -> Value {
 fn read_job(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
     let began = Instant::now();
     let read = || {
-        let jobs = session.read::<BackupStatus>(STATUS)?.jobs;
+        let status = session.read::<BackupStatus>(STATUS);
+        let jobs = status.inspect_err(|why| session.announce_wait(why))?.jobs;
         let is_behind = jobs.iter().all(|job| job.number < number);
         jobs.into_iter()
             .find(|job| job.number == number)

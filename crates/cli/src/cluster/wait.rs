@@ -76,6 +76,7 @@ impl Watch {
             }
             match self.refresh(session) {
                 Err(why) if started.elapsed() < timeout && session.may_come_up(&why) => {
+                    progress.suspend(|| session.announce_wait(&why));
                     progress.show(0, || why.message().to_owned());
                 }
                 seen => return seen.cloned(),
@@ -352,6 +353,14 @@ impl WaitProgress {
         });
         let due = Instant::now() + if bar.is_some() { Duration::ZERO } else { LINE_EVERY };
         Self { bar, most: 0, due }
+    }
+
+    /// Hides the bar while `print` writes to stderr.
+    fn suspend(&self, print: impl FnOnce()) {
+        match &self.bar {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
     }
 
     /// Shows that `count` replicas or records are left. `what` may ask the members, so it is called only when a line is

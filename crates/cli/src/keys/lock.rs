@@ -134,7 +134,13 @@ fn acquire(lock: &Lock, lease: &Lease, owner: &str, time_max: Duration, session:
     let pairs = [lease.pair(), ("owner", Some(owner.to_owned()))];
     let granted = retry(
         || lock.ask(Method::POST, &pairs, &mut session.borrow_mut()),
-        |failure| began.elapsed() < time_max && may_pass(failure),
+        |failure| {
+            let goes_on = began.elapsed() < time_max && may_pass(failure);
+            if goes_on {
+                session.borrow_mut().announce_wait(failure);
+            }
+            goes_on
+        },
     );
     let granted = granted.map_err(|failure| match failure.code {
         UNKNOWN => failure.with_advice(&format!(

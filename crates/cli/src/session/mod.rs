@@ -21,7 +21,7 @@ use crate::client::address::Search;
 use crate::client::failover::Nodes;
 use crate::client::{paths, wrong_port};
 use crate::failure::{self, Failure, Intent};
-use crate::terminal::print_line;
+use crate::terminal::{note, print_line};
 
 /// How long a bulk operation keeps retrying a request that failed temporarily.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(30);
@@ -34,6 +34,8 @@ pub struct Session {
     pub search: Option<Search>,
     /// Answer in JSON.
     pub json: bool,
+    /// The last reason that [`Self::announce_wait`] has printed.
+    announced: String,
 }
 
 impl Session {
@@ -42,6 +44,7 @@ impl Session {
             nodes,
             search: None,
             json,
+            announced: String::new(),
         }
     }
 
@@ -76,6 +79,14 @@ impl Session {
             return true;
         }
         failure.is_inconclusive() && (self.nodes.has_answered() || !wrong_port::is_suspected(failure))
+    }
+
+    /// For commands that wait: names the address that can't be reached, once, since it may be mistyped.
+    pub fn announce_wait(&mut self, failure: &Failure) {
+        if !self.json && failure.error["error"] == "unreachable" && self.announced != failure.message() {
+            self.announced = failure.message().to_owned();
+            note(&format!("waiting: {}", self.announced));
+        }
     }
 
     /// One more connection to the same nodes.

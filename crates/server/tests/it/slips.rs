@@ -225,9 +225,10 @@ fn commands_that_wait_find_the_socket_of_a_node_that_starts_later() {
         let command = command.stdout(Stdio::null()).stderr(Stdio::piped());
         command.spawn().expect("torc starts")
     });
-    // The first line comes after some seconds of waiting.
-    let mut first = [0];
-    std::io::Read::read_exact(waits[0].stderr.as_mut().expect("a pipe"), &mut first).expect("it waits");
+    // Each command says that it waits.
+    for wait in &mut waits {
+        std::io::Read::read_exact(wait.stderr.as_mut().expect("a pipe"), &mut [0]).expect("it waits");
+    }
     cluster[0].start_with(&["--token-file", token.to_str().expect("text")]);
     let [wait, may_stop, lock] = waits.map(|wait| wait.wait_with_output().expect("a child of ours"));
     done(&wait);
