@@ -102,6 +102,9 @@ pub fn run(args: BenchArgs, login: Login<'_>) -> anyhow::Result<ExitCode> {
         process::cpu_of(*pid).with_context(|| format!("--server-pid {pid}"))?;
     }
     reach_any(&addresses)?;
+    if cfg!(debug_assertions) {
+        eprintln!("this build is unoptimised, and no measure of speed; give cargo `--release`, for the nodes too");
+    }
     if args.load || args.load_only || args.mix.writes() {
         eprintln!("writes keys that begin with {}, which stay there", args.key_prefix);
     }

@@ -4,6 +4,7 @@
 //! Nothing here writes to the log: problems are returned, so that each caller can report them in its own way.
 
 pub mod archive;
+pub mod build_profile;
 pub mod checkup;
 pub mod config;
 pub mod data_dir;

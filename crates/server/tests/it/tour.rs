@@ -109,9 +109,16 @@ fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, Pat
     let cluster = Dev::start(&data, base_port, &arguments[1..]);
     // `torc dev` mentions `TORC_ADDR` only because the test does not use the default ports.
     let table = cluster.lines.iter().filter(|line| !line.contains("TORC_ADDR"));
+    // The page shows the banner of a development build.
+    let is_printed = |line: &&String| cfg!(debug_assertions) || !line.contains("no measure of speed");
     assert_eq!(
         table.map(|line| words(line)).collect::<Vec<_>>(),
-        first.shown.iter().map(|line| words(line)).collect::<Vec<_>>()
+        first
+            .shown
+            .iter()
+            .filter(is_printed)
+            .map(|line| words(line))
+            .collect::<Vec<_>>()
     );
 
     // A busy machine needs a moment to close the connections of a killed process. A person types slowly enough.

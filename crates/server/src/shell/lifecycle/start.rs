@@ -118,6 +118,9 @@ fn assemble(
         dir = %config.dir.display(),
         "the node starts"
     );
+    if let Some(notice) = torc_host::build_profile::speed_notice() {
+        tracing::info!("{notice}");
+    }
     warn_about_copies(&ring);
     if let Some(warning) = config.redis_warning(ring.catalog()) {
         tracing::warn!("{warning}");
