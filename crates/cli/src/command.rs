@@ -19,7 +19,7 @@ use crate::{backup, console, load};
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Print the value of a key
+    /// Print the value of a key: a string, hash, list, set, sorted set or stream
     Get(get::GetArgs),
     /// Write a value
     Put(put::PutArgs),

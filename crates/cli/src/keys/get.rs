@@ -6,6 +6,7 @@ use http::Method;
 use serde_json::Value;
 use torc_host::escaping::{one_line, shell_word};
 
+use super::collection::{self, Mode, Target};
 use crate::client::paths::record_path;
 use crate::client::percent;
 use crate::failure::{Failure, Intent};
@@ -37,18 +38,52 @@ pub struct GetArgs {
     pub strictness: StrictnessArgs,
 }
 
-/// Prints the value; several siblings are a failure unless JSON was asked for.
+impl GetArgs {
+    /// The query parameters that say how to read.
+    fn read_options(&self) -> Vec<(&'static str, Option<String>)> {
+        let [strict, timeout] = self.strictness.pairs();
+        vec![
+            ("r", self.r.clone()),
+            ("consistency", self.consistency.clone()),
+            ("stale", self.stale.then(|| "true".to_owned())),
+            strict,
+            timeout,
+        ]
+    }
+
+    /// The read quorum, as `TORC.QUORUM` takes it.
+    fn quorum(&self) -> &str {
+        match self.consistency.as_deref() {
+            Some("eventual") => "one",
+            Some(_) => "quorum",
+            None => self.r.as_deref().unwrap_or("default"),
+        }
+    }
+}
+
+/// Prints what the key holds, whatever its type.
 pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
-    let [strict, timeout] = args.strictness.pairs();
-    let sort = ("sort", args.sort_key.clone());
-    let pairs = [
-        sort,
-        ("r", args.r.clone()),
-        ("consistency", args.consistency.clone()),
-        ("stale", args.stale.then(|| "true".to_owned())),
-        strict,
-        timeout,
-    ];
+    let Err(failure) = print_string(args, session) else {
+        return Ok(());
+    };
+    let Some(mode) = Mode::of_refusal(&failure) else {
+        return Err(failure);
+    };
+    let target = Target {
+        bucket: &args.bucket,
+        key: &args.key,
+        mode,
+        quorum: args.quorum(),
+        is_stale: args.stale,
+        read_options: args.read_options(),
+    };
+    collection::print(&target, session)
+}
+
+/// Prints the value; several siblings are a failure unless JSON was asked for.
+fn print_string(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
+    let mut pairs = vec![("sort", args.sort_key.clone())];
+    pairs.extend(args.read_options());
     let target = record_path(&args.bucket, &args.key) + &percent::query(&pairs);
     if session.json {
         let headers = [("accept", "application/json")];

@@ -1,5 +1,6 @@
 //! The commands on keys: `get`, `put`, `delete`, `list`, `watch`, `inspect` and `lock`.
 
+mod collection;
 pub mod delete;
 pub mod get;
 pub mod inspect;

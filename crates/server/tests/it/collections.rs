@@ -1,0 +1,172 @@
+//! Redis's collections as a person meets them: in `torc get`, and in errors about their sizes.
+
+use serde_json::{Value, json};
+
+use crate::harness::{Cluster, Reply, Resp, Settings, done, err, torc};
+
+/// One more than a page has.
+const ITEMS: usize = 1_001;
+
+fn one_node() -> Cluster {
+    Cluster::start(&Settings {
+        nodes: 1,
+        ..Settings::default()
+    })
+}
+
+fn client_of(cluster: &Cluster, bucket: &str) -> Resp {
+    let mut client = cluster[0].resp();
+    write(&mut client, &format!("TORC.USE {bucket}"));
+    client
+}
+
+#[track_caller]
+fn write(client: &mut Resp, line: &str) {
+    let reply = client.call(line);
+    assert!(!matches!(reply, Reply::Error(_)), "{line:.40}: {reply:?}");
+}
+
+fn get_json(cluster: &Cluster, bucket: &str, key: &str) -> Value {
+    serde_json::from_str(&done(&torc(cluster, &["get", bucket, key, "--json"]))).expect("JSON")
+}
+
+/// Repeats a pattern for each item, with the item's number in place of `#`.
+fn numbered(pattern: &str) -> String {
+    String::from_iter((1_000..1_000 + ITEMS).map(|number| pattern.replace('#', &number.to_string())))
+}
+
+fn sorted(text: &str) -> String {
+    let mut lines = Vec::from_iter(text.split_inclusive('\n'));
+    lines.sort_unstable();
+    lines.concat()
+}
+
+#[test]
+fn get_prints_hashes_and_sets_of_every_kind_of_bucket() {
+    let cluster = one_node();
+    cluster.make_bucket("latest", r#"{"conflict":"lww"}"#);
+    cluster.make_bucket("votes", r#"{"conflict":"merge"}"#);
+    cluster.split_strong(2);
+    for bucket in ["latest", "votes", "strong"] {
+        let mut client = client_of(&cluster, bucket);
+        client
+            .try_call(&[b"HSET", b"odd", b"a\tb", b"\xff\n"])
+            .expect("a reply");
+        for flag in ["--stale", "--strict", "--r=all", "--consistency=eventual"] {
+            assert_eq!(
+                done(&torc(&cluster, &["get", bucket, "odd", flag])),
+                "a\\tb\t\\xff\\n\n"
+            );
+        }
+        let odd = get_json(&cluster, bucket, "odd");
+        assert_eq!(odd["type"], "hash");
+        assert_eq!(odd["revision"].is_string(), bucket == "strong");
+        assert_eq!(odd["items"], json!([{"field": "a\tb", "value": {"base64": "/wo="}}]));
+        client.try_call(&[b"HDEL", b"odd", b"a\tb"]).expect("a reply");
+        let emptied = torc(&cluster, &["get", bucket, "odd", "--json"]);
+        assert_eq!(emptied.status.code(), Some(1));
+        assert!(
+            emptied.stdout.is_empty() && err(&emptied).contains("not_found"),
+            "{emptied:?}"
+        );
+
+        write(&mut client, &format!("HSET hash{}", numbered(" f:# v#")));
+        assert_eq!(
+            sorted(&done(&torc(&cluster, &["get", bucket, "hash"]))),
+            numbered("f:#\tv#\n")
+        );
+        assert_eq!(
+            get_json(&cluster, bucket, "hash")["items"].as_array().map(Vec::len),
+            Some(ITEMS)
+        );
+        if bucket != "latest" {
+            write(&mut client, &format!("SADD set{}", numbered(" m#")));
+            assert_eq!(
+                sorted(&done(&torc(&cluster, &["get", bucket, "set"]))),
+                numbered("m#\n")
+            );
+            write(&mut client, "HINCRBY counts cats 3");
+            assert_eq!(done(&torc(&cluster, &["get", bucket, "counts"])), "cats\t3\n");
+        }
+    }
+    // The cursor of a listing is percent-encoded already. Encoded again, it would skip the last field.
+    assert_eq!(
+        done(&torc(&cluster, &["list", "latest", "hash"])),
+        numbered("\u{1}f:#\n")
+    );
+}
+
+#[test]
+fn get_prints_lists_sorted_sets_and_streams_in_order() {
+    let cluster = one_node();
+    let mut client = client_of(&cluster, "strong");
+    write(&mut client, &format!("RPUSH list{}", numbered(" e#")));
+    write(&mut client, &format!("ZADD zset{}", numbered(" #.5 m#")));
+    write(&mut client, "MULTI");
+    for line in numbered("XADD stream #-0 f v#\n").lines() {
+        write(&mut client, line);
+    }
+    write(&mut client, "EXEC");
+    for (key, line, first) in [
+        ("list", "e#\n", json!("e1000")),
+        ("zset", "m#\t#.5\n", json!({"member": "m1000", "score": "1000.5"})),
+        (
+            "stream",
+            "#-0\tf\tv#\n",
+            json!({"id": "1000-0", "fields": ["f", "v1000"]}),
+        ),
+    ] {
+        assert_eq!(done(&torc(&cluster, &["get", "strong", key])), numbered(line));
+        let printed = get_json(&cluster, "strong", key);
+        assert_eq!(printed["type"], key);
+        assert_eq!(printed["items"][0], first);
+        assert!(printed["changed"].is_null());
+    }
+    write(&mut client, "XTRIM stream MAXLEN 0");
+    assert_eq!(get_json(&cluster, "strong", "stream")["items"], json!([]));
+}
+
+#[test]
+fn get_prints_a_list_that_is_longer_than_a_reply_may_be() {
+    let cluster = one_node();
+    let mut client = client_of(&cluster, "strong");
+    let element = "e".repeat(1_000_000);
+    for _ in 0..17 {
+        write(&mut client, &format!("RPUSH list {element}"));
+    }
+    assert_eq!(
+        done(&torc(&cluster, &["get", "strong", "list"])).len(),
+        17 * (element.len() + 1)
+    );
+}
+
+#[test]
+fn a_consistent_bucket_names_the_part_that_is_too_long() {
+    let cluster = one_node();
+    cluster.make_bucket("small", r#"{"mode":"consistent","value_bytes_max":1024}"#);
+    let mut client = client_of(&cluster, "small");
+    for (line, what) in [
+        ("HSET k # v", "field"),
+        ("HINCRBY k # 1", "field"),
+        ("HSET k f #", "value"),
+        ("SADD k #", "member"),
+        ("ZADD k 1 #", "member"),
+        ("RPUSH k #", "element"),
+        ("XADD k * f #", "entry"),
+    ] {
+        let reply = client.call(&line.replace('#', &"x".repeat(1_025)));
+        let cause = format!("the {what} has ");
+        assert!(
+            matches!(&reply, Reply::Error(text) if text.contains(&cause)),
+            "{line}: {reply:?}"
+        );
+    }
+}
+
+#[test]
+fn http_tells_a_long_sort_key_from_a_long_key() {
+    let cluster = one_node();
+    let long = "x".repeat(2_049);
+    assert!(err(&torc(&cluster, &["get", "default", &long])).contains("the key has 2049"));
+    assert!(err(&torc(&cluster, &["get", "default", "k", "--sort-key", &long])).contains("the sort key has 2049"));
+}
