@@ -1,6 +1,7 @@
 //! The test harness: a data directory, a store with its answers collected, and shorthands for records and operations.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -304,10 +305,10 @@ pub fn all_of(bucket: BucketId) -> Range {
     Range { bucket, start, end }
 }
 
-/// Flips a bit of a file. `at` chooses the byte.
+/// Flips a bit of a file, in place: an open store would notice a truncation. `at` chooses the byte.
 pub fn damage(file: &Path, at: impl FnOnce(&[u8]) -> usize) {
-    let mut bytes = std::fs::read(file).expect("readable");
+    let bytes = std::fs::read(file).expect("readable");
     let at = at(&bytes);
-    bytes[at] ^= 0x10;
-    std::fs::write(file, bytes).expect("writable");
+    let file = std::fs::File::options().write(true).open(file).expect("writable");
+    file.write_all_at(&[bytes[at] ^ 0x10], at as u64).expect("written");
 }
