@@ -43,6 +43,22 @@ impl Error {
         Self::new(format!("ERR wrong number of arguments for '{command}' command"))
     }
 
+    /// Converts the error of a size check. `what` names the thing that was checked, such as `field`.
+    #[cold]
+    pub(crate) fn of_size(what: &str, error: torc_txn::Error) -> Self {
+        match error {
+            torc_txn::Error::ValueTooLong { bytes, bytes_max } => Self::new(format!(
+                "ERR string exceeds maximum allowed size: the {what} has {bytes} bytes, and this bucket takes \
+                 {bytes_max}; split the {what}, or raise the bucket's value_bytes_max"
+            )),
+            torc_txn::Error::AboveShare { bytes, bytes_max } => Self::new(format!(
+                "ERR the {what} takes {bytes} bytes with its key, and its group's share of the bucket's bytes_max is \
+                 {bytes_max}; split the {what}, or raise bytes_max"
+            )),
+            other => other.into(),
+        }
+    }
+
     /// The line that the client sees, without the leading `-`.
     pub fn into_text(self) -> Cow<'static, str> {
         self.0
@@ -66,14 +82,7 @@ impl From<torc_txn::Error> for Error {
             Cause::KeyTooLong { bytes } => Self::new(format!(
                 "ERR the key has {bytes} bytes, and the limit is {KEY_BYTES_MAX}; use a shorter key"
             )),
-            Cause::ValueTooLong { bytes, bytes_max } => Self::new(format!(
-                "ERR string exceeds maximum allowed size: it has {bytes} bytes, and this bucket takes {bytes_max}; \
-                 split the value, or raise the bucket's value_bytes_max"
-            )),
-            Cause::AboveShare { bytes, bytes_max } => Self::new(format!(
-                "ERR the value takes {bytes} bytes with its key, and its group's share of the bucket's bytes_max is \
-                 {bytes_max}; split the value, or raise bytes_max"
-            )),
+            Cause::ValueTooLong { .. } | Cause::AboveShare { .. } => Self::of_size("value", error),
             Cause::WritesTooLarge { bytes_max } => Self::new(format!(
                 "ERR a command, transaction or script may write {bytes_max} bytes, so nothing was written; do the \
                  work in smaller parts"

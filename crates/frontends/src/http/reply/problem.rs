@@ -352,9 +352,14 @@ impl From<Failure> for Problem {
             Cause::KeyTooLarge { limit, actual } => Self::new(
                 Code::KeyTooLarge,
                 format!(
-                    "the key has {actual} bytes and can have {limit}: a key has 1 to {PARTITION_KEY_BYTES_MAX} bytes, \
+                    "the {} has {actual} bytes and can have {limit}: a key has 1 to {PARTITION_KEY_BYTES_MAX} bytes, \
                      a sort key at most {SORT_KEY_BYTES_MAX}. The limit is part of the stored format and can't be \
-                     raised; use a hash of the name as the key"
+                     raised; use a hash of the name as the key",
+                    if limit < PARTITION_KEY_BYTES_MAX as u64 {
+                        "sort key"
+                    } else {
+                        "key"
+                    }
                 ),
             )
             .with_size(limit, Some(actual)),
