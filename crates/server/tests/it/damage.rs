@@ -240,15 +240,27 @@ fn consistent_values_in_tables(cluster: &Cluster) -> Vec<usize> {
 fn lost_records_stay_a_finding_across_a_restart() {
     let mut cluster = written();
     damage_all(&mut cluster, [&[40], &[40], &[40]]);
-    come(&cluster[0], &[&table::RECORDS_LOST]);
     eventually("the loss is saved", REPAIR_TIME_MAX, || {
         cluster[0].dir.join("losses").exists()
     });
     // Without the other replicas, the node can't find out again that they lack the records too.
     (0..3).for_each(|node| cluster[node].kill());
     cluster[0].start();
+    eventually("it listens", REPAIR_TIME_MAX, || {
+        std::net::TcpStream::connect(cluster[0].http_address()).is_ok()
+    });
+    let drop_lost = |cluster: &Cluster| cluster[0].ask("DELETE", "/v1/admin/lost", &[], b"").expect(200);
+    drop_lost(&cluster);
     let lost = come(&cluster[0], &[&table::RECORDS_LOST]);
-    cluster[0].ask("DELETE", "/v1/admin/lost", &[], b"").expect(200);
+
+    (1..3).for_each(|node| cluster[node].start());
+    cluster.await_ready();
+    let asked = torc_with(&cluster, 0, &["admin", "scrub", "--run", "--rate", "1GiB"], b"");
+    assert!(asked.status.success(), "{asked:?}");
+    eventually("both records are found again", REPAIR_TIME_MAX, || {
+        metric(&cluster, 0, "torc_lost_records_total") >= 2.0
+    });
+    drop_lost(&cluster);
     lost.go(&cluster[0]);
 }
 

@@ -23,10 +23,10 @@ pub fn read(file: &Path) -> io::Result<BTreeSet<u64>> {
 ///
 /// # Errors
 /// If the file can't be read or written.
-pub fn add(file: &Path, seed: u64) -> io::Result<()> {
-    if read(file)?.contains(&seed) {
+pub fn add(file: &Path, failed: u64) -> io::Result<()> {
+    if read(file)?.contains(&failed) {
         return Ok(());
     }
     let text = std::fs::read_to_string(file)?;
-    std::fs::write(file, format!("{}\n{seed}\n", text.trim_end()))
+    std::fs::write(file, format!("{}\n{failed}\n", text.trim_end()))
 }

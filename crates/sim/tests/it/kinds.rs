@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::path::Path;
 use std::process::{Command, Output};
 
 use torc_core::base::limits::BACKLOG_BYTES_MAX;

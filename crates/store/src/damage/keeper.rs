@@ -123,7 +123,10 @@ impl Keeper {
             .update(&shared.tables, gone.map(|file| file.path.clone()).collect());
         if left.is_empty() {
             // A read may have taken a file for corrupt while it was away.
-            found.iter().for_each(|file| withdraw(&shared.tables, &file.path));
+            for file in found.iter() {
+                withdraw(&shared.tables, &file.path);
+                shared.tables.resume_merges();
+            }
         }
         left.is_empty()
     }

@@ -30,6 +30,9 @@ impl Reports {
     /// Takes all files to which the cause applies now.
     pub(super) fn update(&mut self, tables: &Tables, bad: BTreeSet<PathBuf>) {
         self.reported.difference(&bad).for_each(|path| withdraw(tables, path));
+        if bad.is_empty() && !self.reported.is_empty() {
+            tables.resume_merges();
+        }
         if self.reported_at.elapsed() > REPORT_PERIOD && !tables.is_damaged() {
             self.reported.clear();
         }
@@ -48,5 +51,4 @@ impl Reports {
 pub(super) fn withdraw(tables: &Tables, file: &Path) {
     lock(&tables.corrupt).retain(|corrupt| Path::new(&corrupt.file) != file);
     tables.forget_bad_files(|path| path == file);
-    tables.resume_merges();
 }

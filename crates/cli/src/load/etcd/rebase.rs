@@ -47,7 +47,7 @@ impl Copy<'_> {
     fn fence(&mut self) -> Result<(), Failure> {
         let lease = LeaseGrantRequest { ttl: 60, id: 1 };
         let part = LoadRequest {
-            revision: self.part.revision % LOADED_REVISION_MAX + 1,
+            revision: LOADED_REVISION_MAX,
             leases: Vec::from_iter((!self.is_trial).then_some(lease)),
             ..LoadRequest::default()
         };

@@ -40,12 +40,25 @@ pub(super) async fn keep_saving(shell: Rc<Shell>) {
     }
 }
 
+/// An operator accepts the losses. Records that were not found again since the start can't be removed, and stay lost.
+pub fn accept(shell: &Shell) {
+    let mut engine = shell.engine.borrow_mut();
+    tracing::warn!(losses = engine.node().losses(), "an operator removes the lost records");
+    shell
+        .health
+        .borrow_mut()
+        .earlier_losses
+        .accept(engine.node().lost_records());
+    engine.drop_lost();
+}
+
 fn known(shell: &Shell) -> Losses {
     let engine = shell.engine.borrow();
     let node = engine.node();
     let mut earlier = shell.health.borrow().earlier_losses;
-    // A whole scrub finds every record that is still lost. A lost range may have left no trace on the disk.
-    if node.stats().scrubs > 0 && node.damaged_records() == node.lost_records() {
+    // A whole scrub finds every record that is still lost, and the first of a run may be the rest of an earlier one.
+    // A lost range may have left no trace on the disk.
+    if node.stats().scrubs > 1 && node.damaged_records() == node.lost_records() {
         earlier.records = 0;
     }
     Losses {
@@ -62,6 +75,10 @@ pub(super) fn finding(shell: &Shell, has_damaged_files: bool) -> Option<Finding>
     }
     let cause = format!("{count} records or ranges of records are lost: no replica has a good copy");
     let mut lost = table::RECORDS_LOST.found(cause);
+    if records > shell.engine.borrow().node().lost_records() {
+        let first = "The node has restarted since: `torc admin scrub --run` finds the records again. ";
+        lost.remedy.insert_str(0, first);
+    }
     if has_damaged_files {
         let first = "If you have a copy of the damaged file, put that back first. ";
         lost.remedy.insert_str(0, first);

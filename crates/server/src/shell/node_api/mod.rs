@@ -76,10 +76,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Metrics => HttpReply::text(TEXT_TYPE, metrics::text(shell)),
         NodeRequest::ShowPace(work) => pace(shell, work),
         NodeRequest::DropLost => {
-            let losses = shell.engine.borrow().node().losses();
-            tracing::warn!(losses, "an operator removes the lost records");
-            shell.engine.borrow_mut().drop_lost();
-            shell.health.borrow_mut().earlier_losses = Default::default();
+            health::losses::accept(shell);
             pace(shell, Work::Scrub)
         }
         NodeRequest::SetPace(work, change) => {

@@ -42,6 +42,14 @@ pub struct Losses {
     pub ranges: usize,
 }
 
+impl Losses {
+    /// Forgets all ranges, and so many records.
+    pub fn accept(&mut self, records: usize) {
+        self.records = self.records.saturating_sub(records);
+        self.ranges = 0;
+    }
+}
+
 /// A start of the node other than its first.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Restart {
