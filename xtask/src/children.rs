@@ -278,6 +278,7 @@ mod tests {
     const WAIT_TIME_MAX: Duration = Duration::from_secs(30);
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn a_program_that_hangs_is_ended_with_its_group() {
         let started = Instant::now();
         let mut shell = Command::new("sh");
@@ -298,6 +299,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn the_output_of_a_failed_program_is_still_given_back() {
         let mut shell = Command::new("sh");
         shell.args(["-c", "echo said; exit 3"]);
@@ -307,6 +309,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn a_process_that_keeps_the_pipe_open_does_not_hang_the_task() {
         let mut shell = Command::new("sh");
         // The shell ends when the process has left the group and told its id.
@@ -321,6 +324,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn a_process_that_leaves_its_group_and_loses_its_parent_is_still_found() {
         adopt_orphans().expect("Linux can");
         let mut shell = Command::new("sh");

@@ -63,6 +63,7 @@ fn no_flipped_bit_and_no_cut_gives_another_content() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_file_that_unpacks_beyond_the_limit_is_refused() {
     let bomb = keys(&[]).seal("a", &vec![0; (256 << 20) + 1]);
     assert!(bomb.len() < 100_000 && keys(&[]).open("a", &bomb).is_err());

@@ -191,6 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn the_real_simulator_has_the_core_and_its_steps_as_sources_and_not_the_server() -> anyhow::Result<()> {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let tree = Tree::read(&root)?;

@@ -250,6 +250,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn a_failed_step_keeps_only_those_from_running_that_need_it() -> anyhow::Result<()> {
         let (folder, steps) = (repository()?, [FAILS, NEEDS_IT, PASSES]);
         let run = new_run(folder.path(), &[]);
@@ -262,6 +263,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn an_outcome_holds_for_exactly_its_tree_until_it_is_replaced_or_forgotten() -> anyhow::Result<()> {
         let folder = repository()?;
         let root = folder.path();
@@ -280,6 +282,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn nothing_is_remembered_once_the_tree_has_changed_even_if_it_changes_back() -> anyhow::Result<()> {
         let folder = repository()?;
         let run = new_run(folder.path(), &[]);
@@ -302,6 +305,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn an_edit_of_a_doc_or_the_server_forgets_the_tests_and_keeps_a_simulator_step() -> anyhow::Result<()> {
         for file in ["docs/guide.md", "crates/server/main.rs", "crates/core.md"] {
             let remembered = remembered_after_an_edit(file)?;
@@ -311,6 +315,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn an_edit_of_what_the_simulator_depends_on_forgets_both() -> anyhow::Result<()> {
         for file in [
             "crates/sim/seeds.txt",
@@ -326,6 +331,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn an_edit_during_a_run_concerns_only_the_steps_whose_inputs_it_touches() -> anyhow::Result<()> {
         for (file, is_kept) in [("docs/guide.md", true), ("crates/core/raft.rs", false)] {
             let folder = workspace()?;
@@ -346,6 +352,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn a_product_step_holds_across_an_edit_of_the_simulator_only() -> anyhow::Result<()> {
         const SERVES: Step = product_step("serves", &[], |_| Ok(String::new()));
         for (file, is_kept) in [("crates/sim/world.rs", true), ("crates/core/raft.rs", false)] {
@@ -359,6 +366,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn a_simulator_step_depends_on_the_whole_tree_if_its_sources_cannot_be_told() -> anyhow::Result<()> {
         let folder = workspace()?;
         let root = folder.path();
@@ -371,6 +379,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn a_step_in_parts_has_passed_once_each_part_has() -> anyhow::Result<()> {
         let folder = repository()?;
         let root = folder.path();

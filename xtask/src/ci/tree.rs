@@ -97,6 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs git: cargo xtask ci tests"]
     fn only_content_decides_the_identity_and_the_index_is_left_alone() -> anyhow::Result<()> {
         let folder = repository()?;
         let (root, file) = (folder.path(), folder.path().join("a"));

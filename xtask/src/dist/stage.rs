@@ -85,6 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn an_archive_shows_neither_the_umask_nor_the_order_in_which_files_were_made() {
         let archive = |names: [&str; 2], mode: u32| {
             let folder = tempfile::tempdir().expect("a temporary folder");

@@ -144,6 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn the_real_tree_is_read_and_these_tasks_are_tidy() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"))
             .parent()

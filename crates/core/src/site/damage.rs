@@ -399,6 +399,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn more_losses_than_can_be_remembered_call_for_no_scrub_until_they_are_accepted() {
         let keys = Vec::from_iter((0..=2 * DAMAGED_MAX as u64).map(|at| RecordKey::new(BucketId(1), at, b"k", &[])));
         let mut damage = Damage::default();

@@ -58,6 +58,7 @@ mod tests {
 
     /// Even beyond a million a minute, none may be dropped without an answer.
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_busy_peer_may_forward_as_much_as_it_likes() {
         let mut seen = ForwardsSeen::default();
         for number in 0..3_000_000 {

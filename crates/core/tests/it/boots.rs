@@ -136,6 +136,7 @@ fn a_node_that_has_started_is_ready_once_all_that_live_use_it() {
 
 /// Where a node has held records before, each look passes their tombstones.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_rebuild_looks_only_once_at_a_range_in_which_it_has_nothing() {
     let hashed_pages = |keys: usize| {
         let mut cluster = Cluster::with_partitions(2, 16);

@@ -93,6 +93,7 @@ fn the_only_replica_says_that_it_was_wiped() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn replicas_that_all_resume_a_rebuild_of_several_pages_get_every_record_that_one_of_them_has() {
     let keys = 900;
     let (mut cluster, replicas) = filled::<3>(2, keys);

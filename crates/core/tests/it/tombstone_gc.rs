@@ -78,6 +78,7 @@ fn most_held(cluster: &mut Cluster, rate: usize, seconds: usize, live: impl Fn(&
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn keys_that_keep_expiring_level_off() {
     for bucket in [REDIS, DEFAULT] {
         let mut cluster = upgraded(3);
@@ -92,6 +93,7 @@ fn keys_that_keep_expiring_level_off() {
 
 /// Fields are collected all the time, and a head must wait until none was collected near it.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn hashes_that_keep_being_deleted_level_off() {
     let mut cluster = upgraded(3);
     let most = most_held(&mut cluster, 10, 150, |cluster, key| {
@@ -104,6 +106,7 @@ fn hashes_that_keep_being_deleted_level_off() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn more_records_than_fit_into_a_batch_go_within_a_second_or_two() {
     let mut cluster = upgraded(1);
     (0..10_000).for_each(|number| remove(&mut cluster, &format!("k{number}")));
@@ -114,6 +117,7 @@ fn more_records_than_fit_into_a_batch_go_within_a_second_or_two() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn live_keys_are_not_scanned_until_some_are_expected_to_have_died() {
     let mut cluster = upgraded(1);
     for number in 0..50 {

@@ -67,6 +67,7 @@ fn a_key_that_no_schema_allows_travels_short_and_gets_its_error() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn only_the_items_that_a_request_puts_may_have_very_many_values() {
     let (many, list) = (
         "MANY",
@@ -135,6 +136,7 @@ fn a_job_is_decoded_only_when_it_runs_and_a_malformed_one_writes_nothing() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn the_items_of_a_batch_are_decoded_between_pauses() {
     let request = json!({"RequestItems": {"plain": [putting(dense("a")), putting(dense("b"))]}});
     // Each item is decoded and encoded.
@@ -193,6 +195,7 @@ fn a_transaction_or_batch_of_too_much_work_is_refused_and_writes_nothing() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_batch_of_reads_leaves_keys_unprocessed_after_the_work_of_a_page() {
     let (mut db, keys) = (db(), Vec::from_iter((0..10).map(|number| key(&number.to_string()))));
     (0..10).for_each(|number| put(&mut db, dense(&number.to_string())));
@@ -203,6 +206,7 @@ fn a_batch_of_reads_leaves_keys_unprocessed_after_the_work_of_a_page() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_page_ends_after_100_ms_of_work_but_holds_a_mebibyte_of_ordinary_items() {
     let mut db = db();
     let ordinary = |number: usize| {

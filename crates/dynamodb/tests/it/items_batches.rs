@@ -98,6 +98,7 @@ fn a_batch_reads_a_hundred_different_keys_at_most() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn keys_beyond_16_mib_come_back_as_a_request() {
     let mut db = db();
     let keys = Vec::from_iter((0..42).map(|number| key(&number.to_string())));

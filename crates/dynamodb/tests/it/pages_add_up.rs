@@ -120,6 +120,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn the_pages_of_a_query_are_the_items_that_pass_its_test(
         items in items(2), operator in 0..6_usize, one in -12_i64..12, other in -12_i64..12,
         limit in 1..5_u32, page_records_max in 1..5_u32,
@@ -151,6 +152,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn segments_add_up_to_the_scan(
         items in items(20), total in 1..6_u32, limit in 1..5_u32, page_records_max in 1..5_u32,
     ) {

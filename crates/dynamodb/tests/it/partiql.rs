@@ -278,6 +278,7 @@ fn condition() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_select_by_keys_finds_what_a_scan_finds(condition in condition(), limit in 1..6_u32) {
         let mut db = grid();
         let request = json!({"Statement": format!("SELECT * FROM Shop WHERE {condition}")});

@@ -241,6 +241,7 @@ fn lists_show_the_visible_tables_in_order() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn the_bucket_takes_ten_thousand_tables_and_global_indexes() {
     let mut db = Db::default();
     for at in 0..500 {

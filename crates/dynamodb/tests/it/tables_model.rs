@@ -192,6 +192,7 @@ fn run(events: &[Event], page_records_max: u32, is_dropped_midway: bool) {
 
 proptest! {
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn an_index_equals_a_filtered_scan_and_a_dropped_table_leaves_no_record(
         events in vec(event(), 0..120),
         page_records_max in 1..5_u32,

@@ -138,6 +138,7 @@ fn nothing_expires_by_an_unreliable_clock_or_once_ttl_is_disabled() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_thousand_idle_tables_cost_the_sweep_no_read() {
     let mut db = Db::default();
     for at in 0..1_000 {
@@ -183,6 +184,7 @@ fn expired_items_lag_since_the_sweep_has_known_of_them_and_not_since_their_date(
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn each_piece_is_bounded_and_gives_all_work_a_turn() {
     let mut db = Db::default();
     fill(&mut db, "dropped", 3_000, NOW);

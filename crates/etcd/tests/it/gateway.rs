@@ -68,6 +68,7 @@ fn requests_are_found_wherever_the_body_is_cut() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn changed_bytes_of_real_requests_break_nothing() {
     let json = br#"{"TTL":3,"ID":7}{"key":"aw==","value":"dg==","lease":7}
         {"create_request":{"key":"aw==","start_revision":1}}

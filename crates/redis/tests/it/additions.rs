@@ -63,6 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_pipeline_answers_and_leaves_what_single_commands_do(lines in prop::collection::vec(commands(), 1..12)) {
         let (lines, mut together, mut alone) = (lines.concat(), Memory::new(None), Memory::new(None));
         let singly: Vec<_> = lines.chunks(1).flat_map(|line| alone.replies(&job(line))).collect();

@@ -46,6 +46,7 @@ fn assert_worked_off(memory: &mut Memory) {
 
 /// A thousand keys come due in a second, for seven seconds, and the sweep gets through half of them.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn expiries_that_wait_are_estimated_by_their_lag() {
     let of_fields = "HSET KEY f v; HPEXPIRE KEY 3000 FIELDS 1 f";
     for (commands, keys) in [("SET KEY v PX 3000", 100), (of_fields, 20)] {
@@ -127,6 +128,7 @@ fn records_under(commands: &str, jobs: usize, keys: usize, has_feed: bool, is_pa
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn rounds_that_bring_more_garbage_than_a_piece_deletes_do_not_outrun_the_sweep() {
     for (commands, jobs, keys, has_feed) in [
         ("SET KEY v PX 1", 40, 50, false),

@@ -135,6 +135,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn damaged_nodes_cause_no_panic(
         has_row_nodes: bool,
         damages in vec((any::<Index>(), any::<Index>(), any::<u8>()), 40),

@@ -84,6 +84,7 @@ fn import(memory: &mut Memory, file: &[u8]) -> Result<Vec<String>, Damage> {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn every_type_comes_back_from_a_dump_from_a_file_and_from_an_export() {
     for count in [3, 2_500] {
         let (mut old, [mut restored, mut loaded, mut imported]) = (filled(count), [(); 3].map(|()| Memory::new(None)));
@@ -170,6 +171,7 @@ fn the_start_of_an_append_only_file_is_refused_since_its_data_is_old() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_payload_unpacks_to_a_bounded_size_also_where_nothing_of_it_is_kept() {
     let (copies, length) = (40_000_u32, |bytes: u32| [&[0x80][..], &bytes.to_be_bytes()].concat());
     let packed = [&b"\x00a"[..], &b"\xe0\xff\x00".repeat(copies as usize)].concat();

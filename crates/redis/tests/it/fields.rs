@@ -22,6 +22,7 @@ fn a_field_goes_after_its_last_millisecond_and_the_key_with_its_last_field() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn the_sweep_removes_any_number_of_fields_that_nobody_asks_for_whatever_became_of_their_key() {
     let mut memory = Memory::new(None);
     for field in 0..5_000 {
@@ -46,6 +47,7 @@ fn the_sweep_removes_any_number_of_fields_that_nobody_asks_for_whatever_became_o
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_command_finds_its_own_field_gone_however_many_others_are_due() {
     let mut memory = Memory::new(None);
     for field in 0..7_000 {

@@ -112,6 +112,7 @@ const LINE: &str =
 
 proptest! {
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn no_line_panics(lines in proptest::collection::vec(LINE, 1..20)) {
         let mut memory = Memory::new(None);
         for line in lines {

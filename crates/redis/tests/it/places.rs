@@ -38,6 +38,7 @@ fn a_sketch_counts_in_both_of_its_forms() {
 
 proptest! {
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_search_finds_all_that_is_near_also_at_the_edges_of_the_map(
         places in proptest::collection::vec((170.0..190.0_f64, 75.0..85.05_f64), 2..30),
         kilometres in 1..3_000_u32,

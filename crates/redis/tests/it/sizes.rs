@@ -38,6 +38,7 @@ fn present(memory: &mut Memory, prefix: &str, count: usize) -> usize {
 
 proptest! {
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn the_size_is_that_of_the_records_whatever_happens(
         steps in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..300),
     ) {
@@ -77,6 +78,7 @@ proptest! {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn the_keys_that_are_read_stay_and_the_size_holds() {
     for (eviction, kept) in [
         (Eviction::AllKeysLru, 20..21),

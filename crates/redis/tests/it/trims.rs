@@ -79,6 +79,7 @@ fn bytes_of_keys(memory: &Memory) -> u64 {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_trim_touches_only_the_paths_to_its_ends() {
     let (length, records_max) = (10_000, 15);
     let [low, high] = [length / 5 + 7, length / 5 * 4 + 7];
@@ -336,6 +337,7 @@ fn push_within_size(memory: &mut Memory, key: &str, bytes: usize) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_full_bucket_of_collections_lets_its_writers_sweep_a_trim_and_loses_no_key() {
     for eviction in [Eviction::AllKeysLru, Eviction::Never] {
         let mut memory = full_of_collections(eviction);
@@ -345,6 +347,7 @@ fn a_full_bucket_of_collections_lets_its_writers_sweep_a_trim_and_loses_no_key()
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_cache_of_collections_evicts_them_for_writes_that_no_sweep_of_a_trim_keeps_up_with() {
     let mut memory = full_of_collections(Eviction::AllKeysLru);
     for number in 0..3 {
@@ -409,6 +412,7 @@ fn leaves_with(memory: &Memory, member: &str) -> Vec<Bytes> {
 
 /// The first trim has its members looked up, and the second has the sweep go through all of them.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_damaged_node_of_a_trim_is_reported_and_holds_up_neither_that_trim_nor_the_next() {
     for (last, damage) in [1_499, 2_999]
         .into_iter()

@@ -38,6 +38,7 @@ fn texts_outlast_a_flush_of_keys_and_a_change_of_leader() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn many_evaluated_texts_push_out_the_oldest_but_no_loaded_one() {
     let mut bucket = bucket();
     for number in 0..SCRIPTS_KEPT_MAX + 2 {

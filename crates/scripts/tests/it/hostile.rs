@@ -74,6 +74,7 @@ fn an_operation_counts_as_the_work_that_it_is() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn memory_is_bounded_and_pcall_does_not_help() {
     let mut bucket = bucket();
     let mut attempt = |script| {

@@ -110,6 +110,7 @@ fn wipe_a_node(database: u8) -> (Cluster, Writers) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn under_a_saturating_load_a_join_ends_and_the_status_says_when() {
     let mut cluster = with_few_partitions(3);
     fill(&cluster[0], AVAILABLE, 1_000);
@@ -133,6 +134,7 @@ fn under_a_saturating_load_a_join_ends_and_the_status_says_when() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn under_a_saturating_load_a_leave_ends_and_the_status_says_when() {
     let cluster = with_few_partitions(4);
     fill(&cluster[0], AVAILABLE, 1_000);
@@ -150,6 +152,7 @@ fn under_a_saturating_load_a_leave_ends_and_the_status_says_when() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn under_a_saturating_load_a_rebuild_ends_and_the_status_says_when() {
     let (cluster, _writers) = wipe_a_node(AVAILABLE);
     eventually("the rebuild has a time left", WAIT, || {
@@ -163,6 +166,7 @@ fn under_a_saturating_load_a_rebuild_ends_and_the_status_says_when() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn under_a_saturating_load_a_snapshot_transfer_ends_and_the_status_says_when() {
     let (cluster, _writers) = wipe_a_node(CONSISTENT);
     eventually("the backlog has the keys and their expiries", WAIT, || {
@@ -179,6 +183,7 @@ fn under_a_saturating_load_a_snapshot_transfer_ends_and_the_status_says_when() {
 
 /// No ceiling holds a split up. Half of the keys take seven seconds at the floor.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn under_a_saturating_load_a_split_ends_and_the_status_says_when() {
     let cluster = with_few_partitions(3);
     cluster.split_strong(1);

@@ -69,6 +69,7 @@ fn replace_and_delete(cluster: &Cluster, node: usize, key: &str) {
 
 /// Each node took the others for ahead, by what it remembered of their clocks, and refused writes for up to 40 s.
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn writes_go_on_and_later_ones_win_also_after_restarts() {
     let (mut cluster, lead) = an_hour_ahead();
     let mut strong = cluster[0].database(1);
@@ -106,6 +107,7 @@ fn writes_go_on_and_later_ones_win_also_after_restarts() {
 
 /// No node stops cleanly and no peer remembers anything, so only the disks know how far the clocks had come.
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_deleted_hash_stays_deleted_after_all_nodes_crash_and_start_with_earlier_clocks() {
     let (mut cluster, lead) = an_hour_ahead();
     make_hash(&cluster, "a");

@@ -38,6 +38,7 @@ fn await_log(node: &Node, words: &str) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn listed_members_form_one_cluster_and_listed_buckets_are_created_once() {
     let mut cluster = Cluster::configure(&Settings::default());
     (0..3).for_each(|at| list_members(&cluster, at, CARTS));
@@ -77,6 +78,7 @@ fn listed_members_form_one_cluster_and_listed_buckets_are_created_once() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_client_that_lets_more_than_output_bytes_max_pile_up_is_closed() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -127,6 +129,7 @@ fn a_tilde_is_the_home_directory_unless_the_data_lie_in_a_folder_of_that_name() 
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn bench_keeps_its_label_and_draws_a_picture() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

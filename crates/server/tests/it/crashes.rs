@@ -50,6 +50,7 @@ fn assert_all_there(node: &Node, keys: &[String]) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
     let mut cluster = Cluster::of_three();
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::http_address).collect();
@@ -119,6 +120,7 @@ fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn killing_all_three_nodes_ten_times_under_load_loses_no_acknowledged_write() {
     const ROUNDS: usize = 10;
     let mut cluster = Cluster::of_three();

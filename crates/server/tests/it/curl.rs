@@ -265,6 +265,7 @@ pub fn a_bucket_is_made(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask ci tests"]
 fn faults_are_set_and_healed() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

@@ -113,6 +113,7 @@ fn metric(cluster: &Cluster, node: usize, name: &str) -> f64 {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn flipped_bits_in_tables_and_blobs_are_found_by_a_scrub_and_repaired_from_the_others() {
     let mut cluster = written();
     cluster[1].stop();
@@ -199,6 +200,7 @@ fn has_consistent_value(cluster: &Cluster, at: usize) -> bool {
 
 /// A bad value must not cost the tables that point to its file: all three nodes would give those up at once.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_reported() {
     let mut cluster = written();
     damage_all(&mut cluster, [&[10, 40], &[20, 40], &[30, 40]]);
@@ -237,6 +239,7 @@ fn consistent_values_in_tables(cluster: &Cluster) -> Vec<usize> {
 
 /// The node was healthy after a restart, until its scrub came to the records again.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn lost_records_stay_a_finding_across_a_restart() {
     let mut cluster = written();
     damage_all(&mut cluster, [&[40], &[40], &[40]]);
@@ -265,6 +268,7 @@ fn lost_records_stay_a_finding_across_a_restart() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn bad_blocks_at_all_nodes_lose_nothing() {
     let mut cluster = written();
     // A block that is damaged at all nodes would be lost, so the values lie several blocks apart.
@@ -280,6 +284,7 @@ fn bad_blocks_at_all_nodes_lose_nothing() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_node_with_a_damaged_log_names_the_command_that_rebuilds_it_and_the_command_does() {
     let mut cluster = written();
     cluster[1].kill();
@@ -313,6 +318,7 @@ fn a_node_with_a_damaged_log_names_the_command_that_rebuilds_it_and_the_command_
 
 /// The crate that reads the list of tables ends in a panic on some of these bytes, and a panic would end the process.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_whose_list_of_tables_is_damaged_says_so_and_is_rebuilt_by_the_same_command() {
     let mut cluster = Cluster::of_three();
     let keys: Vec<String> = (0..20).map(|at| format!("/v1/kv/default/k{at}")).collect();
@@ -348,6 +354,7 @@ fn a_node_whose_list_of_tables_is_damaged_says_so_and_is_rebuilt_by_the_same_com
 /// For a store that fails again and again and has no mark: its data are healthy enough to be opened, and are set aside
 /// all the same.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {
     let mut cluster = written();
     cluster[1].stop();
@@ -394,6 +401,7 @@ fn a_single_node_has_nobody_to_rebuild_from_and_says_so() {
 
 /// The damaged table stayed for ever: exports failed, nothing was merged, and in the end the node took no writes.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -459,6 +467,7 @@ fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost()
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn operators_pause_bound_and_start_background_work() {
     let cluster = Cluster::of_three();
     for work in ["hints", "anti_entropy", "scrub"] {
@@ -483,6 +492,7 @@ fn operators_pause_bound_and_start_background_work() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_busiest_keys_are_shown() {
     let cluster = Cluster::of_three();
     let mut http = cluster[0].http();
@@ -525,6 +535,7 @@ impl Drop for FailingReads {
 
 /// ZFS and Btrfs report a flipped bit so. It was never repaired, and showed nowhere.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn an_io_error_is_shown_at_once_and_its_table_is_replaced_only_if_it_lasts() {
     let cluster = written();
     let tables = files_with(&cluster[1].dir, "/records/tables/");

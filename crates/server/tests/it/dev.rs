@@ -28,6 +28,7 @@ fn fails(dir: &Path, base_port: u16) -> Output {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cluster_in_a_directory_is_found_again_with_its_data() {
     let turn = Turn::take();
     let (parent, base) = (folder(), turn.base_port());
@@ -70,6 +71,7 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
 
 /// A directory kept its storage without a word, and so lost data that were thought to be on disk.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_directory_keeps_its_storage_and_says_so() {
     let (turn, parent) = (Turn::take(), folder());
     let told = |name: &str, flags: &[&str]| {
@@ -85,6 +87,7 @@ fn a_directory_keeps_its_storage_and_says_so() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
     let (turn, parent) = (Turn::take(), folder());
     let dir = parent.path().join("cluster");
@@ -103,6 +106,7 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with() {
     let (turn, parent) = (Turn::take(), folder());
     let (dir, base) = (parent.path().join("c"), turn.base_port());
@@ -165,6 +169,7 @@ impl Drop for Load {
 
 /// Nodes waited ten seconds for requests in flight to end, and read new ones meanwhile.
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
     let turn = Turn::take();
     // The last syncs count for the time in which the nodes must be gone.
@@ -176,6 +181,7 @@ fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_cluster_under_load_stops_cleanly() {
     let turn = Turn::take();
     let parent = folder();
@@ -190,6 +196,7 @@ fn a_cluster_under_load_stops_cleanly() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_killed_node_stays_dead_is_started_by_hand_and_comes_back_by_itself_if_asked() {
     let turn = Turn::take();
     let (parent, base) = (folder(), turn.base_port());
@@ -249,6 +256,7 @@ fn names(dir: &Path) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
     let turn = Turn::take();
     let (parent, base) = (folder(), turn.base_port());
@@ -312,6 +320,7 @@ fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cluster_in_memory_forgets_everything_when_it_stops() {
     let turn = Turn::take();
     let parent = folder();
@@ -326,6 +335,7 @@ fn a_cluster_in_memory_forgets_everything_when_it_stops() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key() {
     let (turn, parent) = (Turn::take(), folder());
     let dir = parent.path().join("cluster");
@@ -366,6 +376,7 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
     let (turn, parent) = (Turn::take(), folder());
     let dir = parent.path().join("cluster");

@@ -22,6 +22,7 @@ fn run(cluster: &Cluster, words: &str) -> Output {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_examples_of_the_help_work_twice() {
     let cluster = one_node();
     let help = done(&run(&cluster, "--help"));
@@ -36,6 +37,7 @@ fn the_examples_of_the_help_work_twice() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_name_in_gz_gets_gzip_and_an_import_goes_by_the_content() {
     let cluster = one_node();
     let unpacked = |name: &str| {
@@ -62,6 +64,7 @@ fn a_name_in_gz_gets_gzip_and_an_import_goes_by_the_content() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn only_a_development_build_says_that_it_is_no_measure_of_speed() {
     let mut cluster = one_node();
     let notices = |text: String| text.matches("no measure of speed").count();
@@ -75,6 +78,7 @@ fn only_a_development_build_says_that_it_is_no_measure_of_speed() {
 
 /// The waits end before the first periodic line is due, which is after five seconds.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn commands_that_wait_name_a_missing_socket_at_once() {
     let cluster = Cluster::configure(&Settings {
         nodes: 1,

@@ -83,6 +83,7 @@ fn fill_the_disk_of_the_leader(cluster: &Cluster, bucket: &str) {
 
 /// A leader whose own disk was full emptied both for all replicas, before it handed over.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
     let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let cluster = Cluster::start(&Settings {

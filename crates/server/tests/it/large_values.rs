@@ -129,11 +129,13 @@ fn readers_disturb_no_writer(readers: usize, keys: usize, length: usize) {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_pipeline_of_reads_of_100_kb_breaks_no_connection_between_nodes() {
     readers_disturb_no_writer(2, 200, 100_000);
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn pipelines_of_reads_of_1_mib_break_no_connection_between_nodes() {
     readers_disturb_no_writer(2, 40, 1 << 20);
 }

@@ -96,6 +96,7 @@ pub fn keys_up_to_their_limits_are_kept_and_one_byte_more_is_refused_by_name(clu
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn keys_of_any_bytes_are_keys() {
     let cluster = Cluster::of_three();
     let mut keys: Vec<Vec<u8>> = (0..=255).map(|byte| vec![byte]).collect();
@@ -142,6 +143,7 @@ fn listed(cluster: &Cluster, target: &str, field: impl Fn(&Value) -> Value) -> V
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn ten_thousand_sort_keys_under_one_key_are_listed_in_byte_order_each_once() {
     const COUNT: usize = 10_000;
     let cluster = Cluster::start(&Settings {

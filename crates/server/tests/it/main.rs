@@ -23,6 +23,7 @@ mod directories;
 mod durability;
 mod dynamodb;
 mod etcd;
+mod every_protocol;
 mod exports;
 mod first_steps;
 mod full_disks;

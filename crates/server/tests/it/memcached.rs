@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::harness::{Cluster, Node, Reply, Settings, eventually};
 
 /// All that the node answers before it closes the connection.
-fn talk(node: &Node, commands: &str) -> std::io::Result<String> {
+pub fn talk(node: &Node, commands: &str) -> std::io::Result<String> {
     let (mut stream, mut answers) = (TcpStream::connect(node.memcached_address())?, String::new());
     stream.write_all(commands.replace('|', "\r\n").as_bytes())?;
     stream.shutdown(Shutdown::Write)?;
@@ -79,6 +79,7 @@ fn a_binary_client_over_the_connection_limit_gets_a_binary_refusal() {
 
 /// The `set` that shows a key was taken for an ordinary one, and stored the key where every client could read it.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
     let mut cluster = Cluster::secured(&Settings {
         nodes: 1,
@@ -122,6 +123,7 @@ fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_port_opens_by_a_setting_and_serves_users_by_their_grants() {
     let mut cluster = Cluster::secured(&Settings {
         nodes: 1,

@@ -35,6 +35,7 @@ fn status_bytes(pid: u32, field: &str) -> usize {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn data_five_times_the_memory_budget_is_all_there_also_after_a_restart() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -112,6 +113,7 @@ fn three_small_nodes() -> Cluster {
 
 /// It took every write that it was sent, and kept them all in memory until its disk had them.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_slow_replica_falls_behind_within_its_memory_and_catches_up() {
     let cluster = three_small_nodes();
     overwrite_beside_a_slow_disk(&cluster[0], &cluster[2], "redis");
@@ -126,6 +128,7 @@ fn a_slow_replica_falls_behind_within_its_memory_and_catches_up() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_slow_follower_falls_behind_within_its_memory_and_catches_up() {
     let cluster = three_small_nodes();
     let group = |node: &Node| node.json("/v1/status")["groups"][0].take();
@@ -155,12 +158,14 @@ fn a_slow_follower_falls_behind_within_its_memory_and_catches_up() {
 
 /// A read that found no other under way began without a memory budget, so each client got its long answers.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn many_clients_that_read_no_answers_hold_no_more_than_is_promised() {
     leave_long_answers_unread("memory_max = \"32MiB\"");
 }
 
 /// Answers did not count on their way to the clients' thread, and gigabytes piled up there.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn nor_do_they_on_another_thread_than_the_core() {
     leave_long_answers_unread("memory_max = \"32MiB\"\nshards = 2");
 }

@@ -51,6 +51,7 @@ fn serve(cluster: &Cluster, flags: &[&str]) -> Output {
 
 /// One run under sudo left files of root, and the service could not start again.
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn what_root_creates_belongs_to_the_service_and_root_still_reads_its_own_token() {
     let Some(mut cluster) = of_service() else { return };
     cluster[0].give_token(TOKEN);
@@ -80,6 +81,7 @@ fn what_root_creates_belongs_to_the_service_and_root_still_reads_its_own_token()
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn a_service_that_meets_a_file_of_root_names_it_and_the_remedy() {
     let Some(mut cluster) = of_service() else { return };
     cluster.start_all();
@@ -119,6 +121,7 @@ fn a_service_that_meets_a_file_of_root_names_it_and_the_remedy() {
 /// Root created a file for the service wherever a link of the service pointed, and gave a new directory to whoever
 /// owned the folder above it.
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn a_run_as_root_gives_the_service_nothing_beyond_its_directory() {
     let Some(mut cluster) = of_service() else { return };
     let (own, outside) = (cluster[0].dir.clone(), cluster.dir.path().join("outside"));

@@ -26,6 +26,7 @@ fn python() -> PathBuf {
 }
 
 #[test]
+#[ignore = "needs redis-tools: cargo xtask ci tests"]
 fn redis_cli_writes_at_one_node_and_reads_at_another() {
     let cluster = Cluster::of_three();
     let cli = |node: usize, words: &[&str]| {
@@ -53,6 +54,7 @@ fn redis_cli_writes_at_one_node_and_reads_at_another() {
 }
 
 #[test]
+#[ignore = "needs redis-tools: cargo xtask ci tests"]
 fn the_help_of_redis_cli_shows_arguments() {
     let cluster = Cluster::of_three();
     let port = port(&cluster[0]);
@@ -72,6 +74,7 @@ fn the_help_of_redis_cli_shows_arguments() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn redis_benchmark_runs_with_and_without_pipelining() {
     let cluster = Cluster::of_three();
     for more in [&["-P", "1"], &["-P", "16"]] {
@@ -144,6 +147,7 @@ print("done")
 "#;
 
 #[test]
+#[ignore = "needs Python: cargo xtask ci tests"]
 fn redis_py_works_in_both_protocols_with_its_pipelines() {
     let cluster = Cluster::of_three();
     let python = python();

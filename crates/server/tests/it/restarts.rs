@@ -73,6 +73,7 @@ fn is_suspected_by(at: &Node, of: &str) -> bool {
 /// A node that was restarted twice within half a minute said that it was ready while its peers ignored it: stopping the
 /// next one left two nodes that did not use one another, and every write failed for seconds.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn nodes_that_are_restarted_one_after_another_cost_no_request() {
     let mut cluster = Cluster::of_three();
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::resp_address).collect();
@@ -136,6 +137,7 @@ fn nodes_that_are_restarted_one_after_another_cost_no_request() {
 
 /// A node that had just started took writes that the others refused: it did not know yet whether they would take them.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_first_clients_of_nodes_that_start_are_never_left_in_doubt() {
     let mut cluster = Cluster::of_three();
     for round in 0..3 {
@@ -183,6 +185,7 @@ fn first_writes(address: &str, key: &str) -> Vec<String> {
 
 /// A node served clients before it had called its peers. It told the first of them that not enough nodes were there.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_first_client_of_a_restarted_node_is_served() {
     let mut cluster = Cluster::with_quick_syncs();
     // A busy machine may make any start too slow.
@@ -202,6 +205,7 @@ fn the_first_client_of_a_restarted_node_is_served() {
 /// A node closed idle connections at once. A command that crossed the close was lost, and redis-py does not resend one
 /// when it came through Sentinel. Ruby's client writes a pipeline in pieces, and does not resend the rest of one.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_that_stops_answers_the_pipeline_that_is_on_its_way_and_no_later_one() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,

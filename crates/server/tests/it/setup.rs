@@ -48,6 +48,7 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, std::time::SystemTime> {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_token_is_private_and_never_overwritten() {
     let dir = folder();
     let (dir, file) = (dir.path(), dir.path().join("token"));
@@ -63,6 +64,7 @@ fn a_token_is_private_and_never_overwritten() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn completions_and_man_pages_know_the_commands() {
     let dir = folder();
     for shell in ["bash", "zsh", "fish"] {
@@ -81,6 +83,7 @@ fn completions_and_man_pages_know_the_commands() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
     let (turn, dir) = (Turn::take(), folder());
     let (dir, ports) = (dir.path(), [turn.base_port(), turn.base_port() + 10]);
@@ -128,6 +131,7 @@ fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_mistake_is_named_before_anything_is_made() {
     let dir = folder();
     std::fs::write(dir.path().join("short"), "hunter2\n").expect("written");
@@ -167,6 +171,7 @@ fn a_mistake_is_named_before_anything_is_made() {
 
 /// The unit hides /home, and a node does not start without a file that its configuration names.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn no_configuration_is_written_that_needs_a_home_folder() {
     let dir = folder();
     let (root, home) = (dir.path(), dir.path().join("home"));
@@ -201,6 +206,7 @@ fn no_configuration_is_written_that_needs_a_home_folder() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn another_data_directory_is_opened_to_the_packaged_unit() {
     let dir = folder();
     let root = dir.path().join("root");
@@ -217,6 +223,7 @@ fn another_data_directory_is_opened_to_the_packaged_unit() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_with_another_data_directory_starts_by_hand_and_gets_no_new_token_once_it_has_data() {
     let (turn, dir) = (Turn::take(), folder());
     let (dir, port) = (dir.path(), turn.base_port());
@@ -240,6 +247,7 @@ fn a_node_with_another_data_directory_starts_by_hand_and_gets_no_new_token_once_
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn on_a_terminal_the_first_node_shows_the_token_and_the_next_takes_it_without_echo() {
     let dir = folder();
     let on_terminal = |flags: &str| {
@@ -348,6 +356,7 @@ pub fn on_own_machine(script: &str) -> Option<String> {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
     let Some(told) = on_own_machine(&format!("{MACHINE}{FIRST_SETUP}")) else {
         return;
@@ -367,6 +376,7 @@ fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn a_folder_that_only_root_may_enter_is_refused() {
     let script = "
 mkdir /var/lib/closed

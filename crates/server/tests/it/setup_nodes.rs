@@ -38,6 +38,7 @@ fn memory_mib(root: &Path, suffix: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_nodes_of_a_machine_form_a_cluster() {
     let (turn, dir) = (Turn::take(), folder());
     let (root, port) = (dir.path(), turn.base_port());
@@ -66,6 +67,7 @@ fn the_nodes_of_a_machine_form_a_cluster() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_larger_number_adds_nodes_with_the_settings_of_the_first() {
     let dir = folder();
     let root = dir.path();
@@ -110,6 +112,7 @@ fn a_larger_number_adds_nodes_with_the_settings_of_the_first() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_mistake_in_any_node_is_named_before_anything_is_made() {
     let dir = folder();
     for (flags, told) in [
@@ -124,6 +127,7 @@ fn a_mistake_in_any_node_is_named_before_anything_is_made() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn each_node_of_a_machine_gets_etcd_ports_of_its_own() {
     let dir = folder();
     let (root, flags) = (dir.path(), "--name a --nodes 2 --etcd-ports 2379=k8s,2380=other");

@@ -9,6 +9,7 @@ use crate::harness::{Cluster, Http, done, eventually, torc};
 const KEYS: usize = 2_000;
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_how_far_it_is() {
     let mut cluster = Cluster::of_three();
     let mut http = cluster[0].http();
@@ -68,6 +69,7 @@ fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_h
 
 /// It stood at 0 % and did not say why.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_that_cannot_be_rebuilt_yet_says_for_whom_it_waits() {
     let mut cluster = Cluster::of_three();
     cluster[0].ask("PUT", "/v1/kv/default/k?w=3", &[], b"v").expect(204);

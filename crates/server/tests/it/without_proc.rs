@@ -25,6 +25,7 @@ wait $!
 "#;
 
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn torc_dev_serves_whether_it_is_started_by_name_or_by_path() {
     for start in ["torc", "bin/torc"] {
         let folder = tempfile::tempdir().expect("a folder");

@@ -10,6 +10,7 @@ fn how_often(words: &str, seed: u64) -> usize {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn some_runs_prune_contexts() {
     let mut prunings = 0;
     assert!((10..23).any(|seed| {
@@ -19,6 +20,7 @@ fn some_runs_prune_contexts() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn some_runs_fold_contexts() {
     assert!(
         [34, 37, 1_500_000_003, 1_500_000_009]

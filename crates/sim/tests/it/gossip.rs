@@ -26,6 +26,7 @@ fn all_alive(sim: &GossipSim) -> bool {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_rules_of_liveness_hold_in_every_play() {
     for seed in 0..150 {
         assert_eq!(rules::check(seed), Ok(()));
@@ -33,6 +34,7 @@ fn the_rules_of_liveness_hold_in_every_play() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn in_a_simulated_day_of_a_fifth_of_all_messages_lost_no_living_node_is_called_dead() {
     for nodes in [3, 10] {
         let steady_state = steady_state(nodes, LinkQuality::LOSSY, 86_400, 1);
@@ -41,6 +43,7 @@ fn in_a_simulated_day_of_a_fifth_of_all_messages_lost_no_living_node_is_called_d
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn in_ten_minutes_of_a_hundred_nodes_no_living_one_is_called_dead() {
     let steady_state = steady_state(100, LinkQuality::LOSSY, 600, 1);
     assert_eq!(steady_state.false_deaths, 0, "{steady_state:?}");
@@ -50,6 +53,7 @@ fn in_ten_minutes_of_a_hundred_nodes_no_living_one_is_called_dead() {
 /// Nobody knows yet at what intervals news of the others comes. A node that is heard of a few times in quick
 /// succession, and then not for a while, must not be declared dead.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_large_cluster_that_starts_calls_nobody_dead() {
     for seed in 1..=3 {
         let mut sim = GossipSim::new(300, LinkQuality::LOSSY, seed);
@@ -64,6 +68,7 @@ fn a_large_cluster_that_starts_calls_nobody_dead() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn the_rounds_until_all_know_of_a_death_grow_like_the_logarithm_of_the_nodes() {
     for nodes in [3_usize, 10, 30, 100] {
         let rounds = (1..=5)
@@ -76,6 +81,7 @@ fn the_rounds_until_all_know_of_a_death_grow_like_the_logarithm_of_the_nodes() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_death_is_noticed_within_seconds() {
     for (nodes, seconds_max) in [(3, 8.0), (10, 8.0), (100, 15.0)] {
         for seed in 1..=5 {

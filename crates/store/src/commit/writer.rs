@@ -343,6 +343,7 @@ mod tests {
 
     /// A start that waited for space would not hear the signal to stop.
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci slow-tests"]
     fn a_start_that_finds_no_space_ends() {
         let (_dir, _, mut writer) = new_log();
         let full = File::options().read(true).write(true).open("/dev/full");
@@ -396,6 +397,7 @@ mod tests {
 
     /// With no file descriptor for the next segment every commit waits, so the store must report that it has no space.
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci slow-tests"]
     fn a_wait_for_the_next_segment_is_seen() {
         let (dir, shared, writer) = new_log();
         symlink("/dev/full", dir.path().join("log/00000002.log")).expect("writable");

@@ -210,6 +210,7 @@ mod tests {
 
     /// All files were just written, so the operating system has all their pages.
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci slow-tests"]
     fn a_pass_fetches_the_log_the_tables_and_the_values_from_the_device() -> io::Result<()> {
         let dir = tempfile::tempdir_in(std::env::current_exe()?.parent().expect("a folder"))?;
         let is_in_memory = rustix::fs::statfs(dir.path())?.f_type == 0x0102_1994;

@@ -176,6 +176,7 @@ mod tests {
 
     /// The names lie in the log in another order than their own, and every seventh is removed.
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_flush_of_several_rounds_gives_each_name_its_own_stored_form() {
         const NAMES: u64 = 10_007;
         let (_dir, shared, mut writer) = new_log();
@@ -198,6 +199,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_full_segment_of_short_values_is_flushed_with_fewer_than_a_thousand_reads() {
         let (_dir, shared, mut writer) = new_log();
         let written = writer.write_now(|batch| {

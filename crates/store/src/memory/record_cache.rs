@@ -288,6 +288,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn the_slots_that_short_records_leave_behind_count_too() {
         let mut cache = RecordCache::new(16 << 20);
         (0..100_000).for_each(|number| put(&mut cache, number, 1));

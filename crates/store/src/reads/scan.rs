@@ -221,6 +221,7 @@ mod tests {
 
     /// Few records among many tombstones, some of them with separated values.
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_page_passes_only_so_many_tombstones_and_the_pages_together_show_every_record() {
         let (_dir, shared, _writer) = new_log();
         let key = |number: u64| RecordKey::new(BucketId(2), number, b"k", b"");

@@ -208,6 +208,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn tables_are_written_anew_only_for_a_fifth_of_garbage_and_only_once() {
         let (_dir, tables) = new_tables();
         let tables = &tables;
@@ -227,6 +228,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn files_of_values_shrink_once_a_quarter_is_garbage_and_less_asks_for_no_merge_again() {
         let (_dir, tables) = new_tables();
         let tables = &tables;

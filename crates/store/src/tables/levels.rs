@@ -182,6 +182,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_growing_tree_gets_larger_tables_instead_of_more_and_its_merges_keep_up() {
         let (_dir, mut tables) = small_tables();
         tables.records.table_sizes.count_max = 32;
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "a measurement"]
+    #[ignore = "no test: a measurement"]
     fn time_of_many_tables() {
         for count in [1_000, 4_000, 16_000] {
             let (dir, tables) = small_tables();
@@ -224,6 +225,7 @@ mod tests {
 
     /// A session store: each flush brings as many names as it removes. No merge for garbage gets a turn.
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn under_steady_writes_and_removals_ordinary_merges_keep_the_size_level() {
         let (_dir, tables) = small_tables();
         let live = 60;
@@ -238,6 +240,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn garbage_goes_range_by_range_where_there_is_no_space_for_a_copy_of_the_tree() {
         let (_dir, tables) = small_tables();
         let flushes = 300;

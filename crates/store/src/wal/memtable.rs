@@ -351,6 +351,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..600), from in name()) {
             let (mut names, mut model) = (Memtable::sized_for(40 * ENTRY_BYTES), BTreeMap::new());
             let mut inserter = names.inserter();

@@ -96,6 +96,7 @@ fn offset(result: Result<Vec<u8>, OpenError>) -> usize {
 type Change<'a> = dyn Fn(&mut Vec<u8>) + 'a;
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn whatever_a_power_failure_takes_of_unsynced_batches_the_log_ends_before_the_first_that_is_not_whole() {
     let segment = write(7, Position::default(), 12, 5);
     let synced = segment.begins[7];

@@ -23,7 +23,7 @@ fn writes(run: u64, round: u8) -> impl Iterator<Item = (RecordKey, Vec<u8>)> {
 /// Takes a step for each byte of the parent, and answers it: first it opens the store, then it writes round after
 /// round.
 #[test]
-#[ignore = "the process that other tests start and kill"]
+#[ignore = "no test: the process that other tests start and kill"]
 fn child() {
     take_steps();
     // The test runner would print a result, and that write may be refused too.
@@ -93,6 +93,7 @@ fn killed_after(runs: &[u8]) -> Dir {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn acknowledged_commits_survive_a_kill() {
     let runs = [3, 4, 0, 5, 6, 13, ROUNDS];
     check(&killed_after(&runs), &runs);
@@ -121,7 +122,7 @@ fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
 /// and used again. Nothing is lost, and no start calls it damage. An open store goes on, unless a sync of the log
 /// fails.
 #[test]
-#[ignore = "minutes, and strace: `cargo xtask ci failing-calls`"]
+#[ignore = "takes minutes, and strace: cargo xtask ci failing-calls"]
 fn any_call_may_fail() {
     const KILL: &str = "signal=KILL";
     let killed = killed_after(&[10]);
@@ -157,6 +158,7 @@ fn any_call_may_fail() {
 /// A kill comes after flushes, and before their segments are released. The start flushes them again, so for a while
 /// tables hold old records over newer ones.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn what_was_flushed_before_a_kill_is_flushed_again_and_nothing_old_comes_back() {
     let mut tested = Dir::new().open();
     // No segment is released while a directory has the name of the spare.

@@ -8,6 +8,7 @@ use crate::missing_files::{filled, holds_all, shell};
 use crate::scrub::value;
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn stray_files_and_folders_are_no_damage_and_stay_where_they_are() {
     let dir = filled().stop();
     let trees = itertools::iproduct!(["records", "facts"], ["", "tables", "blobs", "trash", "trash/tables"]);
@@ -29,6 +30,7 @@ fn stray_files_and_folders_are_no_damage_and_stay_where_they_are() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_stray_file_that_can_not_keep_its_name_keeps_its_contents() {
     let dir = filled().stop();
     let names = format!("20240131 twice ._hidden.twice {}", "n".repeat(255));
@@ -43,6 +45,7 @@ fn a_stray_file_that_can_not_keep_its_name_keeps_its_contents() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_store_is_created_beside_foreign_files() {
     let dir = Dir::in_memory();
     shell(&dir, "mkdir -p store/lost+found; touch engine");
@@ -51,6 +54,7 @@ fn a_store_is_created_beside_foreign_files() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_copy_of_hard_links_stays_as_it_is_and_opens_beside_the_original() {
     // The stop has left one segment, a further one that was never begun, or two.
     for (starts, left) in [(0, "true"), (0, "touch store/log/00000003.log"), (1, "true")] {

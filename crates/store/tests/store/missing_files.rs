@@ -72,6 +72,7 @@ fn checked_state(tested: &Tested) -> Option<FilesState> {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn the_keeper_rests_between_checks_however_often_it_is_asked() {
     let tested = Dir::in_memory().open();
     let begun = Instant::now();
@@ -82,6 +83,7 @@ fn the_keeper_rests_between_checks_however_often_it_is_asked() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_start_deletes_what_an_interrupted_save_has_left() {
     let dir = filled().stop();
     let left = [
@@ -97,6 +99,7 @@ fn a_start_deletes_what_an_interrupted_save_has_left() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn what_is_still_open_is_put_back_while_the_store_serves() {
     for harm in SAVABLE {
         println!("{harm}");
@@ -112,6 +115,7 @@ fn what_is_still_open_is_put_back_while_the_store_serves() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_stop_right_after_the_harm_saves_the_files_too() {
     for harm in SAVABLE {
         println!("{harm}");
@@ -122,6 +126,7 @@ fn a_stop_right_after_the_harm_saves_the_files_too() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn deletions_amid_flushes_and_merges_lose_nothing_and_those_alone_raise_no_alarm() {
     let mut tested = filled();
     shell(&tested.dir, "chmod 700 store");
@@ -151,6 +156,7 @@ fn deletions_amid_flushes_and_merges_lose_nothing_and_those_alone_raise_no_alarm
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn no_commit_is_answered_while_a_restart_would_lose_it() {
     for (harm, cure) in [
         ("mv store/log old; touch store/log", "rm store/log"),
@@ -182,6 +188,7 @@ fn no_commit_is_answered_while_a_restart_would_lose_it() {
 
 /// A log that is cut in its middle looks like a torn write, and one that is written afterwards has its length again.
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_truncated_log_takes_the_store_out_of_service_and_passes_for_no_torn_write() {
     for (bytes, is_written) in itertools::iproduct!([0, 2_000], [false, true]) {
         let mut tested = filled();
@@ -200,6 +207,7 @@ fn a_truncated_log_takes_the_store_out_of_service_and_passes_for_no_torn_write()
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_truncated_table_or_value_file_is_repaired_as_a_corrupt_one() {
     for folder in ["store/tables/records/tables", "store/tables/records/blobs"] {
         let mut tested = filled();

@@ -169,6 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn every_test_runs_and_those_that_failed_or_could_not_run_are_named() -> anyhow::Result<()> {
         let folder = tempfile::tempdir()?;
         let program = fake_program(folder.path())?;

@@ -107,6 +107,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn a_test_that_hangs_is_ended_and_fails() -> anyhow::Result<()> {
         let why = "it took longer than 1 s and was ended".to_owned();
         assert_eq!(verdict_on("hangs", Duration::from_secs(1))?, Verdict::Failed(why));
@@ -114,6 +115,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci tests"]
     fn a_name_that_chooses_no_test_does_not_pass() -> anyhow::Result<()> {
         let why = "its program ended without a result".to_owned();
         assert_eq!(verdict_on("renamed", Duration::from_secs(60))?, Verdict::Failed(why));

@@ -65,6 +65,7 @@ fn cancel() -> JobChange {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_job_runs_its_stages_in_order_whatever_is_late_repeated_or_suspected() {
     for seed in 0..200 {
         let (mut random, mut cluster, stages) = (Random::new(seed), founded(), [0, 1, 1, 1, 1, 2]);

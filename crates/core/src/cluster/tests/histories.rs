@@ -285,6 +285,7 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn no_history_makes_the_cluster_invalid_and_every_goal_ends() {
     let (mut moved, mut planned) = (0, 0);
     for seed in 0..60 {

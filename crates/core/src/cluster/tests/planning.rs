@@ -153,6 +153,7 @@ fn joins_close_together_make_one_goal_and_leavers_are_removed_when_drained() {
 
 /// If each repeat began a new plan, it would restart the leaver's last second too, and the node would never leave.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_change_request_that_a_script_repeats_decides_nothing_and_the_change_ends() {
     type Fill = fn(&mut ChangeRequest);
     let change_requests: [(Fill, bool, u32); 8] = [
@@ -500,6 +501,7 @@ fn a_node_may_stop_only_if_the_others_make_every_quorum() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn any_change_requests_come_to_rest_while_nodes_are_away_and_settle_when_all_are_back() {
     for seed in 0..40 {
         let mut world = World::new(4, seed);

@@ -147,7 +147,8 @@ pub(crate) fn lww_record() -> impl Strategy<Value = LwwRecord> {
         record.shares.drop_up_to(record.timestamp);
         record
     });
-    prop_oneof![registers(), merging]
+    // Unboxed, three of these overflow the stack of an unoptimised test.
+    prop_oneof![registers().boxed(), merging.boxed()]
 }
 
 /// A last-writer-wins record of a bucket that does not merge.

@@ -254,6 +254,7 @@ fn settled() -> World {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn every_order_of_a_few_events_is_safe() {
     let terms = Bounds {
         terms: 2,
@@ -278,7 +279,7 @@ fn every_order_of_a_few_events_is_safe() {
 }
 
 #[test]
-#[ignore = "takes minutes: cargo test --profile fast -p torc-core --lib raft -- --ignored"]
+#[ignore = "takes minutes: cargo xtask ci raft"]
 fn every_order_of_more_events_is_safe() {
     let terms = Bounds {
         terms: 2,

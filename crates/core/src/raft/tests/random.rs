@@ -343,6 +343,7 @@ fn run_all(seeds: std::ops::Range<u64>) -> Counts {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn nothing_is_contradicted_in_any_weather_and_all_is_well_afterwards() {
     let counts = run_all(0..200);
     let least = counts
@@ -354,7 +355,7 @@ fn nothing_is_contradicted_in_any_weather_and_all_is_well_afterwards() {
 }
 
 #[test]
-#[ignore = "takes minutes: cargo test --profile fast -p torc-core --lib raft -- --ignored"]
+#[ignore = "takes minutes: cargo xtask ci raft"]
 fn the_same_holds_for_many_more_seeds() {
     run_all(200..20_000);
 }

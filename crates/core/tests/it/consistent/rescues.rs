@@ -42,6 +42,8 @@ fn restart(cluster: &mut Cluster, node: NodeId) {
 }
 
 fn assert_second_rescue_keeps_the_keys(mut cluster: Cluster, [survivor, a, b]: [NodeId; 3]) {
+    // An operator's removal waits until the node is known to be dead.
+    cluster.run_for_ms(15_000);
     cluster.decide(|_| Command::Remove(survivor));
     cluster.rescue(a);
     let keys: String = (0..60).map(|key| format!(" {key}k")).collect();
@@ -66,6 +68,7 @@ fn a_second_rescue_has_the_other_copies_if_the_survivor_dies_before_it_serves() 
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_second_rescue_has_the_other_copies_if_the_survivor_can_read_no_snapshot() {
     let (mut cluster, rescue, nodes @ [survivor, a, b]) = stopped();
     let disk = cluster.disks.get_mut(&survivor).expect("a disk");

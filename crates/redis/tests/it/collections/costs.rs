@@ -74,7 +74,7 @@ fn a_command_touches_only_its_paths() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask ci collection-costs"]
 fn a_command_touches_only_its_paths_among_a_million() {
     measure(1_000_000, 4);
 }

@@ -45,6 +45,7 @@ fn assert_counted(bucket: &mut Bucket) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn transactions_evict_in_all_their_groups_and_the_keys_that_they_read_stay() {
     for eviction in [Eviction::AllKeysLru, Eviction::VolatileLfu] {
         let mut bucket = cache(Bucket::of_two_groups(), eviction);

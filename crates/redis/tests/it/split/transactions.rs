@@ -36,6 +36,7 @@ fn beside_an_older_release_a_deletion_is_not_missed() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn one_group_takes_as_many_writes_of_a_transaction_as_a_job_may_have() {
     let mut bucket = Bucket::of_two_groups();
     bucket.change(|context| context.limits = JobLimits::LARGE);

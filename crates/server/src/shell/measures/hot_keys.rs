@@ -207,7 +207,7 @@ mod tests {
 
     /// `cargo test --release -p torc --bin torc hot_keys -- --ignored --nocapture` prints what a request costs.
     #[test]
-    #[ignore = "a measurement"]
+    #[ignore = "no test: a measurement"]
     fn what_a_request_costs() {
         let mut hot = HotKeys::default();
         let keys: Vec<Bytes> = (0..10_000).map(name).collect();

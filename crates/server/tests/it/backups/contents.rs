@@ -8,6 +8,7 @@ use super::*;
 use crate::harness::{TORC, write_secret};
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn three_nodes_are_restored_into_five_and_into_one_with_other_partitions() {
     let target = Target::new();
     let old = target.cluster(3, "");
@@ -74,6 +75,7 @@ fn three_nodes_are_restored_into_five_and_into_one_with_other_partitions() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_later_backup_holds_what_has_changed_and_nothing_deleted_returns() {
     let target = Target::new();
     let cluster = target.cluster(3, "");
@@ -123,6 +125,7 @@ fn a_later_backup_holds_what_has_changed_and_nothing_deleted_returns() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn users_return_only_from_an_encrypted_backup_and_only_if_asked_for() {
     let target = Target::new();
     let keys = Target::new();
@@ -172,6 +175,7 @@ fn users_return_only_from_an_encrypted_backup_and_only_if_asked_for() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_drill_of_the_manual_passes_only_with_the_right_values() {
     let page = include_str!("../../../../../docs/operations/backup.md");
     let drill = page

@@ -4,6 +4,7 @@ use super::*;
 use crate::harness::SmallDisk;
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_backup_and_a_restore_outlast_their_workers_the_leader_and_a_join() {
     let target = Target::new();
     let mut cluster = target.cluster(3, "");
@@ -44,6 +45,7 @@ fn a_backup_and_a_restore_outlast_their_workers_the_leader_and_a_join() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_cancelled_restore_leaves_nothing_and_a_bucket_without_a_quorum_is_named() {
     let target = Target::new();
     let mut cluster = target.cluster(3, "backup.patience_seconds = 2");
@@ -90,6 +92,7 @@ fn a_cancelled_restore_leaves_nothing_and_a_bucket_without_a_quorum_is_named() {
 }
 
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn a_folder_that_is_gone_or_full_costs_no_earlier_backup() {
     let Some(disk) = SmallDisk::mount(16) else { return };
     let folder = disk.path.join("backups");
@@ -110,6 +113,7 @@ fn a_folder_that_is_gone_or_full_costs_no_earlier_backup() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_scheduled_backup_begins_by_itself_and_shows_in_the_metrics() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "backup.every_hours = 6");

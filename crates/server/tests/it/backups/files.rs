@@ -9,6 +9,7 @@ use crate::harness::write_secret;
 const DAY: Duration = Duration::from_secs(86_400);
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -61,6 +62,7 @@ fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn damage_that_is_found_in_an_earlier_backup_makes_the_next_one_full() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -76,6 +78,7 @@ fn damage_that_is_found_in_an_earlier_backup_makes_the_next_one_full() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "");
@@ -113,6 +116,7 @@ fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backup_fails_if_its_key_changes_meanwhile() {
     let (target, keys) = (Target::new(), Target::new());
     let file = keys.0.path().join("backup.key");
@@ -127,6 +131,7 @@ fn a_backup_fails_if_its_key_changes_meanwhile() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn old_backups_go_but_neither_after_failures_nor_by_a_wrong_clock() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "backup.keep_days = 1\nbackup.full_every_days = 0");

@@ -27,6 +27,7 @@ fn largest_file_of(target: &Target, id: &str) -> PathBuf {
 
 /// Nodes looked only for the marker of the last backup, so one without its base stayed verified.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backup_without_its_base_is_found_lost_and_the_next_one_is_full() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -47,6 +48,7 @@ fn a_backup_without_its_base_is_found_lost_and_the_next_one_is_full() {
 
 /// An empty manifest also failed every later backup, since S3 refuses to send its first byte.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn the_doctor_finds_at_once_what_s3_has_lost_cut_archived_or_emptied() {
     let s3 = S3::start();
     let cluster = s3.cluster("");
@@ -83,6 +85,7 @@ fn the_doctor_finds_at_once_what_s3_has_lost_cut_archived_or_emptied() {
 
 /// Retention counted markers, so a damaged backup took the place of the only earlier one that restored.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_damaged_full_backup_is_not_one_of_the_two_that_always_stay() {
     let target = Target::new();
     let cluster = target.cluster(1, "backup.keep_days = 1\nbackup.full_every_days = 0");

@@ -32,6 +32,7 @@ fn balances(node: &Node, bucket: &str) -> Vec<i64> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn money_moves_during_backups_and_the_restored_sum_holds() {
     let target = Target::new();
     let cluster = target.cluster(3, "");
@@ -40,6 +41,7 @@ fn money_moves_during_backups_and_the_restored_sum_holds() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn so_it_does_while_the_bucket_is_split() {
     let target = Target::new();
     let cluster = target.cluster(3, "");
@@ -62,6 +64,7 @@ fn so_it_does_while_the_bucket_is_split() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_split_bucket_is_restored_while_a_node_is_down() {
     let target = Target::new();
     let mut cluster = target.cluster(3, "");
@@ -124,11 +127,13 @@ fn move_money_and_restore(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_flush_and_a_deleted_table_are_undone_with_until() {
     undo_with_until(|_| {});
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn so_they_are_in_split_buckets() {
     undo_with_until(|cluster| {
         cluster.split_strong(4);
@@ -220,6 +225,7 @@ fn undo_with_until(prepare: impl FnOnce(&Cluster)) {
 
 /// The name of an entry derives from its item's, and a restore gives items other names.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_index_of_a_restored_table_follows_its_older_items() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -243,6 +249,7 @@ fn the_index_of_a_restored_table_follows_its_older_items() {
 
 /// Such a transaction once took no revision unless a stream did, and lay at the mark before it.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_later_backup_has_the_transactions_of_a_split_tables_bucket() {
     let target = Target::new();
     let cluster = target.cluster(1, "");

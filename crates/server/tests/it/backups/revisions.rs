@@ -15,6 +15,7 @@ fn revision_above(cluster: &Cluster, last: i64) -> i64 {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_back() {
     let target = Target::new();
     let mut cluster = with_ports(target.cluster(1, ""));
@@ -42,6 +43,7 @@ fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_b
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_source_far_ahead_of_the_cluster_loads_into_a_new_name_whose_revisions_then_only_rise() {
     let old = crate::etcd::of_nodes(1);
     let create = |from: u64, settings: &str, status| {
@@ -89,6 +91,7 @@ fn token_above(cluster: &Cluster, last: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn fencing_tokens_rise_in_a_split_bucket_and_in_each_cluster_that_replaces_a_lost_one() {
     let target = Target::new();
     let cluster = target.cluster(1, "");

@@ -28,6 +28,7 @@ fn cluster_with_key(target: &Target) -> Cluster {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_backup_of_each_release_restores() {
     for release in RELEASES {
         let target = Target::new();
@@ -49,7 +50,7 @@ fn the_backup_of_each_release_restores() {
 }
 
 #[test]
-#[ignore = "writes the fixture of this release"]
+#[ignore = "no test: writes the fixture of this release"]
 fn store_a_backup() {
     let (target, release) = (Target::new(), env!("CARGO_PKG_VERSION"));
     assert!(!archive_of(release).exists(), "a fixture is never changed");

@@ -40,6 +40,7 @@ fn backup_with_shop(target: &Target) -> (String, String) {
 
 /// The users were left out without a word, and came back only with a second restore of the buckets.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_restore_of_all_says_what_it_leaves_out_and_users_return_later_alone() {
     let target = Target::new();
     let (id, shop) = backup_with_shop(&target);
@@ -64,6 +65,7 @@ fn a_restore_of_all_says_what_it_leaves_out_and_users_return_later_alone() {
 
 /// The limit was met only after the buckets had been replaced.
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn users_beyond_the_limit_are_refused_before_a_bucket_is_replaced() {
     let target = Target::new();
     let (id, _) = backup_with_shop(&target);

@@ -110,6 +110,7 @@ pub(super) fn refused(cluster: &Cluster, words: &[&str], cause: &str) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backup_of_everything_restores_tables_with_indexes_tags_ttl_and_settings() {
     let backup = tempfile::tempdir().expect("a directory");
     let (dir, long) = (word(backup.path()), "L".repeat(255));
@@ -154,6 +155,7 @@ fn a_backup_of_everything_restores_tables_with_indexes_tags_ttl_and_settings() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_import_adds_what_is_missing_and_leaves_newer_items() {
     let cluster = Cluster::start(&small(1, ""));
     let (node, schema) = (&cluster[0], cluster.dir.path().join("schema.json"));
@@ -179,6 +181,7 @@ fn an_import_adds_what_is_missing_and_leaves_newer_items() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_file_that_is_cut_or_edited_is_refused_and_one_that_is_saved_anew_is_not() {
     let cluster = Cluster::start(&small(1, ""));
     let (node, file) = (&cluster[0], cluster.dir.path().join("sales.jsonl"));
@@ -260,6 +263,7 @@ fn an_item_that_is_older_than_an_index_and_does_not_fit_it_is_restored() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn an_item_whose_numbers_print_longer_than_a_request_is_restored_from_gzip() {
     let cluster = Cluster::start(&small(1, ""));
     let (node, file) = (&cluster[0], cluster.dir.path().join("orders.jsonl.gz"));

@@ -42,7 +42,7 @@ fn create_orders(node: &Node) {
         .expect(200);
 }
 
-fn new_table(name: &str) -> Value {
+pub fn new_table(name: &str) -> Value {
     json!({
         "TableName": name,
         "AttributeDefinitions": [{ "AttributeName": "id", "AttributeType": "S" }],
@@ -52,7 +52,7 @@ fn new_table(name: &str) -> Value {
 }
 
 /// A request about the one item that these tests use, with more members.
-fn of_item(more: Value) -> Value {
+pub fn of_item(more: Value) -> Value {
     let mut request = more;
     request["TableName"] = "Orders".into();
     request["Key"] = json!({ "id": { "S": "a" } });
@@ -85,7 +85,7 @@ fn send(node: &Node, operation: &str, headers: &[(&str, &str)], body: &[u8]) -> 
     connect(node).send("POST", "/", &headers, body).expect("an answer")
 }
 
-fn call(node: &Node, operation: &str, body: &Value) -> Answer {
+pub fn call(node: &Node, operation: &str, body: &Value) -> Answer {
     send(node, operation, &[], body.to_string().as_bytes())
 }
 

@@ -6,6 +6,7 @@ use super::{ETCD, Gateway, address, all_at, encoded, number, of_nodes, with_port
 use crate::backups::{Target, assert_has, back_up, moment, refused, run};
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_again() {
     let target = Target::new();
     let cluster = with_ports(target.cluster(3, ""));
@@ -37,6 +38,7 @@ fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_aga
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_load_copies_keys_with_their_revisions_and_leases() {
     let cluster = of_nodes(1);
     let (node, mut source) = (&cluster[0], Gateway::at(&cluster[0], "k8s"));

@@ -57,6 +57,7 @@ fn declaring(start: &[u8], length: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_snapshot_loses_only_the_keys_that_are_too_large() {
     let cluster = one_node();
     let file = [
@@ -80,6 +81,7 @@ fn a_snapshot_loses_only_the_keys_that_are_too_large() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_stream_with_too_many_pending_entries_is_left_out() {
     let group = declaring(b"REDIS0009\x0f\x01s\0\0\0\0\x01\x01g\0\0", 5 * MIB);
     let file = packed(group, [0; 25], 5, b"\0\x00\x05small\x01v\xff\0\0\0\0\0\0\0\0");
@@ -88,6 +90,7 @@ fn a_stream_with_too_many_pending_entries_is_left_out() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_logged_write_that_is_too_large_stops_the_load_or_is_left_out() {
     let cluster = one_node();
     std::os::unix::fs::symlink("input.gz", cluster.dir.path().join("appendonly.aof")).expect("linked");
@@ -116,6 +119,7 @@ fn a_logged_write_that_is_too_large_stops_the_load_or_is_left_out() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
     let cluster = one_node();
     for (file, told) in [
@@ -131,6 +135,7 @@ fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn an_import_parses_no_json_that_would_fill_its_memory() {
     let cluster = one_node();
     let objects = packed(r#"{"buckets":["#, r#"{"":0},"#, 1, "0]}");

@@ -14,6 +14,7 @@ use super::{WAIT, come, come_while, restart_with, small};
 use crate::harness::{Cluster, command, done, eventually, make_fifo, torc};
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
     let mut cluster = Cluster::start(&small(1));
     let node = &mut cluster[0];
@@ -38,6 +39,7 @@ fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_change_feed_that_a_full_disk_has_cost_is_found() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -52,6 +54,7 @@ fn a_change_feed_that_a_full_disk_has_cost_is_found() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn slow_syncs_are_found_at_their_node_and_at_its_peers() {
     let cluster = Cluster::start(&small(3));
     cluster[1].faults(r#"{"fsync":"slow","fsync_ms":700}"#);
@@ -64,6 +67,7 @@ fn slow_syncs_are_found_at_their_node_and_at_its_peers() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_scrub_is_overdue_until_one_has_finished() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -74,6 +78,7 @@ fn a_scrub_is_overdue_until_one_has_finished() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backlog_is_found_growing_until_it_is_worked_off() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -102,6 +107,7 @@ fn a_backlog_is_found_growing_until_it_is_worked_off() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn contexts_are_found_too_long_and_pruned() {
     let mut cluster = Cluster::start(&small(1));
     let (node, mut round) = (&mut cluster[0], 0);
@@ -126,6 +132,7 @@ fn contexts_are_found_too_long_and_pruned() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_log_that_nobody_reads_is_found_to_drop_lines() {
     let mut cluster = Cluster::configure(&small(1));
     let node = &mut cluster[0];

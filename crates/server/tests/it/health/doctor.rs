@@ -74,6 +74,7 @@ fn set_mode(path: &Path, mode: u32) {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn it_finds_what_would_keep_a_node_from_starting_or_from_lasting() {
     let cluster = Cluster::configure(&small(1));
     let (node, file) = (&cluster[0], cluster.dir.path().join("file"));
@@ -110,6 +111,7 @@ fn it_finds_what_would_keep_a_node_from_starting_or_from_lasting() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
     let mut cluster = Cluster::secured(&small(3));
     causes(&await_healthy(&cluster[0]), &table::NO_BACKUPS);
@@ -167,6 +169,7 @@ fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn it_names_the_settings_that_wait_for_a_restart_and_a_file_that_would_prevent_one() {
     let mut cluster = Cluster::configure(&small(1));
     let node = &mut cluster[0];
@@ -190,6 +193,7 @@ fn it_names_the_settings_that_wait_for_a_restart_and_a_file_that_would_prevent_o
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn it_names_backups_on_the_disk_of_the_data_also_behind_a_link() {
     let cluster = Cluster::configure(&crate::harness::Settings {
         below: Path::new("/var/tmp"),
@@ -207,6 +211,7 @@ fn it_names_backups_on_the_disk_of_the_data_also_behind_a_link() {
 
 /// Root can read and write all, so its own rights show nothing.
 #[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn root_checks_with_the_rights_of_the_account_that_owns_the_data() {
     if !rustix::process::geteuid().is_root() {
         return crate::harness::not_run("only root can take another account's rights");
@@ -240,6 +245,7 @@ fn root_checks_with_the_rights_of_the_account_that_owns_the_data() {
 }
 
 #[test]
+#[ignore = "needs Python: cargo xtask ci tests"]
 fn the_warnings_of_a_node_without_findings_still_need_attention() {
     let cluster = Cluster::start(&small(1));
     let mut status = cluster[0].json("/v1/status");

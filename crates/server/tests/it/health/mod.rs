@@ -169,6 +169,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_healthy_cluster_has_no_finding() {
     let cluster = Cluster::secured(&small(3));
     cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
@@ -205,7 +206,7 @@ fn the_shipped_alerts_and_the_manual_are_printed_from_the_table() {
 }
 
 #[test]
-#[ignore = "it writes to docs/"]
+#[ignore = "no test: writes to docs/"]
 fn print_the_findings() {
     for (path, text) in printed(SHIPPED[1]) {
         std::fs::write(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR")), text).expect("written");

@@ -31,6 +31,7 @@ fn read(node: &Node, suffix: &str) {
 
 /// The nodes went on writing into their deleted logs, and never started again.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn files_that_all_nodes_lose_at_once_are_found_and_saved() {
     let mut cluster = Cluster::start(&small(3));
     write(&cluster[0], "1");
@@ -56,6 +57,7 @@ fn files_that_all_nodes_lose_at_once_are_found_and_saved() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_that_may_stop_right_after_a_deletion_survives_a_kill() {
     let mut cluster = Cluster::start(&small(3));
     write(&cluster[0], "1");
@@ -72,6 +74,7 @@ fn a_node_that_may_stop_right_after_a_deletion_survives_a_kill() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_node_whose_log_is_truncated_lets_nobody_stop_until_it_is_rebuilt() {
     let mut cluster = Cluster::start(&small(3));
     write(&cluster[0], "1");
@@ -93,6 +96,7 @@ fn a_node_whose_log_is_truncated_lets_nobody_stop_until_it_is_rebuilt() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_truncated_table_is_replaced_from_the_other_replicas() {
     let mut cluster = Cluster::start(&small(3));
     cluster[2].ask("PUT", "/v1/kv/default/k1?w=3", &[], b"v").expect(204);
@@ -117,6 +121,7 @@ fn a_truncated_table_is_replaced_from_the_other_replicas() {
 }
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_copy_of_hard_links_is_no_finding_and_stays_as_it_is() {
     let mut cluster = Cluster::configure(&small(1));
     cluster[0].set("log", "\"file\"");

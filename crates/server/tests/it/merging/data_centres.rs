@@ -23,6 +23,7 @@ const WAIT: Duration = Duration::from_secs(120);
 const FIVE_MINUTES: Duration = Duration::from_secs(5 * 60);
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_increment_at_local_quorum_is_answered_while_nothing_crosses_the_link() {
     let (cluster, wan) = start();
     let keys = Vec::from_iter((0..KEYS).map(|number| format!("counter-{number}")));
@@ -52,11 +53,13 @@ fn an_increment_at_local_quorum_is_answered_while_nothing_crosses_the_link() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn no_request_fails_while_the_link_is_a_black_hole() {
     count_through_a_cut(Link::Held, Duration::ZERO);
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn no_request_fails_while_the_link_resets_connections() {
     count_through_a_cut(Link::Reset, Duration::ZERO);
 }

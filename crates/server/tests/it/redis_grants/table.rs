@@ -87,6 +87,7 @@ fn commands(client: &mut Resp, bucket: &str) -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn every_command_runs_with_its_grant_and_changes_nothing_without() {
     let cluster = Secured::start(1);
     let keys = Vec::from_iter(USERS.iter().map(|user| cluster.user(user.0)));

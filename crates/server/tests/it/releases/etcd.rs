@@ -63,7 +63,7 @@ fn the_incremental_backup_of_an_etcd_bucket_restores() {
 }
 
 #[test]
-#[ignore = "writes the fixture of etcd buckets"]
+#[ignore = "no test: writes the fixture of etcd buckets"]
 fn store_an_etcd_bucket() {
     let mut cluster = one_node();
     std::fs::create_dir(cluster.dir.path().join("backups")).expect("a folder");

@@ -91,6 +91,7 @@ pub(super) fn assert_nothing_was_repaired(http: &mut Http) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cluster_of_each_format_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     for release in FIXTURES {
@@ -131,6 +132,7 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_export_of_each_imports() {
     for release in FIXTURES {
         let (dir, expected) = unpack(release);
@@ -153,6 +155,7 @@ fn the_export_of_each_imports() {
 
 /// Two releases printed the same version, and nothing told them apart.
 #[test]
+#[ignore = "needs git: cargo xtask ci tests"]
 fn the_version_names_release_commit_format_and_protocol() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

@@ -61,6 +61,7 @@ fn check(redis: &mut Resp, half: &str) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_directory_of_format_8_opens_whole_and_goes_on() {
     let mut cluster = one_node();
     unpack_into(cluster.dir.path(), "0.4.0", "node", &[]);
@@ -94,7 +95,7 @@ fn a_new_directory_has_format_7_until_a_consistent_bucket_is_written() {
 }
 
 #[test]
-#[ignore = "writes the fixture of format 8"]
+#[ignore = "no test: writes the fixture of format 8"]
 fn store_a_directory_of_format_8() {
     let mut cluster = one_node();
     // A start flushes the log.

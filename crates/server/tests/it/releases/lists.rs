@@ -74,7 +74,7 @@ fn the_surface_of_every_release_is_offered_and_ours_is_listed() {
 }
 
 #[test]
-#[ignore = "writes into releases/"]
+#[ignore = "no test: writes into releases/"]
 fn list_the_surface() {
     let path = own_list();
     let mut all = lines(&std::fs::read_to_string(&path).unwrap_or_default());

@@ -100,6 +100,7 @@ fn the_export_of_a_merging_bucket_imports() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_incremental_backup_of_a_merging_bucket_restores() {
     let cluster = with_fixture(&["backups"]);
     let id = listed(&cluster)[0]["id"].take();
@@ -111,7 +112,7 @@ fn the_incremental_backup_of_a_merging_bucket_restores() {
 }
 
 #[test]
-#[ignore = "writes the fixture of merging buckets"]
+#[ignore = "no test: writes the fixture of merging buckets"]
 fn store_a_merging_bucket() {
     let mut cluster = one_node();
     std::fs::create_dir(cluster.dir.path().join("backups")).expect("a folder");

@@ -82,6 +82,7 @@ fn check_keys_and_grants(node: &Node, expected: &Expected) {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask ci tests"]
 fn the_keys_grants_token_and_ca_of_a_secured_cluster_hold() {
     let _ports = claim_ports();
     let dir = unpacked("0.3.0", "secured");

@@ -108,6 +108,7 @@ fn check_table(client: &mut Client) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     RELEASES.into_iter().for_each(open_and_write_on);
@@ -129,6 +130,7 @@ fn open_and_write_on(release: &str) {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn its_backup_restores_into_a_new_cluster() {
     RELEASES.into_iter().for_each(restore);
 }

@@ -28,6 +28,7 @@ fn curl(before: &[&str], node: &Node, ca: &Path, host: &str, flags: &[&str]) -> 
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask ci tests"]
 fn curl_connects_by_each_name_of_the_node_and_by_no_other() {
     let mut cluster = Cluster::configure(&small(1));
     cluster[0].give_token(TOKEN);
@@ -49,6 +50,7 @@ fn curl_connects_by_each_name_of_the_node_and_by_no_other() {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn long_values_and_pipelines_that_are_read_late_pass_through_tls() {
     let cluster = Cluster::secured(&small(2));
     let (ca, key) = (cluster.ca(), cluster.create_user("shop", &["write:*"]));
@@ -73,6 +75,7 @@ fn long_values_and_pipelines_that_are_read_late_pass_through_tls() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_client_that_hangs_up_over_tls_while_it_blocks_takes_no_element() {
     let cluster = Cluster::secured(&small(1));
     let node = &cluster[0];
@@ -94,6 +97,7 @@ fn a_client_that_hangs_up_over_tls_while_it_blocks_takes_no_element() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn clients_with_the_bundle_connect_all_through_a_rotation_of_the_authority() {
     let cluster = Cluster::secured(&small(2));
     let connects = |ca: &str| {
@@ -119,6 +123,7 @@ fn clients_with_the_bundle_connect_all_through_a_rotation_of_the_authority() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_own_certificate_is_read_again_and_a_bad_pair_leaves_the_old_one_in_use() {
     let mut cluster = Cluster::configure(&small(1));
     let [first, second] = ["first", "second"].map(|name| Authority::new(cluster.dir.path(), name));
@@ -147,6 +152,7 @@ fn an_own_certificate_is_read_again_and_a_bad_pair_leaves_the_old_one_in_use() {
 }
 
 #[test]
+#[ignore = "needs curl: cargo xtask ci tests"]
 fn links_and_clients_go_on_when_the_clocks_move_on_by_a_year() {
     let mut cluster = Cluster::configure(&small(2));
     let offset = cluster.dir.path().join("offset");
@@ -195,7 +201,7 @@ impl Drop for Child {
 }
 
 #[test]
-#[ignore = "needs Prometheus; `cargo xtask ci --all` runs it"]
+#[ignore = "needs Prometheus: cargo xtask ci prometheus"]
 fn prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address() {
     let cluster = Cluster::secured(&small(1));
     let (dir, port) = (cluster.dir.path(), cluster[0].base_port + 2);

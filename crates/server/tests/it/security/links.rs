@@ -50,6 +50,7 @@ fn stays_out(cluster: &mut Cluster, prepare: impl Fn(&Node), its_words: &str, me
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_with_another_token_or_none_stays_out_and_both_ends_say_why() {
     let mut cluster = Cluster::secured(&small(1));
     let (theirs, ours) = (
@@ -78,6 +79,7 @@ fn a_node_with_another_token_or_none_stays_out_and_both_ends_say_why() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_secured_node_tells_nothing_to_a_node_that_it_calls_without_trusting_it() {
     let mut cluster = Cluster::start(&small(1));
     stays_out(
@@ -89,6 +91,7 @@ fn a_secured_node_tells_nothing_to_a_node_that_it_calls_without_trusting_it() {
 }
 
 #[test]
+#[ignore = "needs OpenSSL: cargo xtask ci tests"]
 fn a_caller_without_a_certificate_gets_no_reply_and_one_without_tls_nothing_of_the_cluster() {
     let cluster = Cluster::secured(&small(1));
     let hello = Hello {
@@ -144,6 +147,7 @@ fn a_caller_without_a_certificate_gets_no_reply_and_one_without_tls_nothing_of_t
 }
 
 #[test]
+#[ignore = "needs OpenSSL: cargo xtask ci tests"]
 fn with_an_own_authority_both_ends_need_the_name_and_a_token_counts_beside_it() {
     let mut cluster = Cluster::configure(&small(1));
     let [own, foreign] = ["own", "foreign"].map(|name| Authority::new(cluster.dir.path(), name));
@@ -197,6 +201,7 @@ fn with_an_own_authority_both_ends_need_the_name_and_a_token_counts_beside_it() 
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn the_token_is_rotated_under_load_and_the_old_one_then_makes_no_link() {
     let mut cluster = Cluster::secured(&small(3));
     let old = tokens(&cluster[0])[0].clone();
@@ -241,6 +246,7 @@ fn the_token_is_rotated_under_load_and_the_old_one_then_makes_no_link() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_removed_node_is_told_so_and_gets_none_of_the_later_secrets() {
     let mut cluster = Cluster::secured(&small(4));
     cluster[3].kill();
@@ -270,6 +276,7 @@ fn a_removed_node_is_told_so_and_gets_none_of_the_later_secrets() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn clients_authenticate_without_a_majority_and_two_wiped_nodes_of_three_return() {
     let mut cluster = Cluster::secured(&small(3));
     let (key, ca) = (

@@ -8,6 +8,7 @@ use super::{await_log, small};
 use crate::harness::{Cluster, Settings, TOKEN, TORC, err, eventually};
 
 #[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
     let (password, wrong) = ("the-password-of-the-file", "a-wrong-key-that-is-near-a-right-one");
     let top = "partitions = 16\nlog_level = \"trace\"";

@@ -63,6 +63,7 @@ fn pipeline(redis: &mut Resp, lines: &[String]) -> Vec<Reply> {
 }
 
 #[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn random_pipelines_and_transactions_answer_as_in_a_whole_bucket_while_groups_split() {
     let cluster = start(3, 2, "");
     cluster.make_bucket("whole", r#"{"mode":"consistent"}"#);
@@ -95,6 +96,7 @@ fn random_pipelines_and_transactions_answer_as_in_a_whole_bucket_while_groups_sp
 
 /// Of two groups, `b` is in the first and `a` in the second.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn watch_blocking_pops_and_expiry_work_across_groups() {
     let cluster = start(3, 2, "");
     let [mut first, mut second] = [0, 1].map(|at| cluster[at].database(1));
@@ -127,6 +129,7 @@ fn watch_blocking_pops_and_expiry_work_across_groups() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_script_is_known_in_every_group_also_in_later_ones() {
     let cluster = start(1, 2, "");
     let mut redis = cluster[0].database(1);
@@ -141,6 +144,7 @@ fn a_script_is_known_in_every_group_also_in_later_ones() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn http_lists_exports_and_imports_all_groups() {
     let cluster = start(1, 4, "");
     let mut redis = cluster[0].database(1);

@@ -49,6 +49,7 @@ fn transactions(node: &Node) -> f64 {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn new_scripts_work_while_the_first_group_is_down_and_it_gets_them_later() {
     let (mut cluster, first, others) = start_unreplicated();
     let mut redis = cluster[(first + 1) % 3].database(1);
@@ -90,6 +91,7 @@ fn new_scripts_work_while_the_first_group_is_down_and_it_gets_them_later() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn info_scan_and_tracking_do_without_a_group_that_is_down() {
     let (mut cluster, first, others) = start_unreplicated();
     let mut redis = cluster[(first + 1) % 3].database(1);
@@ -125,6 +127,7 @@ fn info_scan_and_tracking_do_without_a_group_that_is_down() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_flush_in_a_transaction_spares_only_the_scripts_after_it() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -154,6 +157,7 @@ fn a_flush_in_a_transaction_spares_only_the_scripts_after_it() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_export_and_a_repeated_load_run_within_single_groups() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -175,6 +179,7 @@ fn an_export_and_a_repeated_load_run_within_single_groups() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_count_after_a_write_in_one_pipeline_logs_nothing_in_other_groups() {
     let cluster = start(1, 2, "");
     let (node, mut redis) = (&cluster[0], cluster[0].database(1));
@@ -192,6 +197,7 @@ fn a_count_after_a_write_in_one_pipeline_logs_nothing_in_other_groups() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn keys_and_randomkey_show_no_expired_key() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -206,6 +212,7 @@ fn keys_and_randomkey_show_no_expired_key() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn scripts_need_no_transaction_in_a_bucket_of_one_group() {
     let cluster = start(1, 1, "");
     let mut redis = cluster[0].database(1);
@@ -221,6 +228,7 @@ fn scripts_need_no_transaction_in_a_bucket_of_one_group() {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn new_texts_of_eval_log_nothing_in_other_groups() {
     let cluster = start(1, 2, "");
     let (node, mut redis) = (&cluster[0], cluster[0].database(1));

@@ -42,6 +42,7 @@ fn is_created((status, text): &(u16, String)) -> bool {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn splits_go_on_without_a_dead_node_and_its_new_groups_have_all_their_voters() {
     let mut cluster = start(4, 1, "");
     let mut redis = cluster[0].database(1);
@@ -64,6 +65,7 @@ fn splits_go_on_without_a_dead_node_and_its_new_groups_have_all_their_voters() {
 
 /// Flink skips to the end of a shard whose id is older than itself.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_ids_of_a_splits_shards_tell_when_they_began() {
     let cluster = start(1, 1, "");
     tables::create(&cluster[0]);
@@ -94,6 +96,7 @@ fn the_ids_of_a_splits_shards_tell_when_they_began() {
 
 /// Together they take longer than other requests may. A busy machine may still refuse one, but not that early.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn changes_of_tables_wait_for_their_turn_over_slow_links() {
     let cluster = start(3, 1, "");
     eventually("the pool is made", SOON, || {
@@ -115,6 +118,7 @@ fn changes_of_tables_wait_for_their_turn_over_slow_links() {
 }
 
 #[test]
+#[ignore = "needs Python: cargo xtask ci tests"]
 fn a_terminal_is_told_which_buckets_are_split_and_a_pipe_keeps_its_columns() {
     let cluster = start(1, 1, "");
     run(&cluster, "bucket create whole --mode consistent");

@@ -45,6 +45,7 @@ fn one_node() -> Cluster {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
     for release in RELEASES {
         let mut cluster = one_node();
@@ -95,7 +96,7 @@ fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
 }
 
 #[test]
-#[ignore = "writes the fixture of this release"]
+#[ignore = "no test: writes the fixture of this release"]
 fn store_a_split_bucket() {
     let (mut cluster, release) = (one_node(), env!("CARGO_PKG_VERSION"));
     assert!(!archive_of(release).exists(), "a fixture is never changed");

@@ -33,6 +33,7 @@ fn cached_bytes(tables: &Tables) -> u64 {
 
 /// Unmerged tables have a resident filter, merged ones one in pieces, and a moved one loses its own at a restart.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn every_name_is_found_and_no_other_whatever_filter_a_table_has() {
     let dir = directory();
     let open = || Tables::open(dir.path(), 1 << 20).expect("sound");
@@ -59,6 +60,7 @@ fn every_name_is_found_and_no_other_whatever_filter_a_table_has() {
 
 /// Half of the names begin alike, as those of one large collection do.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_resident_filter_knows_every_name_and_needs_no_block_cache_until_its_memory_is_wanted() {
     let dir = directory();
     let tables = Tables::open(dir.path(), 64 << 20).expect("new");
@@ -95,6 +97,7 @@ fn a_resident_filter_knows_every_name_and_needs_no_block_cache_until_its_memory_
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn random_reads_leave_the_block_cache_to_filters_and_indexes_and_reads_in_order_use_it() {
     let dir = directory();
     let tables = Tables::open(dir.path(), 64 << 20).expect("new");
@@ -151,6 +154,7 @@ fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+#[ignore = "needs Linux: cargo xtask ci slow-tests"]
 fn a_replaced_table_stays_open_no_longer() {
     let dir = directory();
     let tables = Tables::open(dir.path(), 1 << 20).expect("new");

@@ -128,6 +128,7 @@ fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_replaced_leaves_it() {
     // Long values are separated and compressed one by one. Their space is freed once a quarter of their file is
     // garbage.
@@ -181,6 +182,7 @@ fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_
 
 /// The whole index of an unmerged table would take half as much memory as all its names.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn of_long_names_only_a_small_part_stays_in_memory() {
     let (_dir, tables) = new(&[]);
     let name = |number: u32| Bytes::from([&number.to_be_bytes()[..], &[7; 2_044]].concat());
@@ -198,6 +200,7 @@ fn of_long_names_only_a_small_part_stays_in_memory() {
 
 /// Removed names slow reads and scans down until merges drop them.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn what_was_written_and_removed_a_hundred_times_leaves_little() {
     for come_back in [true, false] {
         let (_dir, tables) = new(&[]);
@@ -310,6 +313,7 @@ fn a_record_whose_file_of_values_is_not_in_the_manifest_is_damaged_and_its_table
 
 /// While a damaged table is discarded, a merge must not carry the older names beside it into a table that stays.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn no_merge_saves_what_is_to_be_given_up() {
     let (_dir, tables) = new(&[]);
     let many: Vec<_> = (0..50_000).map(|number| format!("m{number:05} 1")).collect();
@@ -332,6 +336,7 @@ fn no_merge_saves_what_is_to_be_given_up() {
 /// A merge that ends together with a flush must not publish the tables as they were before it, which would lose what
 /// was flushed.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn whoever_changes_tables_at_the_same_time_hides_nothing() {
     let (_dir, tables) = new(&[]);
     let is_over = AtomicBool::new(false);
@@ -352,6 +357,7 @@ fn whoever_changes_tables_at_the_same_time_hides_nothing() {
 /// A manifest counts the runs of a level in one byte. The 256th would make that 0, and no start would accept it. Facts
 /// would get there under a steady load if they were merged only when no records are due.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn no_manifest_has_more_runs_than_it_can_count_and_facts_are_merged_while_records_are() {
     let (dir, tables) = new(&[]);
     let items = [&b"\xff\xff\xff\xffi"[..], b"record"].map(|name| (Bytes::from(name), Some(Bytes::from("1"))));
@@ -444,6 +450,7 @@ fn a_flipped_byte_anywhere_in_a_manifest_is_damage_or_harmless() {
 
 /// The whole file fails, as a small one does on ZFS: its records, its index, and its list of files of values.
 #[test]
+#[ignore = "needs Linux: cargo xtask ci slow-tests"]
 fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
     for (folder, who) in itertools::iproduct!(["tables", "blobs"], ["read", "scan", "scrub", "merge"]) {
         let long = "1".repeat(5_000);
@@ -493,6 +500,7 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
 /// Flushes and merges run out of file handles or space at each step. The old data stay, the next try succeeds, and no
 /// half-written file is left.
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn without_file_handles_or_space_nothing_is_lost() {
     let test = std::env::current_exe().expect("this test");
     let arguments = "--exact tables::tests::lacks_handles_and_space --ignored";
@@ -502,7 +510,7 @@ fn without_file_handles_or_space_nothing_is_lost() {
 }
 
 #[test]
-#[ignore = "a process of its own, started by `without_file_handles_or_space_nothing_is_lost`"]
+#[ignore = "no test: a process, started by `without_file_handles_or_space_nothing_is_lost`"]
 fn lacks_handles_and_space() {
     let (dir, tables) = new(&[]);
     let long = "long".repeat(2_000);

@@ -76,6 +76,7 @@ fn span(corrupt: &Corruption) -> u32 {
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn of_a_table_that_spans_all_names_only_those_of_the_damaged_block_are_given_up() {
     for part in ["data", "header", "index", "top", "filter", "metadata"] {
         let (dir, tables, file) = written();

@@ -279,6 +279,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if cfg!(debug_assertions) { 1_000 } else { 50_000 }))]
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_key_on_one_replica_is_what_redis_would_have(steps in steps()) {
         let (mut replica, mut model) = (LocalReplica::new(1), RedisKey::default());
         for step in steps {
@@ -306,6 +307,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn replicas_that_get_the_same_writes_in_any_order_and_twice_hold_the_same(
         steps in proptest::collection::vec((any::<bool>(), any::<bool>(), groups()), 1..30), seed in any::<u64>(),
     ) {

@@ -6,7 +6,7 @@ use crate::harness::browser::ENTER;
 use crate::harness::{Browser, Cluster, Reply, Settings, eventually};
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_user_is_created_gets_and_loses_grants_and_keys_and_is_dropped() {
     let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
     let gateway = Gateway::of_user(&cluster, &cluster.create_user("ana", &["admin"]));
@@ -50,7 +50,7 @@ fn a_user_is_created_gets_and_loses_grants_and_keys_and_is_dropped() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_reader_sees_collections_and_items_and_is_told_which_grant_a_change_needs() {
     let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);
@@ -78,7 +78,7 @@ fn a_reader_sees_collections_and_items_and_is_told_which_grant_a_change_needs() 
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_bucket_is_backed_up_verified_and_restored_beside_itself_and_a_job_is_cancelled() {
     let target = tempfile::tempdir().expect("a directory");
     let top = format!("partitions = 16\nbackup.to = {:?}", target.path());

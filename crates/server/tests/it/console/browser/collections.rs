@@ -35,7 +35,7 @@ pub(super) fn delete(browser: &Browser, element: &str) {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     for (database, bucket) in [(0, "redis"), (1, "strong")] {
@@ -100,7 +100,7 @@ fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn lists_sets_sorted_sets_and_streams_are_paged_created_changed_and_deleted() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);
@@ -159,7 +159,7 @@ fn lists_sets_sorted_sets_and_streams_are_paged_created_changed_and_deleted() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_keyboard_changes_a_field_which_keeps_its_expiry_and_enter_alone_deletes_nothing() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);
@@ -191,7 +191,7 @@ fn the_keyboard_changes_a_field_which_keeps_its_expiry_and_enter_alone_deletes_n
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn elements_of_a_megabyte_in_a_split_bucket_come_in_shorter_pages_and_are_deleted() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     done(&torc(

@@ -6,7 +6,7 @@ use crate::harness::browser::{ARROW_UP, ENTER};
 use crate::harness::{Browser, Cluster, Reply};
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn commands_run_with_help_and_a_history_without_secrets_and_destroy_only_when_confirmed() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, mut redis) = (&cluster[0], cluster[0].database(1));
@@ -44,7 +44,7 @@ fn commands_run_with_help_and_a_history_without_secrets_and_destroy_only_when_co
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn scripts_pops_and_commands_that_replace_a_key_ask_first_and_a_question_goes_with_its_input() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);

@@ -20,7 +20,7 @@ fn save(browser: &Browser) {
 
 /// The editor of a value that is too long for it starts empty, which is no wish for an empty value.
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_value_that_is_too_long_to_edit_stays_unless_another_is_entered() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, long) = (&cluster[0], b"line\r\n".repeat(12_000));
@@ -44,7 +44,7 @@ fn a_value_that_is_too_long_to_edit_stays_unless_another_is_entered() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_new_value_keeps_the_type_and_the_exact_expiry_even_beyond_ten_years_or_against_the_buckets() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, mut redis) = (&cluster[0], cluster[0].resp());
@@ -73,7 +73,7 @@ fn a_new_value_keeps_the_type_and_the_exact_expiry_even_beyond_ten_years_or_agai
 
 /// A new revision would take a lock from its holder.
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_unchanged_draft_writes_nothing_even_over_a_newer_value() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);
@@ -89,7 +89,7 @@ fn an_unchanged_draft_writes_nothing_even_over_a_newer_value() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_typed_backslash_is_stored_or_refused() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, typed) = (&cluster[0], r#"say \"hi\" in C:\\new"#);

@@ -5,7 +5,7 @@ use crate::etcd::{Gateway, of_nodes};
 use crate::harness::Browser;
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn keys_lie_in_folders_by_their_slashes_and_have_no_editor() {
     let (cluster, browser) = (of_nodes(1), Browser::start());
     let mut client = Gateway::at(&cluster[0], "k8s");

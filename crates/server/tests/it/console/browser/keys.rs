@@ -6,7 +6,7 @@ use crate::harness::browser::ENTER;
 use crate::harness::{Browser, Cluster, Reply, percent};
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
     let (cluster, browser) = (Cluster::start(&small(3)), Browser::start());
     put(&cluster[0], "default/cart?ttl=3600", "text/plain", b"tea");
@@ -67,7 +67,7 @@ fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_edit_by_keyboard_keeps_the_expiry_whatever_the_browsers_clock_says() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, mut redis) = (&cluster[0], cluster[0].resp());
@@ -90,7 +90,7 @@ fn an_edit_by_keyboard_keeps_the_expiry_whatever_the_browsers_clock_says() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_edit_keeps_an_expiry_that_was_set_meanwhile_and_promises_none_that_the_bucket_would_override() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, mut redis) = (&cluster[0], cluster[0].database(1));
@@ -116,7 +116,7 @@ fn an_edit_keeps_an_expiry_that_was_set_meanwhile_and_promises_none_that_the_buc
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn json_is_only_shown_formatted_bytes_are_edited_exactly_and_the_last_writer_is_not_overwritten_unseen() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, stored) = (
@@ -154,7 +154,7 @@ fn json_is_only_shown_formatted_bytes_are_edited_exactly_and_the_last_writer_is_
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn keys_are_found_by_prefix_or_pattern_and_shown_as_a_tree() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = cluster[0].database(1);
@@ -181,7 +181,7 @@ fn keys_are_found_by_prefix_or_pattern_and_shown_as_a_tree() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_new_bucket_is_offered_while_the_screen_stays_open() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     for screen in ["keys", "commands", "ring"] {
@@ -194,7 +194,7 @@ fn a_new_bucket_is_offered_while_the_screen_stays_open() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn markup_controls_and_a_megabyte_of_bytes_stay_text() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let (node, key) = (&cluster[0], format!("{MARKUP}\u{202e}\u{1b}\n"));
@@ -268,7 +268,7 @@ fn markup_controls_and_a_megabyte_of_bytes_stay_text() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_stored_page_runs_no_script_and_the_console_takes_no_markup() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let page = b"<p>as stored</p><script>document.querySelector('p').textContent = 'it ran'</script>";
@@ -290,7 +290,7 @@ fn a_stored_page_runs_no_script_and_the_console_takes_no_markup() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_reader_signs_in_over_tls_and_cannot_write_and_a_gateway_needs_no_sign_in() {
     let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
     let (node, reader) = (&cluster[0], cluster.create_user("reader", &["read:default"]));

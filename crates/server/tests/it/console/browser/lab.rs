@@ -53,13 +53,13 @@ fn follow(browser: &Browser, experiments: &[Experiment]) {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn handoff_siblings_and_quorums_happen_as_they_are_explained() {
     run(&[], &[HANDOFF, SIBLINGS, QUORUMS]);
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_minority_a_merkle_repair_and_a_join_happen_as_they_are_explained() {
     let join: Experiment = ("A node joins", &[("running", 3), ("running", 4), ("joining", 0)]);
     run(&[], &[MINORITY, MERKLE, join]);
@@ -67,14 +67,14 @@ fn a_minority_a_merkle_repair_and_a_join_happen_as_they_are_explained() {
 
 /// There a replica's fallback is in its own data centre, and may not be the first of the list.
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_experiments_of_one_data_centre_work_in_two() {
     let join: Experiment = ("A node joins", &[("running", 6), ("running", 7), ("joining", 0)]);
     run(&["--dcs", "2"], &[HANDOFF, SIBLINGS, QUORUMS, MINORITY, MERKLE, join]);
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn two_data_centres_count_apart_and_add_up_as_it_is_explained() {
     let (lab, browser) = (Lab::start(&["--dcs", "2"]), Browser::start());
     browser.open(&lab.url.0);
@@ -99,7 +99,7 @@ fn two_data_centres_count_apart_and_add_up_as_it_is_explained() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn nodes_are_killed_paused_and_slowed_and_all_is_healed() {
     let (lab, browser) = (Lab::start(&[]), Browser::start());
     browser.open(&lab.url.0);

@@ -110,7 +110,7 @@ impl Api {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_large_cluster_is_shown_in_pages_with_a_bounded_number_of_requests() {
     let api = Arc::new(Api::like(&Cluster::start(&small(1))[0]));
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");

@@ -17,7 +17,7 @@ fn votes(cluster: &Cluster) -> Resp {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_shown_command_creates_a_bucket_whose_rule_and_help_are_its_own() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     browser.open(&at(&cluster[0], "buckets"));
@@ -52,7 +52,7 @@ fn the_shown_command_creates_a_bucket_whose_rule_and_help_are_its_own() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_counter_shows_its_total_and_shares_and_is_reset_only_as_it_was_seen() {
     let (cluster, browser) = (Cluster::start(&small(3)), Browser::start());
     let mut redis = votes(&cluster);
@@ -89,7 +89,7 @@ fn a_counter_shows_its_total_and_shares_and_is_reset_only_as_it_was_seen() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_counting_field_shows_its_shares_and_saving_resets_it() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = votes(&cluster);
@@ -112,7 +112,7 @@ fn a_counting_field_shows_its_shares_and_saving_resets_it() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_set_is_created_listed_once_paged_changed_and_deleted() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let mut redis = votes(&cluster);

@@ -24,7 +24,7 @@ const SCREENS: [(&str, &str, &str); 14] = [
 ];
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn every_screen_opens_light_and_dark_on_a_laptop_and_a_phone() {
     let target = tempfile::tempdir().expect("a directory");
     let top = format!("partitions = 64\nslow_ms = 60000\nbackup.to = {:?}", target.path());
@@ -61,7 +61,7 @@ fn every_screen_opens_light_and_dark_on_a_laptop_and_a_phone() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_keyboard_reaches_every_screen_and_reads_a_chart() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     browser.open(&at(&cluster[0], "overview"));
@@ -92,7 +92,7 @@ fn the_keyboard_reaches_every_screen_and_reads_a_chart() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_ring_follows_a_join_and_a_leave() {
     let (mut cluster, browser) = (Cluster::start(&small(3)), Browser::start());
     browser.open(&at(&cluster[0], "ring"));
@@ -124,7 +124,7 @@ fn the_ring_follows_a_join_and_a_leave() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn it_says_what_it_cannot_see_while_a_node_the_majority_or_its_own_node_is_down() {
     let (mut cluster, browser) = (Cluster::start(&small(3)), Browser::start());
     put(&cluster[0], "default/cart?w=3", "text/plain", b"tea");

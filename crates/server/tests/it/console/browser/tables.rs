@@ -44,7 +44,7 @@ fn create_table(node: &Node) {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn items_are_found_by_scan_query_index_and_partiql() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     create_table(&cluster[0]);
@@ -101,7 +101,7 @@ fn items_are_found_by_scan_query_index_and_partiql() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_item_is_created_changed_and_deleted_only_as_it_was_seen_and_keeps_its_digits() {
     let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
     let node = &cluster[0];
