@@ -87,7 +87,6 @@ fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
 
 /// Redis and memcached keep a quiet connection for ever, and clients count on it.
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn by_default_a_quiet_client_has_no_timeout_and_is_probed_by_keepalive() {
     let cluster = Cluster::start(&Settings {

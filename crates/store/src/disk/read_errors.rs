@@ -138,6 +138,7 @@ mod tests {
     const FAILING: &str = "/proc/self/mem";
 
     #[test]
+    #[ignore = "needs Linux: cargo xtask ci slow-tests"]
     fn only_an_error_that_lasts_on_a_disk_that_works_is_damage() -> io::Result<()> {
         let dir = crate::base::testing::directory();
         let (file, intact) = (dir.path().join("table"), dir.path().join("sound"));

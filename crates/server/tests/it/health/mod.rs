@@ -160,6 +160,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("store_files.rs"),
         include_str!("../backups/s3_faults.rs"),
         include_str!("../damage.rs"),
+        include_str!("../damage/at_all_nodes.rs"),
         include_str!("../merging/data.rs"),
     ];
     let words = sources.iter().flat_map(|source| source.split("&table::").skip(1));

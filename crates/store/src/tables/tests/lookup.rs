@@ -153,7 +153,6 @@ fn a_damaged_block_hides_no_name_that_its_filter_rules_out() {
 }
 
 #[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 #[ignore = "needs Linux: cargo xtask ci slow-tests"]
 fn a_replaced_table_stays_open_no_longer() {
     let dir = directory();
