@@ -7,7 +7,7 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     let commit = of_package().or_else(of_checkout);
     let short = commit.as_deref().and_then(|commit| commit.get(..7));
-    println!("cargo::rustc-env=TORC_BUILT_FROM={}", short.unwrap_or("unknown"));
+    println!("cargo::rustc-env=BUILT_FROM_COMMIT={}", short.unwrap_or("unknown"));
 }
 
 /// `cargo package` notes it as `"sha1": "…"`.

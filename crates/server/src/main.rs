@@ -71,7 +71,7 @@ fn command() -> clap::Command {
 
 /// The version text, which tells which directories this program opens and which nodes it works with.
 fn version() -> &'static str {
-    let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("TORC_BUILT_FROM"));
+    let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILT_FROM_COMMIT"));
     let (format, protocol) = (torc_store::FORMAT, torc_core::cluster::handshake::PROTOCOL);
     format!("{release} (commit {commit}, format {format}, protocol {protocol})").leak()
 }
@@ -79,7 +79,7 @@ fn version() -> &'static str {
 fn print_version(as_json: bool) -> ExitCode {
     let parts = serde_json::json!({
         "version": env!("CARGO_PKG_VERSION"),
-        "commit": env!("TORC_BUILT_FROM"),
+        "commit": env!("BUILT_FROM_COMMIT"),
         "format": torc_store::FORMAT,
         "protocol": torc_core::cluster::handshake::PROTOCOL,
     });
