@@ -17,15 +17,33 @@ use crate::shell::state::health::Losses;
 const FILE: &str = "losses";
 const SAVE_PERIOD: Duration = Duration::from_secs(1);
 
-/// What the node knew to be lost when it last ran.
+/// What the node knew to be lost when it last ran. The file exists only while something is lost, so an unreadable
+/// file counts as one lost range.
 pub fn read(dir: &Path) -> Losses {
-    let text = read_file(&dir.join(FILE)).unwrap_or_default();
-    serde_json::from_str(&text).unwrap_or_default()
+    let path = dir.join(FILE);
+    if !path.exists() {
+        return Losses::default();
+    }
+    let losses = read_file(&path).and_then(|text| Ok(serde_json::from_str(&text)?));
+    losses.unwrap_or_else(|error| {
+        tracing::error!(file = %path.display(), %error, "cannot read how many records are lost");
+        Losses { records: 0, ranges: 1 }
+    })
 }
 
-/// Writes the file whenever the numbers have changed. A failed write is tried again.
+fn save(dir: &Path, losses: Losses) -> anyhow::Result<()> {
+    if losses != Losses::default() {
+        replace_file(dir, FILE, &serde_json::to_string(&losses)?)?;
+    } else if dir.join(FILE).exists() {
+        std::fs::remove_file(dir.join(FILE))?;
+    }
+    Ok(())
+}
+
+/// Saves the numbers whenever they have changed. A failure is logged once, and the write is tried again.
 pub(super) async fn keep_saving(shell: Rc<Shell>) {
     let mut saved = shell.health.borrow().earlier_losses;
+    let mut is_failing = false;
     loop {
         tokio::time::sleep(SAVE_PERIOD).await;
         let losses = known(&shell);
@@ -33,9 +51,16 @@ pub(super) async fn keep_saving(shell: Rc<Shell>) {
             continue;
         }
         let dir = shell.shared.config.dir.clone();
-        let text = serde_json::to_string(&losses).expect("it has only numbers");
-        if let Some(Ok(())) = on_thread(move || replace_file(&dir, FILE, &text)).await {
-            saved = losses;
+        match on_thread(move || save(&dir, losses)).await {
+            Some(Ok(())) => {
+                saved = losses;
+                is_failing = false;
+            }
+            Some(Err(error)) if !is_failing => {
+                tracing::error!(%error, "cannot save how many records are lost, so a restart would forget that");
+                is_failing = true;
+            }
+            _ => {}
         }
     }
 }
@@ -87,4 +112,27 @@ pub(super) fn finding(shell: &Shell, has_damaged_files: bool) -> Option<Finding>
         lost.remedy += " A consistent bucket that has stopped needs `torc cluster rescue` first.";
     }
     Some(lost)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_file_counts_as_a_loss_until_that_is_accepted() -> anyhow::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let losses = Losses { records: 3, ranges: 2 };
+        save(dir.path(), losses)?;
+        assert_eq!(read(dir.path()), losses);
+
+        std::fs::write(dir.path().join(FILE), "{\"rec")?;
+        let mut losses = read(dir.path());
+        assert_ne!(losses, Losses::default());
+
+        losses.accept(0);
+        save(dir.path(), losses)?;
+        assert!(!dir.path().join(FILE).exists());
+        assert_eq!(read(dir.path()), Losses::default());
+        Ok(())
+    }
 }
