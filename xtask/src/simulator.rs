@@ -40,7 +40,9 @@ fn command(root: &Path, job: Job, arguments: &[String]) -> Command {
     let mut command = children::cargo(root);
     command.args(["run", "--quiet", "--locked", "--package", "torc-sim"]);
     // One seed is run again after every edit, and `fast` takes minutes to build.
-    if job != Job::Repro {
+    if job == Job::Repro {
+        command.args(["--profile", "checked"]);
+    } else {
         command.args(["--profile", "fast", "--no-default-features", "--features", "mutants"]);
     }
     let name = match job {

@@ -19,7 +19,7 @@ const NO_TEST: &str = "no test: ";
 /// Process tests wait for most of their time, so many run at once.
 const ORDINARY: Limits = Limits {
     clusters_max: 8,
-    time_max: Duration::from_secs(10 * 60),
+    time_max: Duration::from_secs(4 * 60),
 };
 const ALONE: Limits = Limits {
     clusters_max: 1,
@@ -38,7 +38,7 @@ pub const STEPS: [(&str, Limits); 10] = [
         "slow-tests",
         Limits {
             clusters_max: 4,
-            ..ORDINARY
+            time_max: Duration::from_secs(10 * 60),
         },
     ),
     // These commands take a second or two of CPU time, and must end within four.
