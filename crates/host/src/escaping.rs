@@ -77,6 +77,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs bash: cargo xtask ci slow-tests"]
     fn a_shell_reads_a_quoted_word_as_it_was() {
         for word in ["user:7", "", "a b", "it's", "$(echo x);*", "~", "\\'\n!", ACTIVE] {
             let quoted = shell_word(word);

@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Settings, TORC, done, err, torc, torc_with};
+use crate::harness::{Cluster, Settings, TORC, Turn, done, err, torc, torc_with, usual_disk};
 
 pub fn put_get_delete_and_list_do_what_a_person_expects(cluster: &Cluster) {
     cluster.make_bucket("basics", "{}");
@@ -148,7 +148,7 @@ pub fn a_listing_takes_a_quorum(cluster: &Cluster) {
 pub fn long_work_answers_in_json(cluster: &Cluster) {
     cluster.make_bucket("exported", "{}");
     done(&torc(cluster, &["put", "exported", "k", "v"]));
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let folder = tempfile::tempdir_in(usual_disk()).expect("a directory");
     let file = folder.path().join("export.jsonl");
     let file = file.to_str().expect("a path of text");
     for words in [
@@ -274,7 +274,7 @@ pub fn bucket_cluster_and_status_say_what_is_there(cluster: &Cluster) {
 
 #[test]
 fn serve_check_reports_every_problem_at_once_and_starts_nothing() {
-    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let folder = tempfile::tempdir_in(usual_disk()).expect("a directory");
     let file = folder.path().join("torc.toml");
     let check_with = |text: &str, flags: &[&str]| {
         std::fs::write(&file, text).expect("a file");
@@ -307,6 +307,9 @@ fn serve_check_reports_every_problem_at_once_and_starts_nothing() {
 fn a_command_without_an_address_names_a_mistyped_variable() {
     let mut command = Command::new(TORC);
     command.arg("status").env_clear().env("TORC_ADR", "localhost:1");
+    // Without a port of its own, the command would ask a `torc dev` that runs on this machine.
+    let turn = Turn::take();
+    command.env("TORC_BASE_PORT", turn.base_port().to_string());
     let told = err(&command.output().expect("torc starts"));
     assert!(told.contains("TORC_ADR (did you mean TORC_ADDR?)"), "{told}");
 }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Dev, Http, TORC, Turn, done, err, eventually, quick_disk};
+use crate::harness::{Dev, Http, TORC, Turn, done, err, eventually, quick_disk, usual_disk};
 
 fn folder() -> tempfile::TempDir {
     tempfile::Builder::new()
         .prefix("dev-")
-        .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
+        .tempdir_in(usual_disk())
         .expect("a directory")
 }
 

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::harness::{Dev, TORC, Turn, eventually};
+use crate::harness::{Dev, TORC, Turn, eventually, usual_disk};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The disk's share depends on the machine.
@@ -14,7 +14,7 @@ const SETTINGS: &str = "partitions = 16\nlog = 'file'\n[scaling]\ngrow_after_sec
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn a_cluster_grows_under_load_and_shrinks_without_it() {
     let turn = Turn::take();
-    let parent = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let parent = tempfile::tempdir_in(usual_disk()).expect("a directory");
     let dir = parent.path().join("cluster");
     for name in ["n1", "n2", "n3"] {
         std::fs::create_dir_all(dir.join(name)).expect("made");

@@ -11,13 +11,13 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::{Node, TORC, Turn, done, err};
+use crate::harness::{Node, TORC, Turn, done, err, usual_disk};
 
 const TOKEN: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 const JOIN: &str = "127.0.0.1:7001,127.0.0.1:7011";
 
 fn folder() -> TempDir {
-    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory")
+    tempfile::tempdir_in(usual_disk()).expect("a directory")
 }
 
 fn torc(dir: &Path, words: &str) -> Output {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde_json::Value;
 use toml::Table;
 
-use crate::harness::{Node, TORC, Turn, done, err, eventually};
+use crate::harness::{Node, TORC, Turn, done, err, eventually, usual_disk};
 
 fn folder() -> tempfile::TempDir {
-    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory")
+    tempfile::tempdir_in(usual_disk()).expect("a directory")
 }
 
 fn setup(root: &Path, flags: &str) -> Output {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::harness::{Dev, TORC, Turn, eventually};
+use crate::harness::{Dev, TORC, Turn, eventually, usual_disk};
 
 const PAGE: &str = include_str!("../../../../docs/tour.md");
 const START: &str = "cargo run -- dev --dir ";
@@ -151,7 +151,7 @@ fn the_tour_works_as_documented() {
     let base_port = turn.base_port();
     let parent = tempfile::Builder::new()
         .prefix("tour-")
-        .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
+        .tempdir_in(usual_disk())
         .expect("a directory");
     let dir = parent.path();
     fs::create_dir_all(dir.join("target/debug")).expect("a directory");

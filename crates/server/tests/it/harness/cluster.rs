@@ -8,7 +8,7 @@ use tempfile::TempDir;
 use torc_core::cluster::voters_wanted;
 
 use super::node::Node;
-use super::small_disk::{quick_disk, usual};
+use super::small_disk::{quick_disk, usual_disk};
 use super::turn::Turn;
 use super::{done, eventually, torc};
 
@@ -34,7 +34,7 @@ impl Default for Settings<'_> {
             top: "",
             tables: "",
             buckets: &[],
-            below: usual(),
+            below: usual_disk(),
             open_files_max: None,
         }
     }

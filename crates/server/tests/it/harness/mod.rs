@@ -28,7 +28,7 @@ pub use load::Load;
 pub use node::{Node, TORC};
 pub use resp::{Reply, Resp, command};
 pub use secured::{TOKEN, write_secret};
-pub use small_disk::{SmallDisk, quick_disk};
+pub use small_disk::{SmallDisk, quick_disk, usual_disk};
 pub use system::{make_fifo, resident_kib};
 pub use torc_testkit::http::{Answer, Http, percent};
 pub use turn::Turn;

@@ -79,10 +79,17 @@ fn run(command: &mut Command) -> bool {
 pub fn quick_disk() -> &'static Path {
     let memory = Path::new("/dev/shm");
     let has_space = rustix::fs::statvfs(memory).is_ok_and(|stat| stat.f_bavail * stat.f_frsize > 1 << 30);
-    if has_space { memory } else { usual() }
+    if has_space { memory } else { usual_disk() }
 }
 
-/// Where directories of tests are made otherwise.
-pub fn usual() -> &'static Path {
-    Path::new(env!("CARGO_TARGET_TMPDIR"))
+/// Where directories of tests are made otherwise: in the clone, unless its path is too long for a node's socket.
+pub fn usual_disk() -> &'static Path {
+    // A socket's path has at most 103 bytes on macOS, and the tests add their own folders to this one.
+    const PATH_BYTES_MAX: usize = 60;
+    let in_clone = env!("CARGO_TARGET_TMPDIR");
+    Path::new(if in_clone.len() <= PATH_BYTES_MAX {
+        in_clone
+    } else {
+        "/tmp"
+    })
 }

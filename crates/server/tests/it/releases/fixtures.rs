@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::questions::{Client, Expected};
 use super::{read, root};
-use crate::harness::{Cluster, Dev, Http, Resp, Settings, done, eventually, torc};
+use crate::harness::{Cluster, Dev, Http, Resp, Settings, done, eventually, torc, usual_disk};
 
 /// The releases that have one.
 const FIXTURES: [&str; 3] = ["0.2.0", "0.3.0", "0.4.0"];
@@ -41,7 +41,7 @@ pub(super) fn unpack_into(dir: &Path, release: &str, name: &str, files: &[&str])
 
 /// A directory with the files of `releases/RELEASE/NAME.tar.gz`.
 pub(super) fn unpacked(release: &str, name: &str) -> TempDir {
-    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let dir = tempfile::tempdir_in(usual_disk()).expect("a directory");
     unpack_into(dir.path(), release, name, &[]);
     dir
 }
