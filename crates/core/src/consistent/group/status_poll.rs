@@ -94,6 +94,12 @@ impl StatusPoll {
         longest.map_or(&[], |(status, _)| &status.voters)
     }
 
+    /// True if a node has reported a log of this era or a later one.
+    pub(crate) fn knows_era(&self, era: u64) -> bool {
+        let mut statuses = self.heard.values();
+        statuses.any(|(status, _)| status.era >= era && !status.voters.is_empty())
+    }
+
     /// True if a node has just reported that it leads but lacks records, and so cannot serve.
     pub(crate) fn leads_without_records(&self, node: NodeId, now: Time) -> bool {
         self.fresh(node, now)

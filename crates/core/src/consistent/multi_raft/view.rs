@@ -9,6 +9,7 @@ use crate::consistent::group::member::GroupMember;
 use crate::consistent::multi_raft::Groups;
 use crate::consistent::placement::part_of;
 use crate::model::bucket::Mode;
+use crate::raft::MemberId;
 use crate::site::Site;
 
 impl Groups {
@@ -61,12 +62,7 @@ impl Groups {
         let group = self.groups.get(&id);
         let member = group.and_then(|group| group.member.as_ref());
         let service = member.and_then(|member| member.service.as_ref());
-        let own = member
-            .map(|member| member.raft_log.raft.voters())
-            .filter(|voters| !voters.is_empty());
-        let voters = own
-            .or(group.map(|group| group.status_poll.voters()))
-            .unwrap_or_default();
+        let voters = group.map(|group| known_voters(group, site)).unwrap_or_default();
         let database = service.map(|service| &service.database);
         let bytes =
             database.and_then(|database| Some(database.group_bytes()?.saturating_sub(database.retained_bytes())));
@@ -90,6 +86,24 @@ impl Groups {
             awaits_reconciling: database.is_some_and(torc_txn::Database::awaits_reconciling),
             locks: service.map_or(0, |service| service.database.lock_count()),
         }
+    }
+}
+
+/// The voters according to this node's log, or else to the status poll. A log that a rescue has superseded names voters
+/// that are none any more.
+fn known_voters<'a>(group: &'a BucketGroup, site: &'a Site) -> &'a [MemberId] {
+    let Some(GroupMember { raft_log, .. }) = &group.member else {
+        return group.status_poll.voters();
+    };
+    if raft_log.is_superseded() {
+        return match site.routing.ring().cluster().descriptor(group.id) {
+            Some(descriptor) if !group.status_poll.knows_era(descriptor.era) => descriptor.voters.as_slice(),
+            Some(_) | None => group.status_poll.voters(),
+        };
+    }
+    match raft_log.raft.voters() {
+        [] => group.status_poll.voters(),
+        voters => voters,
     }
 }
 

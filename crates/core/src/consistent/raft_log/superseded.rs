@@ -1,7 +1,10 @@
 //! A log is *superseded* when a rescue has founded its group anew from another member, the *survivor*. Log and records
 //! stay until the survivor serves, since a further rescue needs them if it is lost first. Meanwhile the member takes no
-//! part in Raft. Then a snapshot transfer replaces its records page by page.
+//! part in Raft. Then a snapshot transfer replaces its records page by page. A member that is no longer to be a
+//! replica gets no replacement, so it waits until the group has all its voters again.
 
+use crate::cluster::Part;
+use crate::consistent::placement::part_of;
 use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX, draw_member_id};
 use crate::consistent::records;
@@ -36,6 +39,9 @@ impl RaftLog {
         if !serves || index_leap.max(term_leap) > LEAP_MAX {
             return None;
         }
+        if is_needed_as_spare(part_of(self.group, site)?, start.voters.len(), site) {
+            return None;
+        }
         let applied = start.at.index;
         let head = Head {
             member_id: draw_member_id(site),
@@ -58,4 +64,13 @@ impl RaftLog {
         successor.write(Awaited::MemberId, &[], site);
         Some(successor)
     }
+}
+
+/// True if this node is to delete its copy, but the group has fewer voters than replicas. The leader would dismiss it
+/// at once, since the rescue has taken its vote. Removed nodes don't count: their replacement may wait for this node.
+fn is_needed_as_spare(part: &Part, voters: usize, site: &Site) -> bool {
+    let replicas = part.next_replicas();
+    let stays = replicas.contains(&site.id) || part.wanted().contains(&site.id);
+    let living = replicas.iter().filter(|node| site.peers.is_known(**node)).count();
+    !stays && voters < living
 }

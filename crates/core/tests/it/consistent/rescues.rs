@@ -1,7 +1,7 @@
 //! Rescues whose survivor fails before the other members have copied it. Their own records are all that is left then.
 
 use torc_core::base::id::{GroupId, NodeId};
-use torc_core::cluster::Command;
+use torc_core::cluster::{Command, Copies, Step};
 use torc_core::model::storage::BootState;
 use torc_core::protocol::effect::Input;
 use torc_redis::Reply;
@@ -63,6 +63,7 @@ fn a_second_rescue_has_the_other_copies_if_the_survivor_dies_before_it_serves() 
     for node in [a, b] {
         let copy = cluster.copy(node);
         assert!(!copy.is_leading && !copy.is_voter, "the old era is over");
+        assert_eq!(cluster.view(node).voters, [survivor]);
     }
     assert_second_rescue_keeps_the_keys(cluster, nodes);
 }
@@ -94,4 +95,48 @@ fn members_that_have_waited_for_the_survivor_vote_again_and_keep_no_record_that_
         cluster.until_equal(node, survivor);
         cluster.run_until(|cluster| cluster.copy(node).is_voter);
     }
+}
+
+#[test]
+fn a_former_replica_keeps_its_copy_until_the_rescued_group_has_all_its_voters() {
+    let (mut cluster, nodes) = Cluster::counting::<4>();
+    let group = GroupId::of(STRONG);
+    let place = cluster.ring().cluster().place_of_group(group).expect("placed");
+    let part = |cluster: &Cluster| cluster.ring().cluster().part(place).expect("a partition").clone();
+    let founding = cluster.ring().cluster().descriptor(group).expect("founded").clone();
+    let (survivor, former) = (founding.voters[0], founding.voters[1].node);
+    let mut replicas = part(&cluster).replicas;
+    let absent = nodes
+        .into_iter()
+        .find(|node| !replicas.contains(node))
+        .expect("a fourth node");
+
+    // The ring replaces `former` by a node that has no records, as if that had lost its disk since.
+    cluster.cut(absent);
+    replicas.retain(|node| *node != former);
+    replicas.push(absent);
+    let copies = Copies {
+        replicas,
+        ..Copies::default()
+    };
+    let goals = vec![(place, copies)];
+    cluster.decide(|expected| Command::Plan { expected, goals });
+    let (source, target) = (Some(former), Some(absent));
+    for step in [Step::Join { source, target }, Step::Switch] {
+        let epoch = part(&cluster).epoch;
+        cluster.decide(|_| Command::Steps(vec![(place, epoch, step)]));
+    }
+    cluster.run_until(|cluster| part(cluster).former.contains(&former));
+
+    let (after, voters) = (founding.era, vec![survivor]);
+    cluster.decide(|_| Command::Found { group, after, voters });
+    cluster.run_until(|cluster| cluster.view(former).voters.len() == 2);
+    cluster.run_for_ms(5_000);
+    assert_eq!(cluster.copy(former).era, founding.era);
+    assert!(!cluster.disks[&former].records.is_empty());
+    assert_eq!(cluster.call(former, "INCR a"), Ok(Reply::Integer(2)));
+
+    cluster.bring_back(absent);
+    cluster.come_to_rest();
+    assert!(cluster.disks[&former].records.is_empty());
 }
