@@ -6,6 +6,7 @@ use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::storage::{BootState, Generation};
+use torc_core::protocol::effect::Notice;
 
 use crate::cluster::{Cluster, DEFAULT, put};
 
@@ -61,4 +62,32 @@ fn what_comes_while_an_old_disk_is_cleared_stays() {
     cluster.run_for_ms(60_000);
     assert!(!cluster.nodes[&c].is_settling() && cluster.nodes[&c].rebuilding().is_empty());
     assert_eq!(cluster.disks[&c].records.len(), RECORDS);
+}
+
+/// A record that the newest disk lacks may have been deleted and collected, or may never have reached that disk.
+#[test]
+fn replicas_that_are_all_restored_keep_what_the_newest_has_and_say_that_writes_may_be_missing() {
+    let mut cluster = Cluster::with_partitions(3, 1);
+    let [a, b, c] = <[NodeId; 3]>::try_from(cluster.names.clone()).expect("three");
+    for key in ["kept", "missed"] {
+        cluster.put(a, DEFAULT, key, "v", None);
+    }
+    cluster.run_for_ms(100);
+    cluster.loses_comparisons = true;
+    cluster.names.clone().into_iter().for_each(|node| cluster.cut(node));
+    let [kept, missed] = ["kept", "missed"].map(|key| cluster.name(DEFAULT, key));
+    cluster.disks.get_mut(&a).expect("a disk").records.remove(&missed);
+    for (node, actor_epoch, generation) in [(a, 100, 8), (b, 101, 0), (c, 102, 0)] {
+        let state = boot(&cluster, node, actor_epoch, generation, generation);
+        cluster.restart(node, state);
+    }
+    cluster.repair();
+    cluster.run_for_ms(20);
+    for node in [b, c] {
+        cluster
+            .run_until(|cluster| !cluster.nodes[&node].is_settling() && cluster.nodes[&node].rebuilding().is_empty());
+        assert_eq!(Vec::from_iter(cluster.disks[&node].records.keys()), [&kept]);
+    }
+    let doubt = Notice::SourcesIncomplete { bucket: DEFAULT };
+    assert!(cluster.notices.iter().any(|(_, notice)| *notice == doubt));
 }
