@@ -142,6 +142,8 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         // Each command is checked too, as at the Redis port.
         E::Redis => Need::Read(bucket),
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
+        // `from` sets the revision clock forward for good, and all buckets share that clock.
+        E::PutBucket if query.split('&').any(|pair| pair.starts_with("from")) => Need::Admin,
         E::ImportRecord | E::ImportRecords | E::LoadEtcd | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
         E::Cluster | E::MayStop | E::MachineMayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => {

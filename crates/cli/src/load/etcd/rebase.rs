@@ -19,12 +19,11 @@ impl Copy<'_> {
     pub(super) fn rebase(&mut self) -> Result<(), Failure> {
         let path = bucket_path(self.bucket);
         let settings = self.session.json_of(&path)?;
-        // While the bucket exists, this only asks whether the node takes the revision and the settings.
-        self.create_if_missing(&settings).map_err(|why| {
-            let (revision, need) = (
-                self.part.revision,
-                "needs a bucket that begins above it, on upgraded nodes",
-            );
+        let revision = self.part.revision;
+        let rebased = format!("{path}?from={revision}");
+        // While the bucket exists, this only checks the revision, the user's grants and the nodes' releases.
+        self.create_if_missing(&rebased, &settings).map_err(|why| {
+            let need = "needs a bucket that begins above it, on upgraded nodes";
             why.reworded(|why| format!("a source at revision {revision} {need}: {why}"))
         })?;
         self.fence()?;
@@ -35,9 +34,16 @@ impl Copy<'_> {
         let dropped = self
             .session
             .send(Intent::Change, Method::DELETE, &path, &[], &Value::Null);
-        let advice = format!("if the empty bucket is gone, create it and load again; its settings were {settings}");
-        self.create_if_missing(&settings)
-            .map_err(|why| why.with_advice(&advice))?;
+        if let Err(why) = self.create_if_missing(&rebased, &settings) {
+            // A node may have stopped since the check. A plain creation needs only a majority.
+            let advice = match self.create_if_missing(&path, &settings) {
+                Ok(()) => "the bucket is still empty; load again".to_owned(),
+                Err(_) => {
+                    format!("if the empty bucket is gone, create it and load again; its settings were {settings}")
+                }
+            };
+            return Err(why.with_advice(&advice));
+        }
         dropped.map_err(|why| why.with_advice("the bucket may refuse clients until you load again"))?;
         Ok(())
     }
@@ -54,9 +60,9 @@ impl Copy<'_> {
         put_part(&part, self.bucket, self.session)
     }
 
-    fn create_if_missing(&mut self, settings: &Value) -> Result<(), Failure> {
-        let target = format!("{}?from={}", bucket_path(self.bucket), self.part.revision);
-        let create = |session: &mut Session| session.send(Intent::Change, Method::PUT, &target, &[], settings);
+    fn create_if_missing(&mut self, target: &str, settings: &Value) -> Result<(), Failure> {
+        let headers = [("if-none-match", "*")];
+        let create = |session: &mut Session| session.send(Intent::Change, Method::PUT, target, &headers, settings);
         match self.session.with_retries(create) {
             Err(why) if why.error["error"] == "precondition_failed" => Ok(()),
             created => created.map(drop),

@@ -3,6 +3,7 @@
 
 mod faults;
 pub mod relay;
+mod releases;
 mod status;
 
 use std::time::Duration;
@@ -12,7 +13,7 @@ use torc_core::access::{Need, Rights, allows};
 use torc_core::protocol::work::Work;
 use torc_frontends::http::api::PartitionsView;
 use torc_frontends::http::{
-    BucketView, ClusterView, Code, HttpReply, NodeRequest, PaceView, Problem, RingView, inspect_context,
+    BucketView, ClusterView, Code, HttpReply, NodeRequest, Order, PaceView, Problem, RingView, inspect_context,
     machine_may_stop, may_stop,
 };
 
@@ -48,7 +49,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             .await
             .unwrap_or_else(|| machine_may_stop(shell.engine.borrow().node())),
         // Boxed, or every request of every client would carry this large future.
-        NodeRequest::Order(order) => Box::pin(admin::carry_out(shell, *order))
+        NodeRequest::Order(order) => Box::pin(carry_out(shell, *order, rights))
             .await
             .unwrap_or_else(HttpReply::from),
         NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
@@ -95,6 +96,13 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         },
     };
     reply.for_method(method)
+}
+
+async fn carry_out(shell: &Shell, order: Order, rights: &Rights) -> Result<HttpReply, Problem> {
+    if matches!(&order, Order::PutBucket(change) if change.sets_base_revision()) {
+        releases::check_base_revisions(shell, rights).await?;
+    }
+    admin::carry_out(shell, order).await
 }
 
 fn pace(shell: &Shell, work: Work) -> HttpReply {

@@ -81,6 +81,21 @@ fn a_source_far_ahead_of_the_cluster_loads_into_a_new_name_whose_revisions_then_
     }
 }
 
+/// A member that does not answer may run 0.4.0, which ignores base revisions.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn no_base_revision_is_taken_while_the_release_of_a_member_is_unknown() {
+    let mut cluster = crate::etcd::of_nodes(2);
+    cluster[1].kill();
+    // A load asks about its existing bucket, and would drop it after a 412.
+    for path in ["/v1/buckets/k8s?from=9", "/v1/buckets/copy?from=9"] {
+        let answer = cluster[0].http().send("PUT", path, &[], ETCD.as_bytes());
+        let text = answer.expect("an answer").expect(503).text();
+        assert_has(&text, "0.5.0 or later, but 'n2'");
+    }
+    cluster[0].get("/v1/buckets/copy").expect(404);
+}
+
 /// Takes locks in many slots, checks that their tokens are above `last`, and returns the highest.
 #[track_caller]
 fn token_above(cluster: &Cluster, last: u64) -> u64 {

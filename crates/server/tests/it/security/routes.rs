@@ -120,6 +120,22 @@ fn every_route_is_open_to_these_grants_and_to_no_others() {
     assert_eq!(operations.len(), listed, "a row names an operation that is not there");
 }
 
+/// The admin of one bucket could set the revision clock of all buckets forward by 2^52.
+#[test]
+fn only_an_admin_of_the_cluster_chooses_where_revisions_begin() {
+    let cluster = with_buckets(1);
+    let tenant = cluster.create_user("tenant", &["admin:*", "monitor"]);
+    let operator = cluster.create_user("operator", &["admin"]);
+    let create = |key: &str, query: &str| {
+        let path = format!("/v1/buckets/copy?{query}");
+        cluster[0].ask_as(key, "PUT", &path, br#"{"api":"etcd"}"#)
+    };
+    create(&tenant, "from=9").expect(403);
+    create(&tenant, "&from=9").expect(403);
+    create(&tenant, "%66rom=9").expect(400);
+    create(&operator, "from=9").expect(201);
+}
+
 #[test]
 fn a_user_learns_nothing_of_other_buckets_and_a_batch_is_checked_operation_by_operation() {
     let cluster = with_buckets(1);

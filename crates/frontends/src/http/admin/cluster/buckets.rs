@@ -87,6 +87,12 @@ impl BucketChange {
         })
     }
 
+    /// True if the request names the revision above which the bucket must begin.
+    #[must_use]
+    pub fn sets_base_revision(&self) -> bool {
+        self.from.is_some()
+    }
+
     /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's
     /// thread.
     ///
