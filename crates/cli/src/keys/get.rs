@@ -1,9 +1,11 @@
 //! `torc get`: prints the raw value of a key. Concurrent writes may have left several values, its *siblings*.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use clap::Args;
 use http::Method;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use torc_host::escaping::{one_line, shell_word};
 
 use super::collection::{self, Mode, Target};
@@ -67,7 +69,7 @@ pub fn run(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
         return Ok(());
     };
     let Some(mode) = Mode::of_refusal(&failure) else {
-        return Err(failure);
+        return Err(explain_missing_sort_key(failure, args, session));
     };
     let target = Target {
         bucket: &args.bucket,
@@ -86,9 +88,8 @@ fn print_string(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
     pairs.extend(args.read_options());
     let target = record_path(&args.bucket, &args.key) + &percent::query(&pairs);
     if session.json {
-        let headers = [("accept", "application/json")];
-        let answer = session.call(Intent::Read, Method::GET, &target, &headers, Bytes::new(), &[200])?;
-        print_line(String::from_utf8_lossy(&answer.body).trim_end());
+        let record = session.read(&target)?;
+        print_line(&with_common_fields(record).to_string());
         return Ok(());
     }
     let answer = session.call(Intent::Read, Method::GET, &target, &[], Bytes::new(), &[200, 300])?;
@@ -97,6 +98,33 @@ fn print_string(args: &GetArgs, session: &mut Session) -> Result<(), Failure> {
     }
     print_value(&answer.body);
     Ok(())
+}
+
+/// Adds to a string's JSON the fields that every type has.
+fn with_common_fields(mut record: Map<String, Value>) -> Value {
+    let siblings = record.get("siblings").and_then(Value::as_array).into_iter().flatten();
+    let values = siblings.filter_map(|sibling| STANDARD.decode(sibling["value"].as_str()?).ok());
+    let items = Vec::from_iter(values.map(|value| collection::word_as_json(&value)));
+    record.insert("type".into(), "string".into());
+    record.insert("items".into(), items.into());
+    record.entry("revision").or_insert(Value::Null);
+    Value::Object(record)
+}
+
+/// The node calls a key missing if it only lacks the sort key. Any other failure is returned as it is.
+fn explain_missing_sort_key(failure: Failure, args: &GetArgs, session: &mut Session) -> Failure {
+    if failure.error["error"] != "not_found" || args.sort_key.as_deref().is_none_or(str::is_empty) {
+        return failure;
+    }
+    let whole_key = record_path(&args.bucket, &args.key) + &percent::query(&args.read_options());
+    match session.json_of(&whole_key) {
+        Err(why) if Mode::of_refusal(&why).is_some() => failure.reworded(|_| {
+            "the key is a Redis hash or set without this sort key; leave --sort-key out to see all of it, or name a \
+             field as $'\\x01NAME'"
+                .to_owned()
+        }),
+        Ok(_) | Err(_) => failure.reworded(|message| message.replacen("the key", "this sort key", 1)),
+    }
 }
 
 /// One line per sibling on stderr, then the failure.
@@ -125,9 +153,8 @@ fn several(body: &[u8], args: &GetArgs) -> Failure {
 
 /// A value on one line of a terminal.
 fn shown(base64: &str) -> String {
-    use base64::Engine;
     const BYTES_MAX: usize = 60;
-    let Ok(bytes) = base64::engine::general_purpose::STANDARD.decode(base64) else {
+    let Ok(bytes) = STANDARD.decode(base64) else {
         return base64.to_owned();
     };
     let cut = &bytes[..bytes.len().min(BYTES_MAX)];

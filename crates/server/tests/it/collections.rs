@@ -144,6 +144,37 @@ fn get_prints_a_list_that_is_longer_than_a_reply_may_be() {
 }
 
 #[test]
+fn get_gives_strings_and_collections_the_same_json_fields() {
+    let cluster = one_node();
+    for bucket in ["redis", "strong"] {
+        let mut client = client_of(&cluster, bucket);
+        write(&mut client, "SET string v");
+        write(&mut client, "HSET hash f v");
+        let [string, hash] = ["string", "hash"].map(|key| get_json(&cluster, bucket, key));
+        for field in ["type", "revision", "items", "context", "siblings", "tombstones"] {
+            assert!(string.get(field).is_some() && hash.get(field).is_some(), "{field}");
+        }
+        assert_eq!(string["type"], "string");
+        assert_eq!(string["items"], json!(["v"]));
+        assert_eq!(string["siblings"][0]["value"], "dg==");
+        assert_eq!(string["revision"].is_string(), bucket == "strong");
+    }
+}
+
+/// A key that only lacked the sort key was called "never written".
+#[test]
+fn get_tells_a_missing_sort_key_from_a_missing_key() {
+    let cluster = one_node();
+    let mut client = client_of(&cluster, "redis");
+    write(&mut client, "SET string v");
+    write(&mut client, "HSET hash f v");
+    let get = |key: &str, sort: &str| torc(&cluster, &["get", "redis", key, "--sort-key", sort]);
+    assert!(err(&get("string", "f")).contains("not_found: this sort key was never written"));
+    assert!(err(&get("hash", "f")).contains("not_found: the key is a Redis hash"));
+    assert_eq!(done(&get("hash", "\u{1}f")), "v");
+}
+
+#[test]
 fn a_consistent_bucket_names_the_part_that_is_too_long() {
     let cluster = one_node();
     cluster.make_bucket("small", r#"{"mode":"consistent","value_bytes_max":1024}"#);

@@ -14,6 +14,9 @@ use crate::terminal::{note, print_bytes, print_line};
 use pages::{Item, Kind, Pages};
 pub use target::{Mode, Target};
 
+/// The JSON fields that only a string fills. A collection has them too, so that all types have one shape.
+const STRING_FIELDS: &str = r#""context":null,"siblings":[],"tombstones":0"#;
+
 /// Prints one item a line, or one JSON object. After a failure the output may be incomplete.
 pub fn print(target: &Target<'_>, session: &mut Session) -> Result<(), Failure> {
     // The revision is read first, so that a write on its condition replaces nothing that was not shown.
@@ -24,7 +27,8 @@ pub fn print(target: &Target<'_>, session: &mut Session) -> Result<(), Failure> 
     let mut pages = Pages::new(target, kind);
     let mut text = String::new();
     if session.json {
-        text = format!(r#"{{"type":"{name}","revision":{},"items":["#, json!(revision));
+        let revision = json!(revision);
+        text = format!(r#"{{"type":"{name}","revision":{revision},{STRING_FIELDS},"items":["#);
     }
     let (mut pages_read, mut is_empty) = (0_u64, true);
     while let Some(items) = pages.read(session)? {
@@ -67,7 +71,8 @@ fn as_json(kind: Kind, item: &Item) -> Value {
     }
 }
 
-fn word_as_json(word: &[u8]) -> Value {
+/// Text if the bytes are UTF-8, or else an object with their base64.
+pub fn word_as_json(word: &[u8]) -> Value {
     match std::str::from_utf8(word) {
         Ok(text) => json!(text),
         Err(_) => json!({"base64": STANDARD.encode(word)}),
