@@ -3,17 +3,38 @@
 
 use anyhow::bail;
 use http::Method;
-use serde_json::{Value, json};
-use torc_frontends::http::api::{BucketMode, BucketView, ClusterView, Databases};
+use serde_json::json;
+use torc_frontends::http::api::{BucketMode, BucketView, ClusterView, ConflictRule, Databases};
 
 use super::cluster_file::Entry;
 use super::ready;
 use crate::client::Client;
 use crate::client::paths::bucket_path;
 use crate::cluster::shared_buckets;
+use crate::failure::Failure;
 
 /// A database's number and its bucket.
 pub type Database = (u8, String);
+
+/// A node has refused the mapping of `--database`.
+#[derive(Debug, thiserror::Error)]
+#[error("--database: {0}")]
+pub struct Refused(String);
+
+impl Refused {
+    fn of(failure: &Failure) -> Self {
+        let message = failure.message();
+        if failure.error["error"] != "no_such_bucket" {
+            return Self(message.to_owned());
+        }
+        // The node's own advice needs a running cluster, and this one is about to stop.
+        let cause = message.rsplit_once("; ").map_or(message, |(cause, _)| cause);
+        Self(format!(
+            "{cause}; start without --database, then run `torc bucket create BUCKET` and `torc cluster set-database \
+             NUMBER BUCKET`"
+        ))
+    }
+}
 
 /// Reads `NUMBER=BUCKET`.
 pub fn parse(text: &str) -> Result<Database, &'static str> {
@@ -39,15 +60,12 @@ pub async fn set(databases: &[Database], node: &Entry) -> anyhow::Result<()> {
             }
             Ok(())
         }
-        Ok(answer) => bail!(
-            "--database: {}",
-            serde_json::from_slice::<Value>(&answer.body)?["message"]
-        ),
+        Ok(answer) => Err(Refused::of(&Failure::answered(&answer)).into()),
         Err(why) => bail!("--database: {why}"),
     }
 }
 
-/// Prints which databases are available and which are consistent. The node is asked, because a reused directory keeps
+/// Prints which databases are available, merging or consistent. The node is asked, because a reused directory keeps
 /// its modes and mappings whatever the flags say. A database whose bucket the node does not describe is left out.
 pub async fn print_modes(node: &Entry) {
     let Ok(body) = ready::ask(node, "/v1/cluster").await else {
@@ -56,19 +74,24 @@ pub async fn print_modes(node: &Entry) {
     let Ok(cluster) = serde_json::from_slice::<ClusterView>(&body) else {
         return;
     };
-    let (mut available, mut consistent) = (Vec::new(), Vec::new());
+    let (mut available, mut merging, mut consistent) = (Vec::new(), Vec::new(), Vec::new());
     for (number, name) in &cluster.databases {
         // The list of all buckets lacks those that are not used yet, and may wait for DynamoDB's tables.
         let body = ready::ask(node, &bucket_path(name)).await.unwrap_or_default();
-        match serde_json::from_slice::<BucketView>(&body).map(|bucket| bucket.mode) {
-            Ok(BucketMode::Available) => available.push(*number),
-            Ok(BucketMode::Consistent) => consistent.push(*number),
+        match serde_json::from_slice::<BucketView>(&body).map(|bucket| (bucket.mode, bucket.conflict)) {
+            Ok((BucketMode::Available, ConflictRule::Merge)) => merging.push(*number),
+            Ok((BucketMode::Available, _)) => available.push(*number),
+            Ok((BucketMode::Consistent, _)) => consistent.push(*number),
             Ok(_) | Err(_) => {}
         }
     }
     if !available.is_empty() {
         let label = label(&available);
         println!("{label}: available mode, which refuses INCR, lists and the like with WRONGMODE");
+    }
+    if !merging.is_empty() {
+        let label = label(&merging);
+        println!("{label}: available mode with merging, which has INCR and sets, but refuses lists and the like");
     }
     if let Some(&first) = consistent.first() {
         let label = label(&consistent);

@@ -59,7 +59,7 @@ impl Supervisor {
             Ok(Some(requests)) => self.watch(&requests.socket, &mut interrupt, &mut terminate).await,
             Ok(None) => Ok(()),
             Err(error) => {
-                self.crashed = true;
+                self.crashed = !error.is::<databases::Refused>();
                 Err(error)
             }
         };

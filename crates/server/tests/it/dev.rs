@@ -103,6 +103,29 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
     let text = told(&["--redis", "available", "--database", "1=default"]);
     assert!(text.contains("Redis database 1: available"), "{text}");
     assert!(text.contains("Redis databases 0, 2-15: consistent"), "{text}");
+
+    let dev = Dev::start(&dir, turn.base_port(), &["--nodes", "1"]);
+    let created = dev
+        .http(0)
+        .send("PUT", "/v1/buckets/votes", &[], br#"{"conflict":"merge"}"#);
+    created.expect("an answer").expect(201);
+    dev.end(Signal::TERM);
+    let text = told(&["--database", "2=votes"]);
+    assert!(text.contains("Redis database 2: available mode with merging"), "{text}");
+}
+
+/// The advice was to ask the cluster that had just stopped, and a node was said to have died.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_database_without_its_bucket_is_refused_with_the_commands_that_make_it() {
+    let turn = Turn::take();
+    let mut command = Command::new(TORC);
+    command.args(["dev", "--nodes", "1", "--database", "2=votes", "--base-port"]);
+    let output = command.arg(turn.base_port().to_string()).output().expect("torc starts");
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let text = err(&output);
+    assert!(text.contains("'votes'; start without --database"), "{text}");
+    assert!(!text.contains("died"), "{text}");
 }
 
 #[test]
