@@ -307,6 +307,9 @@ impl Problem {
             _ => "came and no more can",
         };
         let advice = match certainty {
+            Certainty::NotApplied if answered == 0 => {
+                "nothing was changed; nodes are away or busy, or their copies are damaged or lost: see `torc doctor`"
+            }
             Certainty::NotApplied => {
                 "nothing was changed; wait for the nodes to return, or ask for fewer answers (r, w)"
             }

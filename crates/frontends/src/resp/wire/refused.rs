@@ -102,7 +102,8 @@ fn words(cause: &Cause) -> Cow<'static, str> {
         }
         Cause::NoMemory => NO_MEMORY.into(),
         Cause::NotEnoughReplicas { needed, answered: 0, n } => format!(
-            "{needed} of {n} replicas are needed, and no answer came: they or their leader are down, cut off or busy"
+            "{needed} of {n} replicas are needed, and no answer came: they or their leader are down, cut off or busy, \
+             or their copies are damaged or lost; see `torc doctor`"
         )
         .into(),
         Cause::NotEnoughReplicas { needed, answered, n } => {

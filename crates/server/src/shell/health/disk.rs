@@ -66,11 +66,15 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
         report.add_worded(format!("{cause}: check the disk"), kind.found(cause));
     }
     if let damaged @ 1.. = shell.engine.borrow().node().damaged_records() {
-        let cause = format!("{damaged} records are damaged on this node's disk and not repaired yet");
-        let warning = format!("{cause}: they are read from the other replicas");
+        let state = "damaged on this node's disk and not repaired yet";
+        let subject = if damaged == 1 { "record is" } else { "records are" };
+        let cause = format!("{damaged} {subject} {state}");
+        // Scripts match the wording of warnings, so it is the same for every number.
+        let warning = format!("{damaged} records are {state}: they are read from the other replicas");
         report.add_worded(warning, table::DAMAGE_UNREPAIRED.found(cause));
     } else if let files @ 1.. = store.unrepaired_files {
-        let cause = format!("{files} files are damaged on this node's disk and not replaced yet");
+        let subject = if files == 1 { "file is" } else { "files are" };
+        let cause = format!("{files} {subject} damaged on this node's disk and not replaced yet");
         let remedy = "If this lasts, the log says why. Free disk space, and resume the scrub if it is paused.";
         report.add(table::DAMAGE_UNREPAIRED.found(cause).with_remedy(remedy));
     }
