@@ -9,6 +9,10 @@ use crate::partiql::tokens::{Token, tokenize};
 use crate::protocol::error::{Error, Result};
 use crate::value::Value;
 
+/// The parser also recurses once for the whole expression and for each operator that awaits its operand. This leaves
+/// room for one operator of each `Level`, and a sign, within the deepest brackets.
+const RECURSION_MAX: usize = STATEMENT_NESTING_MAX + 8;
+
 pub(super) struct Node {
     /// The position of the node's first token, or of its operator.
     pub at: Position,
@@ -60,6 +64,8 @@ pub(super) struct Parser<'a> {
     /// The depth of the parser's recursion. Its limit and that of `operators` together bound the depth of the tree,
     /// which is walked by recursion.
     nesting: usize,
+    /// How many brackets enclose the next expression that `node` parses.
+    brackets: usize,
     operators: usize,
 }
 
@@ -73,6 +79,7 @@ impl<'a> Parser<'a> {
             parameters,
             lacks_parameter: false,
             nesting: 0,
+            brackets: 0,
             operators: 0,
         })
     }
@@ -133,13 +140,19 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn node(&mut self) -> Result<Node> {
-        self.node_above(Level::Any)
+        if self.brackets > STATEMENT_NESTING_MAX {
+            return Err(messages::nested_too_deeply());
+        }
+        self.brackets += 1;
+        let node = self.node_above(Level::Any);
+        self.brackets -= 1;
+        node
     }
 
     /// Parses an expression, and stops at the first infix operator that binds no tighter than `level`.
     fn node_above(&mut self, level: Level) -> Result<Node> {
         self.nesting += 1;
-        if self.nesting > STATEMENT_NESTING_MAX {
+        if self.nesting > RECURSION_MAX {
             return Err(messages::nested_too_deeply());
         }
         let mut node = self.operand()?;

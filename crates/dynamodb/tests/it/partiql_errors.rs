@@ -178,6 +178,18 @@ fn a_faulty_statement_says_what_is_wrong_and_changes_nothing() {
     assert_eq!(run(&mut db, "SELECT * FROM Shop"), before);
 }
 
+/// The clause and its operators counted as levels, so 199 parentheses were refused.
+#[test]
+fn a_condition_may_be_in_200_parentheses_and_no_more() {
+    let mut db = grid();
+    for condition in ["p = 'a'", "p = 'a' AND s > -1"] {
+        let clause = |count| format!("WHERE {}{condition}{}", "(".repeat(count), ")".repeat(count));
+        assert_eq!(pages(&mut db, &clause(200), 99), ["a0 a1 a2 a3"]);
+        let found = error(&mut db, &format!("SELECT * FROM Shop {}", clause(201)));
+        assert!(found.ends_with("nested more than 200 levels deep"), "{found}");
+    }
+}
+
 #[test]
 fn nesting_and_operators_are_bounded() {
     let mut db = grid();
