@@ -6,4 +6,6 @@ pub(crate) mod lock;
 pub(crate) mod priority;
 pub(crate) mod ranges;
 #[cfg(test)]
+mod test_machine;
+#[cfg(test)]
 pub(crate) mod testing;

@@ -2,10 +2,12 @@
 
 use tempfile::TempDir;
 
+use crate::base::test_machine::{directory_in_memory, raise_files_limit};
+
 pub(crate) const SALT: u64 = 0x5a17_5a17_5a17_5a17;
 
 /// A temporary directory, in memory if possible: opening a store syncs, and tests open many.
 pub(crate) fn directory() -> TempDir {
-    let in_memory = tempfile::tempdir_in("/dev/shm");
-    in_memory.or_else(|_| tempfile::tempdir()).expect("writable")
+    raise_files_limit();
+    directory_in_memory().unwrap_or_else(|| tempfile::tempdir().expect("writable"))
 }

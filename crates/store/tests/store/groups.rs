@@ -138,7 +138,7 @@ fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
 
 /// The rewritten entries fill a segment. Its flush must not start another round of rewrites, and so on without end.
 #[test]
-#[ignore = "needs 65 MiB of /dev/shm: cargo xtask ci tests"]
+#[ignore = "writes 65 MiB: cargo xtask ci tests"]
 fn a_log_that_is_longer_than_a_segment_is_not_copied_again_and_again() {
     let mut tested = Dir::in_memory().open();
     tested.run([StoreOp::ChangeLog(Box::new(LogChange {

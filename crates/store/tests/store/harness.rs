@@ -21,6 +21,8 @@ use torc_core::model::storage::{
 };
 use torc_store::{Completions, OpenError, Opened, Store, StoreOptions};
 
+use crate::test_machine::{directory_in_memory, raise_files_limit};
+
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const BUCKET: BucketId = BucketId(2);
 /// The only bucket that is not on disk.
@@ -46,11 +48,12 @@ impl Dir {
 
     /// For small stores that start often: syncs cost nothing there.
     pub fn in_memory() -> Self {
-        TempDir::new_in("/dev/shm").map_or_else(|_| Self::new(), Self::of)
+        directory_in_memory().map_or_else(Self::new, Self::of)
     }
 
     /// The store gets the least memory, so flushes come soon.
     fn of(made: TempDir) -> Self {
+        raise_files_limit();
         let _made = Arc::new(made);
         let options = StoreOptions {
             dir: _made.path().to_owned(),

@@ -13,3 +13,5 @@ mod opening;
 mod records;
 mod scrub;
 mod space;
+#[path = "../../src/base/test_machine.rs"]
+mod test_machine;

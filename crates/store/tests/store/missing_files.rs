@@ -47,7 +47,10 @@ pub fn filled() -> Tested {
     tested.until(|_| dir.segments().len() == 1);
     // A merge follows the flush. Its new manifest would undo the harm to the flush's, before anybody saw it.
     for tree in ["facts", "records"] {
-        tested.until(|_| !dir.options.dir.join(format!("store/tables/{tree}/v1")).exists());
+        let has = |file: &str| dir.join(&format!("store/tables/{tree}/{file}")).exists();
+        tested.until(|_| !has("v1"));
+        // The merge's input goes last. Until then, a test could harm that table in place of the one in force.
+        tested.until(|_| !(has("tables/0") && has("tables/1")));
     }
     tested.run((150..200).map(|number| put(key(number), record(&value(number)))));
     tested

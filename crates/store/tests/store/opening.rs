@@ -95,7 +95,7 @@ fn a_store_without_its_folder_of_values_is_refused() {
     let dir = filled().stop();
     shell(&dir, "mv store/tables/records/blobs kept");
     dir.refuses("is damaged");
-    shell(&dir, "mv -T kept store/tables/records/blobs");
+    shell(&dir, "mv kept/* store/tables/records/blobs");
     holds_all(&mut dir.open());
 }
 
