@@ -19,7 +19,7 @@ const UNFINISHED_SUFFIX: &str = ".unfinished";
 
 /// Puts a new file at `path`, once `fill` has written it. Returns it, open for reading and writing.
 pub(crate) fn replace(path: &Path, fill: impl FnOnce(&File) -> io::Result<()>) -> io::Result<File> {
-    let unfinished = renamed(path, UNFINISHED_PREFIX, UNFINISHED_SUFFIX);
+    let unfinished = unfinished_path(path);
     let file = create(&unfinished)?;
     let written = fill(&file).and_then(|()| file.sync_all());
     if let Err(error) = written.and_then(|()| std::fs::rename(&unfinished, path)) {
@@ -28,6 +28,11 @@ pub(crate) fn replace(path: &Path, fill: impl FnOnce(&File) -> io::Result<()>) -
     }
     sync_parent(path)?;
     Ok(file)
+}
+
+/// Where the replacement of a file is written.
+pub(crate) fn unfinished_path(path: &Path) -> PathBuf {
+    renamed(path, UNFINISHED_PREFIX, UNFINISHED_SUFFIX)
 }
 
 /// Deletes what an interrupted [`replace`] has left in a folder. None may be under way there.

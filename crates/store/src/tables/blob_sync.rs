@@ -1,14 +1,18 @@
 //! Syncs the folder of value files before a manifest names new ones: `lsm-tree` syncs only the files themselves. In a
-//! merge, the one hook between its last new file and its manifest is the end of its compaction filter.
+//! merge, the one hook between its last new file and its manifest is the end of its compaction filter. So its new
+//! files are also held open from there.
 
 use std::fs::File;
 use std::io;
 use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
 
 use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
 
+use crate::base::lock::lock;
+use crate::tables::held_files::HeldFiles;
 use crate::tables::merge_control::MergeControl;
 
 pub(super) fn sync_blobs(tree_dir: &Path) -> io::Result<()> {
@@ -19,14 +23,17 @@ pub(super) fn sync_blobs(tree_dir: &Path) -> io::Result<()> {
 #[derive(Clone)]
 pub(super) struct SyncingFilter {
     control: MergeControl,
+    /// Absolute, like the paths in `held`.
     tree_dir: PathBuf,
+    held: Arc<Mutex<HeldFiles>>,
 }
 
 impl SyncingFilter {
-    pub(crate) fn new(control: &MergeControl, tree_dir: &Path) -> Self {
+    pub(crate) fn new(control: &MergeControl, tree_dir: &Path, held: &Arc<Mutex<HeldFiles>>) -> Self {
         Self {
             control: control.clone(),
             tree_dir: tree_dir.to_owned(),
+            held: Arc::clone(held),
         }
     }
 }
@@ -47,9 +54,10 @@ impl CompactionFilter for SyncingFilter {
     }
 
     fn finish(self: Box<Self>) {
-        if let Err(error) = sync_blobs(&self.tree_dir) {
+        let held = lock(&self.held).hold_merged(&self.tree_dir);
+        if let Err(error) = held.and_then(|()| sync_blobs(&self.tree_dir)) {
             // This hook can't return an error. `lsm-tree` holds no lock here, and `guard` makes an error of the unwind.
-            resume_unwind(Box::new(format!("the folder of value files can't be synced: {error}")));
+            resume_unwind(Box::new(format!("a folder can't be read or synced: {error}")));
         }
     }
 }

@@ -17,6 +17,8 @@ use crate::tables::values;
 
 /// The list of sections lies within this many bytes of a file's end.
 const END_BYTES_MAX: u64 = 4 << 10;
+/// An entry of a table's list of value files is four u64.
+const LINK_BYTES: u64 = 32;
 
 /// The checksum of a whole file, as a manifest has it.
 pub(super) fn of_file(path: &Path) -> io::Result<u128> {
@@ -61,7 +63,7 @@ pub(super) fn verify_opening(path: &Path) -> io::Result<()> {
 /// ```text
 /// | sections | list | SFA! | 1 | 0 | XXH3-128 of the list | its offset u64 | its bytes u64 |
 /// ```
-fn sections_of(path: &Path) -> io::Result<sfa::Reader> {
+pub(super) fn sections_of(path: &Path) -> io::Result<sfa::Reader> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
     file.seek(SeekFrom::Start(length.saturating_sub(END_BYTES_MAX)))?;
@@ -82,10 +84,11 @@ fn verify_section(sections: &sfa::Reader, section: &TocEntry, mut bytes: Take<im
     let is_table = sections.toc().section(b"table_version").is_some();
     while bytes.limit() > 0 {
         match section.name() {
-            // These have no checksums.
-            b"linked_blob_files" | b"table_version" => break,
+            // These two have no checksums.
+            b"linked_blob_files" => return verify_link_count(bytes),
+            b"table_version" => break,
             _ if is_table => verify_block(&mut bytes)?,
-            b"data" => values::verify_next(&mut bytes)?,
+            b"data" => _ = values::verify_next(&mut bytes)?,
             _ => {
                 let mut magic = [0; 4];
                 bytes.read_exact(&mut magic)?;
@@ -95,6 +98,16 @@ fn verify_section(sections: &sfa::Reader, section: &TocEntry, mut bytes: Take<im
                 verify_block(&mut bytes)?;
             }
         }
+    }
+    Ok(())
+}
+
+/// `lsm-tree` allocates by the count that begins a table's list of value files.
+fn verify_link_count(mut list: Take<impl Read>) -> lsm_tree::Result<()> {
+    let mut count = [0; 4];
+    list.read_exact(&mut count)?;
+    if u64::from(u32::from_le_bytes(count)) * LINK_BYTES != list.limit() {
+        return Err(damaged("its list of value files has the wrong length").into());
     }
     Ok(())
 }

@@ -16,6 +16,7 @@ use crate::disk::files::{is_displaced, sync_parent};
 use crate::disk::missing::{Missing, Prospect};
 use crate::disk::replace::{copy_to, link_to, move_aside};
 use crate::tables::checksums;
+use crate::tables::folders::{FOLDERS, numbers_in};
 use crate::tables::runs::TreeSnapshot;
 
 /// A tree holds this many files under any limit. They are part of [`crate::OPEN_FILES_MAX`].
@@ -52,8 +53,18 @@ struct HeldFile {
     handle: Option<Arc<File>>,
 }
 
+/// What writes new files. A tree runs one of each at a time, and a repair counts as a merge.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Job {
+    Flush,
+    Merge,
+}
+
+#[derive(Default)]
 pub(super) struct HeldFiles {
     files: BTreeMap<PathBuf, HeldFile>,
+    /// The files that a manifest is about to name.
+    new: BTreeMap<Job, BTreeMap<PathBuf, Arc<File>>>,
     handles_max: usize,
     /// The version of the tree that `files` lists.
     version_id: Option<u64>,
@@ -66,12 +77,57 @@ impl HeldFiles {
 
     pub(crate) fn bounded(snapshot: &TreeSnapshot, handles_max: usize) -> Self {
         let mut held = Self {
-            files: BTreeMap::new(),
             handles_max,
-            version_id: None,
+            ..Self::default()
         };
         held.follow(snapshot);
         held
+    }
+
+    /// Opens the files of a flush before a manifest names them, after which the WAL gives up their records.
+    pub(crate) fn hold_flushed(&mut self, paths: impl Iterator<Item = PathBuf>) -> io::Result<()> {
+        let mut handles = BTreeMap::new();
+        for path in paths.take(self.new_handles_max()) {
+            let handle = Arc::new(File::open(&path)?);
+            handles.insert(path, handle);
+        }
+        self.new.insert(Job::Flush, handles);
+        Ok(())
+    }
+
+    /// Opens the files of a merge, which `lsm-tree` does not name: the newest unknown ones of the tree in `dir`. If a
+    /// table is gone already, the merge fails when it opens that.
+    pub(crate) fn hold_merged(&mut self, dir: &Path) -> io::Result<()> {
+        let mut paths = Vec::new();
+        for folder in FOLDERS.map(|folder| dir.join(folder)) {
+            let mut numbers = numbers_in(&folder)?;
+            numbers.sort_unstable();
+            paths.extend(numbers.iter().rev().map(|number| folder.join(number.to_string())));
+        }
+        paths.retain(|path| !self.files.contains_key(path) && path.is_file());
+        // Replaced files and those of a flush are among them, and may go at any time.
+        let opened = paths.into_iter().filter_map(|path| {
+            let handle = File::open(&path).ok()?;
+            Some((path, Arc::new(handle)))
+        });
+        let handles = opened.take(self.new_handles_max()).collect();
+        self.new.insert(Job::Merge, handles);
+        Ok(())
+    }
+
+    /// Closes the files of an ended job that the tree has not taken.
+    pub(crate) fn release(&mut self, job: Job) {
+        self.new.remove(&job);
+    }
+
+    fn spare_handles(&self) -> usize {
+        let handles = self.files.values().filter(|file| file.handle.is_some()).count();
+        self.handles_max.saturating_sub(handles)
+    }
+
+    /// A flush and a merge share the spare handles.
+    fn new_handles_max(&self) -> usize {
+        HELD_FILES_MIN.max(self.spare_handles() / 2)
     }
 
     /// Opens the files that are new, and closes those that the tree has replaced.
@@ -84,13 +140,16 @@ impl HeldFiles {
         let mut before = std::mem::take(&mut self.files);
         for (path, id) in tables.chain(values) {
             let known = before.remove(&path);
-            let file = known.unwrap_or_else(|| HeldFile::new(&path, id, &snapshot.tree));
+            let handle = self.new.values().find_map(|new| new.get(&path)).cloned();
+            let file = known.unwrap_or_else(|| HeldFile::new(&path, id, handle.or_else(|| id.cached(&snapshot.tree))));
             self.files.insert(path, file);
         }
-        let handles = self.files.values().filter(|file| file.handle.is_some()).count();
+        let spare_handles = self.spare_handles();
         let closed = self.files.iter_mut().filter(|(_, file)| file.handle.is_none());
-        for (path, file) in closed.take(self.handles_max.saturating_sub(handles)) {
-            file.handle = File::open(path).ok().map(Arc::new);
+        for (path, file) in closed.take(spare_handles) {
+            let handle = self.new.values().find_map(|new| new.get(path)).cloned();
+            let handle = handle.or_else(|| File::open(path).ok().map(Arc::new));
+            file.handle = handle.or_else(|| file.id.cached(&snapshot.tree));
         }
     }
 
@@ -122,8 +181,8 @@ impl HeldFiles {
 }
 
 impl HeldFile {
-    fn new(path: &Path, id: FileId, tree: &AnyTree) -> Self {
-        let found = path.metadata().ok().or_else(|| id.cached(tree)?.metadata().ok());
+    fn new(path: &Path, id: FileId, handle: Option<Arc<File>>) -> Self {
+        let found = handle.map_or_else(|| path.metadata(), |handle| handle.metadata()).ok();
         Self {
             id,
             bytes: found.map(|found| found.len()),

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 use lsm_tree::{AbstractTree, AnyTree, Checksum, Table, TableId};
@@ -122,6 +122,44 @@ pub(super) fn switch_to(dir: &Path, number: u64) -> io::Result<()> {
     write_synced(&dir.join(NEXT), &current)?;
     std::fs::rename(dir.join(NEXT), dir.join(CURRENT))?;
     File::open(dir)?.sync_all()
+}
+
+/// The numbers of the tables and of the value files in a verified manifest. [`write_next`] shows the layout.
+pub(super) fn files(dir: &Path, number: u64) -> io::Result<[Vec<u64>; 2]> {
+    let path = path(dir, number);
+    let manifest = std::fs::read(&path)?;
+    let sections = sfa::Reader::from_reader(&mut io::Cursor::new(&manifest)).map_err(unusable)?;
+    let (mut tables, mut value_files) = (Vec::new(), Vec::new());
+    if let Some(section) = sections.toc().section(b"tables") {
+        let mut list = section.buf_reader(&path)?;
+        for _level in 0..u8::from_le_bytes(read_array(&mut list)?) {
+            for _run in 0..u8::from_le_bytes(read_array(&mut list)?) {
+                for _table in 0..u32::from_le_bytes(read_array(&mut list)?) {
+                    tables.push(read_file_number(&mut list)?);
+                    let _sequence_number: [u8; 8] = read_array(&mut list)?;
+                }
+            }
+        }
+    }
+    if let Some(section) = sections.toc().section(b"blob_files") {
+        let mut list = section.buf_reader(&path)?;
+        for _file in 0..u32::from_le_bytes(read_array(&mut list)?) {
+            value_files.push(read_file_number(&mut list)?);
+        }
+    }
+    Ok([tables, value_files])
+}
+
+fn read_file_number(list: &mut impl Read) -> io::Result<u64> {
+    let number = u64::from_le_bytes(read_array(list)?);
+    let _checksum: [u8; 17] = read_array(list)?;
+    Ok(number)
+}
+
+fn read_array<const BYTES: usize>(list: &mut impl Read) -> io::Result<[u8; BYTES]> {
+    let mut array = [0; BYTES];
+    list.read_exact(&mut array)?;
+    Ok(array)
 }
 
 /// False if the manifest `number` surely has no table or value file with the number `file`.

@@ -12,6 +12,7 @@ pub(crate) mod error;
 pub(crate) mod files;
 mod filter;
 mod folders;
+mod footers;
 mod foreign;
 pub(crate) mod garbage;
 pub(crate) mod held_files;
@@ -27,6 +28,7 @@ mod runs;
 mod saving;
 mod space;
 mod table_sizes;
+mod table_writer;
 #[cfg(test)]
 pub(crate) mod tests;
 mod trash;

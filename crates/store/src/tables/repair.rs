@@ -19,6 +19,7 @@ use crate::disk::page_cache::Wait;
 use crate::tables::checksums;
 use crate::tables::data_blocks::DataBlocks;
 use crate::tables::error::{guard, is_lost, noted, unusable};
+use crate::tables::held_files::Job;
 use crate::tables::lookup::{NEWEST, TableReader};
 use crate::tables::manifest::{ListedTable, Replacement};
 use crate::tables::rewrite::Rewrite;
@@ -97,7 +98,9 @@ impl Tables {
         match self.write_copies(&plan, rewrite, is_in_log, &mut copies) {
             Ok(replacement) => {
                 drop(values);
-                replace(tree, &replacement).map(|()| Step::Done)
+                let replaced = replace(tree, &replacement);
+                lock(&tree.held).release(Job::Merge);
+                replaced.map(|()| Step::Done)
             }
             Err(error) => {
                 for copy in copies {

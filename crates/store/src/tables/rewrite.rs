@@ -4,15 +4,13 @@
 //! - A corrupt value becomes [`NO_RECORD`]: a damaged record, which is unknown and not absent.
 //! - So does each older version that a damaged block may have replaced or removed. Else it would come back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use itertools::Itertools;
-use lsm_tree::table::Writer;
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::table::writer::LinkedFile;
-use lsm_tree::{Checksum, CompressionType, InternalValue, Slice, TableId, ValueType};
+use lsm_tree::{Checksum, InternalValue, Slice, TableId, ValueType};
 
 use crate::base::ranges::NameRange;
 use crate::disk::errors::damaged;
@@ -23,6 +21,7 @@ use crate::tables::data_blocks::{DataBlocks, Intact};
 use crate::tables::error::guard;
 use crate::tables::lookup::TableReader;
 use crate::tables::runs::Run;
+use crate::tables::table_writer::TableWriter;
 use crate::tables::tree::Tree;
 use crate::tables::values::{Unread, ValueFiles};
 use crate::wal::format::NO_RECORD;
@@ -47,14 +46,7 @@ pub(super) struct Rewrite<'a> {
 impl Rewrite<'_> {
     /// Writes the copy of a table, and returns its checksum; `None` if nothing is left of the table.
     pub(crate) fn copy(&mut self, table: &TableReader, path: &Path, id: TableId) -> io::Result<Option<Checksum>> {
-        let mut writer = guard(|| Writer::new(path.to_owned(), id, 0))?
-            .use_partitioned_index()
-            .use_partitioned_filter()
-            .use_index_block_compression(CompressionType::Lz4)
-            .use_data_block_compression(CompressionType::Lz4)
-            .use_data_block_size(self.tree.block_bytes());
-        // The table's own list of its value files has no checksum, so it is rebuilt from the entries.
-        let mut links = BTreeMap::new();
+        let mut writer = TableWriter::new(path, id, self.tree.block_bytes())?;
         let mut previous = None;
         for intact in DataBlocks::new(table, self.errors) {
             let Intact { lost_before, entries } = intact?;
@@ -68,15 +60,10 @@ impl Rewrite<'_> {
             }
             previous = entries.last().map(|entry| entry.key.user_key.clone());
             for entry in entries {
-                let entry = self.with_value(entry)?;
-                add_link(&mut links, &entry);
-                guard(|| writer.write(entry))?;
+                writer.write(self.with_value(entry)?)?;
             }
         }
-        for link in links.into_values() {
-            writer.link_blob_file(link.blob_file_id, link.len, link.bytes, link.on_disk_bytes);
-        }
-        Ok(guard(|| writer.finish())?.map(|(_, sum)| sum))
+        writer.finish()
     }
 
     /// Replaces a pointer into a bad value file with the value itself.
@@ -113,7 +100,7 @@ impl Rewrite<'_> {
         table: &TableReader,
         lost: &NameRange,
         neighbours: &[Slice],
-        writer: &mut Writer,
+        writer: &mut TableWriter,
     ) -> io::Result<()> {
         if !self.may_lose.iter().any(|allowed| allowed.covers(lost)) {
             return Err(damaged("more than before"));
@@ -137,7 +124,7 @@ impl Rewrite<'_> {
                 continue;
             }
             let hiding = InternalValue::from_components(&name[..], NO_RECORD, entry.key.seqno + 1, ValueType::Value);
-            guard(|| writer.write(hiding))?;
+            writer.write(hiding)?;
         }
         Ok(())
     }
@@ -180,19 +167,4 @@ fn overlapping<'a>(run: &'a Run, first: &[u8], last: &[u8]) -> impl Iterator<Ite
     let start = run.partition_point(|table| &table.metadata.key_range.max()[..] < first);
     let end = run.partition_point(|table| &table.metadata.key_range.min()[..] <= last);
     run[start..end].iter().map(|table| &**table)
-}
-
-fn add_link(links: &mut BTreeMap<u64, LinkedFile>, entry: &InternalValue) {
-    let Some(pointer) = blob_pointer::pointer_of(entry) else {
-        return;
-    };
-    let link = links.entry(pointer.file).or_insert(LinkedFile {
-        blob_file_id: pointer.file,
-        bytes: 0,
-        on_disk_bytes: 0,
-        len: 0,
-    });
-    link.len += 1;
-    link.bytes += pointer.value_bytes;
-    link.on_disk_bytes += pointer.bytes;
 }

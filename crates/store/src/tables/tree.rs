@@ -23,12 +23,14 @@ use lsm_tree::{
 };
 
 use crate::base::lock::lock;
+use crate::disk::bad_files::Verdict;
 use crate::disk::errors::is_out_of_resources;
 use crate::disk::read_errors::ReadErrors;
 use crate::tables::blob_links::BlobLinks;
 use crate::tables::blob_sync::SyncingFilter;
 use crate::tables::error::{guard, unusable};
 use crate::tables::folders::numbers_in;
+use crate::tables::footers;
 use crate::tables::foreign;
 use crate::tables::held_files::HeldFiles;
 use crate::tables::lookup::NEWEST;
@@ -77,7 +79,7 @@ pub(super) struct Tree {
     pub control: MergeControl,
     current: RwLock<Arc<TreeSnapshot>>,
     /// The files of `current`. One that is replaced under its own name gets its old contents back.
-    pub held: Mutex<HeldFiles>,
+    pub held: Arc<Mutex<HeldFiles>>,
     /// Incremented after each replacement of `current`.
     pub changes: AtomicU64,
     /// Each scan holds a clone of this `Arc`, so its reference count tells whether scans are running.
@@ -121,31 +123,40 @@ impl Tree {
         filter_bytes_max: u64,
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
-        let _hidden = match exists(dir)? {
-            true => Some(foreign::hide(dir, manifest::verify(dir)?)?),
-            false => None,
-        };
+        let manifest_number = exists(dir)?.then(|| manifest::verify(dir)).transpose()?;
+        let _hidden = manifest_number.map(|number| foreign::hide(dir, number)).transpose()?;
         trash::remove(dir);
+        let footers = match manifest_number {
+            Some(number) => footers::rebuild(dir, number, BLOCK_BYTES)?,
+            None => footers::Outcome::default(),
+        };
         let numbers = SequenceNumberCounter::default();
         let control = MergeControl::default();
         let (path, counter) = (dir.to_owned(), numbers.clone());
-        let filter = Arc::new(SyncingFilter::new(&control, dir));
+        let held = Arc::new(Mutex::new(HeldFiles::default()));
+        let filter = Arc::new(SyncingFilter::new(&control, &std::path::absolute(dir)?, &held));
         let open = move |parts, block_bytes| {
             let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
             let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
             guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
         };
-        let tree = open(1, BLOCK_BYTES)?;
+        let tree = open(1, BLOCK_BYTES).map_err(|error| footers.failure.unwrap_or(error))?;
+        for file in footers.rebuilt {
+            errors
+                .bad_files
+                .note(&tree.tree_config().path.join(file), Verdict::Damaged);
+        }
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         let mut links = BlobLinks::default();
         links.follow(tree.current_version().iter_tables());
         let current = TreeSnapshot::new(tree, None, filter_bytes_max, errors);
+        *lock(&held) = HeldFiles::of(&current);
         Ok(Self {
             dir: current.tree.tree_config().path.clone(),
             open: Box::new(open),
             numbers,
             control,
-            held: Mutex::new(HeldFiles::of(&current)),
+            held,
             current: RwLock::new(current),
             changes: AtomicU64::new(0),
             scans: Mutex::default(),
@@ -294,6 +305,11 @@ impl Tree {
         } else {
             self.must_reopen.store(true, Relaxed);
             self.control.must_stop.store(true, Relaxed);
+            // A change may fail after it has come into force. Its files must then be held like any others.
+            let published = self.read().version_id;
+            if guard(|| Ok(tree.current_version().id())).is_ok_and(|version| version != published) {
+                self.changed(tree);
+            }
         }
         done
     }
@@ -310,6 +326,7 @@ impl Tree {
         self.must_reopen.store(true, Relaxed);
         let number = manifest::verify(&self.dir)?;
         let tree = self.read().tree.clone();
+        lock(&self.held).hold_merged(&self.dir)?;
         let mut copies = replacement.tables.values().flatten();
         if number != tree.current_version().id() || !copies.all(|copy| self.table_path(copy.id).exists()) {
             return Err(unusable("another change of them has failed during a repair"));

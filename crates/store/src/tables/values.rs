@@ -102,19 +102,31 @@ impl ValueFiles {
     }
 }
 
+/// The name and the lengths of an entry of a value file.
+pub(super) struct VerifiedValue {
+    pub name: Vec<u8>,
+    pub bytes: u32,
+    pub compressed_bytes: u32,
+}
+
 /// Verifies the next entry of a value file.
-pub(super) fn verify_next(file: &mut impl Read) -> io::Result<()> {
+pub(super) fn verify_next(file: &mut impl Read) -> io::Result<VerifiedValue> {
     let mut header = [0; HEADER_BYTES];
     file.read_exact(&mut header)?;
     let name_bytes = u16::from_le_bytes([header[28], header[29]]);
-    let value_bytes = u32::from_le_bytes([header[34], header[35], header[36], header[37]]);
-    let bytes = usize::from(name_bytes) + value_bytes as usize;
+    let compressed_bytes = u32::from_le_bytes([header[34], header[35], header[36], header[37]]);
+    let bytes = usize::from(name_bytes) + compressed_bytes as usize;
     if !header.starts_with(b"BLOB") || bytes > ENTRY_BYTES_MAX {
         return Err(damaged("the header of a value is malformed"));
     }
     let mut entry = header.to_vec();
     file.take(bytes as u64).read_to_end(&mut entry)?;
-    verified(&entry).map(drop)
+    let name = verified(&entry)?.iter().take(usize::from(name_bytes));
+    Ok(VerifiedValue {
+        name: name.copied().collect(),
+        bytes: u32::from_le_bytes([header[30], header[31], header[32], header[33]]),
+        compressed_bytes,
+    })
 }
 
 /// The name and the compressed value of an entry, if they have their checksum.

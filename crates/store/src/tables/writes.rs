@@ -11,6 +11,7 @@ use crate::base::lock::lock;
 use crate::disk::page_cache::Wait;
 use crate::tables::blob_sync::sync_blobs;
 use crate::tables::error::{guard, unusable};
+use crate::tables::held_files::Job;
 use crate::tables::incremental_sync::with_incremental_sync;
 use crate::tables::lookup::NEWEST;
 use crate::tables::tree::Tree;
@@ -36,6 +37,7 @@ pub(super) fn merge_by(tree: &Tree, compact: impl FnOnce(&AnyTree) -> lsm_tree::
         with_incremental_sync(&tree.tree_config().path, || compact(tree))?;
         Ok(tree.current_version().id() != before)
     });
+    lock(&tree.held).release(Job::Merge);
     tree.empty_trash();
     match merged {
         Err(error) if error.kind() == ErrorKind::Interrupted => Ok(false),
@@ -80,12 +82,23 @@ pub(super) fn flush(tree: &Tree, items: impl Iterator<Item = Item>) -> io::Resul
             None => InternalValue::new_tombstone(&name[..], number),
         })
     });
-    tree.write(|tree| {
-        if let Some((tables, blobs)) = with_incremental_sync(&tree.tree_config().path, || tree.flush_to_tables(values))?
-        {
-            sync_blobs(&tree.tree_config().path)?;
-            tree.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)?;
-        }
-        Ok(())
-    })
+    let flushed = tree.write(|engine| write_run(tree, engine, values));
+    lock(&tree.held).release(Job::Flush);
+    flushed
+}
+
+/// Writes the files of a flush, and the manifest that names them.
+pub(super) fn write_run(
+    tree: &Tree,
+    engine: &AnyTree,
+    values: impl Iterator<Item = lsm_tree::Result<InternalValue>>,
+) -> lsm_tree::Result<()> {
+    let Some((tables, blobs)) = with_incremental_sync(&tree.dir, || engine.flush_to_tables(values))? else {
+        return Ok(());
+    };
+    let table_paths = tables.iter().map(|table| table.path.to_path_buf());
+    let blob_paths = blobs.iter().flatten().map(|file| file.path().to_path_buf());
+    lock(&tree.held).hold_flushed(table_paths.chain(blob_paths))?;
+    sync_blobs(&tree.dir)?;
+    engine.register_tables(&tables, blobs.as_deref(), None, &[], NEWEST)
 }

@@ -124,7 +124,7 @@ fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
             Err(_) => refused.push(copy.refuses("is damaged")),
         }
     }
-    assert!(refused.len() > 5, "{refused:?}");
+    assert!(!refused.is_empty(), "only the footer can be rebuilt");
 }
 
 /// If a transient I/O error counted as damage, the file would be discarded, and later writes would replace the only

@@ -1,8 +1,10 @@
 //! Tests of files and folders of a tree that go missing.
 
 use std::io;
+use std::sync::Arc;
 
 use lsm_tree::compaction::PullDown;
+use lsm_tree::{AbstractTree, InternalValue, ValueType};
 
 use super::{all, damage, flush, new};
 use crate::base::lock::lock;
@@ -10,9 +12,10 @@ use crate::base::testing::directory;
 use crate::disk::missing::{Missing, Prospect};
 use crate::disk::page_cache::Wait;
 use crate::tables::held_files::HeldFiles;
+use crate::tables::lookup::NEWEST;
 use crate::tables::manifest;
 use crate::tables::trees::Tables;
-use crate::tables::writes::merge;
+use crate::tables::writes::{merge, merge_by, write_run};
 
 #[test]
 fn a_file_beyond_the_bound_of_handles_is_missed_too_and_left_to_repair() -> io::Result<()> {
@@ -87,5 +90,44 @@ fn a_tree_is_not_reopened_from_an_older_manifest() -> io::Result<()> {
     tables.save()?;
     flush(&tables, "b 1");
     assert_eq!(all(&tables), "a 2, b 1");
+    Ok(())
+}
+
+#[test]
+fn files_that_are_deleted_as_soon_as_a_manifest_names_them_are_saved() -> io::Result<()> {
+    let (dir, tables) = new(&["a 1"]);
+    let records = &tables.records;
+    let long = "2".repeat(5_000);
+    let value = InternalValue::from_components("b", long.as_str(), records.numbers.next(), ValueType::Value);
+    records.write(|engine| {
+        write_run(records, engine, std::iter::once(Ok(value)))?;
+        for file in engine.current_version().blob_files.iter() {
+            std::fs::remove_file(file.path())?;
+        }
+        Ok(std::fs::remove_file(records.table_path(1))?)
+    })?;
+    assert_eq!(tables.missing().len(), 2);
+    tables.save()?;
+    assert_eq!(tables.missing(), []);
+    for (level, fails) in [(0, false), (1, true)] {
+        let merged = merge_by(records, |engine| {
+            engine.compact(Arc::new(PullDown(level, level + 1)), NEWEST)?;
+            for table in engine.current_version().iter_tables() {
+                std::fs::remove_file(&*table.path)?;
+            }
+            if fails {
+                Err(lsm_tree::Error::Unrecoverable)
+            } else {
+                Ok(())
+            }
+        });
+        assert_eq!(merged.is_err(), fails);
+        assert_eq!(tables.missing().len(), 1);
+        tables.save()?;
+        assert_eq!(tables.missing(), []);
+    }
+    drop(tables);
+    let tables = Tables::open(dir.path(), 1 << 20).expect("sound");
+    assert_eq!(all(&tables), format!("a 1, b {long}"));
     Ok(())
 }

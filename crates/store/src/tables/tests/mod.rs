@@ -1,6 +1,7 @@
 //! Tests of the tables, each in its own directory: damage, system faults and disk space.
 
 mod errors;
+mod footers;
 mod lookup;
 mod missing;
 mod rewrite;

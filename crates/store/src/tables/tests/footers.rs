@@ -1,0 +1,71 @@
+//! Tests of trees that are opened with a damaged footer.
+
+use std::io;
+
+use tempfile::TempDir;
+
+use super::{CACHE_BYTES, all, mend, new};
+use crate::tables::checksums::sections_of;
+use crate::tables::trees::Tables;
+
+const FILES: [&str; 2] = ["tables/1", "blobs/1"];
+
+/// Closed tables, and their records. [`FILES`] have several blocks, a tombstone and two long values.
+fn filled() -> (TempDir, String) {
+    let (short, long) = ("2".repeat(3_000), "3".repeat(5_000));
+    let records = format!("a {short}, b {short}, c {long}, d {short}, e {long}");
+    let (dir, _) = new(&["a 1, z 1", &format!("{records}, z")]);
+    (dir, records)
+}
+
+#[test]
+fn a_bad_bit_in_a_footer_loses_no_record_and_counts_as_damage() -> io::Result<()> {
+    for file in FILES {
+        let (dir, expected) = filled();
+        let open = || Tables::open(dir.path(), CACHE_BYTES).expect("opened");
+        let path = dir.path().join("records").join(file);
+        let intact = std::fs::read(&path)?;
+        let sections = sections_of(&path)?;
+        let metadata = sections.toc().section(b"meta").expect("listed");
+        let (start, end) = (metadata.pos() as usize, (metadata.pos() + metadata.len()) as usize);
+        let mut places = vec![start, end - 1];
+        for name in ["tli", "linked_blob_files"] {
+            let section = sections.toc().section(name.as_bytes());
+            places.extend(section.map(|section| section.pos() as usize + 3));
+        }
+        // The second of these is the highest byte of the number of sections.
+        places.extend((end..intact.len()).step_by(7));
+        for at in places {
+            let mut damaged = intact.clone();
+            damaged[at] ^= 0x80;
+            std::fs::write(&path, damaged)?;
+            let tables = open();
+            assert_eq!(all(&tables), expected, "byte {at} of {file}");
+            assert!(tables.read_errors.bad_files.is_damaged(&path), "byte {at} of {file}");
+        }
+        assert_eq!(all(&open()), expected);
+        std::fs::write(&path, &intact[..start + 10])?;
+        mend(&open());
+        assert!(!path.exists(), "{file} is rewritten");
+        assert_eq!(all(&open()), expected);
+    }
+    Ok(())
+}
+
+/// A file that ends between two entries must not pass for a complete one.
+#[test]
+fn a_file_that_may_lack_data_is_named_and_left_as_it_is() -> io::Result<()> {
+    for file in FILES {
+        let (dir, _) = filled();
+        let path = dir.path().join("records").join(file);
+        let intact = std::fs::read(&path)?;
+        let data_bytes = sections_of(&path)?.toc().section(b"data").expect("listed").len() as usize;
+        for length in [0, data_bytes / 2, data_bytes] {
+            std::fs::write(&path, &intact[..length])?;
+            let error = Tables::open(dir.path(), CACHE_BYTES).err().expect("refused");
+            assert!(error.is_damage() && error.to_string().contains(file), "{error}");
+            assert_eq!(std::fs::read(&path)?, &intact[..length]);
+        }
+    }
+    Ok(())
+}
