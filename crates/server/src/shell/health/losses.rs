@@ -98,7 +98,11 @@ pub(super) fn finding(shell: &Shell, has_damaged_files: bool) -> Option<Finding>
     if count == 0 {
         return None;
     }
-    let cause = format!("{count} records or ranges of records are lost: no replica has a good copy");
+    let subject = match count {
+        1 => "record or range of records is",
+        _ => "records or ranges of records are",
+    };
+    let cause = format!("{count} {subject} lost: no replica has a good copy");
     let mut lost = table::RECORDS_LOST.found(cause);
     if records > shell.engine.borrow().node().lost_records() {
         let first = "The node has restarted since: `torc admin scrub --run` finds the records again. ";
