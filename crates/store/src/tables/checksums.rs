@@ -19,6 +19,8 @@ use crate::tables::values;
 const END_BYTES_MAX: u64 = 4 << 10;
 /// An entry of a table's list of value files is four u64.
 const LINK_BYTES: u64 = 32;
+/// The footer of a value file begins with these bytes.
+pub(super) const META: [u8; 4] = *b"META";
 
 /// The checksum of a whole file, as a manifest has it.
 pub(super) fn of_file(path: &Path) -> io::Result<u128> {
@@ -92,7 +94,7 @@ fn verify_section(sections: &sfa::Reader, section: &TocEntry, mut bytes: Take<im
             _ => {
                 let mut magic = [0; 4];
                 bytes.read_exact(&mut magic)?;
-                if &magic != b"META" {
+                if magic != META {
                     return Err(damaged("its metadata are malformed").into());
                 }
                 verify_block(&mut bytes)?;

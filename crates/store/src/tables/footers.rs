@@ -15,15 +15,13 @@ use lsm_tree::table::{Block, DataBlock};
 use lsm_tree::{CompressionType, InternalValue, ValueType};
 
 use crate::disk::errors::damaged;
-use crate::disk::files::sync_parent;
+use crate::disk::files::{has_room, sync_parent};
 use crate::disk::replace::{replace, unfinished_path};
+use crate::tables::checksums::META;
 use crate::tables::error::{guard, is_lost};
 use crate::tables::folders::FOLDERS;
 use crate::tables::table_writer::TableWriter;
 use crate::tables::{checksums, manifest, values};
-
-/// The footer of a value file begins with these bytes.
-const META: [u8; 4] = *b"META";
 
 #[derive(Default)]
 pub(super) struct Outcome {
@@ -43,10 +41,10 @@ pub(super) fn rebuild(dir: &Path, manifest_number: u64, block_bytes: u32) -> io:
             if !checksums::verify_opening(&path).is_err_and(|error| is_lost(&error)) {
                 continue;
             }
-            let rebuilt = match folder {
+            let rebuilt = ensure_room(&path).and_then(|()| match folder {
                 "tables" => rebuild_table(&path, number, block_bytes),
                 _ => rebuild_value_file(&path, number),
-            };
+            });
             match rebuilt {
                 Ok(()) => {
                     tracing::error!(file = %path.display(), "a file's damaged footer was rebuilt; no record is lost");
@@ -57,6 +55,18 @@ pub(super) fn rebuild(dir: &Path, manifest_number: u64, block_bytes: u32) -> io:
         }
     }
     Ok(outcome)
+}
+
+/// The error is not of the kind `StorageFull`, for which a start would spend its small reserve in vain.
+fn ensure_room(path: &Path) -> io::Result<()> {
+    let file = File::open(path)?;
+    let bytes = file.metadata()?.len();
+    if !has_room(&file, bytes) {
+        return Err(io::Error::other(format!(
+            "free {bytes} bytes of disk for a copy, and start again"
+        )));
+    }
+    Ok(())
 }
 
 fn explained(file: &Path, error: &io::Error) -> io::Error {
@@ -148,8 +158,8 @@ fn count_values(path: &Path) -> lsm_tree::Result<Totals> {
             totals.first_name.clone_from(&value.name);
         }
         totals.values += 1;
-        totals.value_bytes += u64::from(value.bytes);
-        totals.compressed_bytes += u64::from(value.compressed_bytes);
+        totals.value_bytes += value.bytes()?;
+        totals.compressed_bytes += value.compressed.len() as u64;
         totals.last_name = value.name;
         totals.data_bytes = file.stream_position()?;
         let mut next = [0_u8; META.len()];

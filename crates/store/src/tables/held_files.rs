@@ -182,11 +182,12 @@ impl HeldFiles {
 
 impl HeldFile {
     fn new(path: &Path, id: FileId, handle: Option<Arc<File>>) -> Self {
-        let found = handle.map_or_else(|| path.metadata(), |handle| handle.metadata()).ok();
+        let found = handle.as_deref().map_or_else(|| path.metadata(), File::metadata).ok();
         Self {
             id,
             bytes: found.map(|found| found.len()),
-            handle: None,
+            // The handle of a file that is deleted already is its only copy, so it stays even beyond the bound.
+            handle: handle.filter(|handle| is_displaced(handle, path)),
         }
     }
 

@@ -102,11 +102,21 @@ impl ValueFiles {
     }
 }
 
-/// The name and the lengths of an entry of a value file.
+/// An entry of a value file that has its checksum.
 pub(super) struct VerifiedValue {
     pub name: Vec<u8>,
-    pub bytes: u32,
-    pub compressed_bytes: u32,
+    pub compressed: Vec<u8>,
+    /// The value's length according to its header, which the checksum does not cover.
+    stated_bytes: u32,
+}
+
+impl VerifiedValue {
+    /// The value's length, proven by decompressing it.
+    pub(crate) fn bytes(&self) -> io::Result<u64> {
+        let bytes_max = ENTRY_BYTES_MAX.min(self.stated_bytes as usize);
+        let value = lz4_flex::decompress(&self.compressed, bytes_max).map_err(damaged)?;
+        Ok(value.len() as u64)
+    }
 }
 
 /// Verifies the next entry of a value file.
@@ -121,11 +131,12 @@ pub(super) fn verify_next(file: &mut impl Read) -> io::Result<VerifiedValue> {
     }
     let mut entry = header.to_vec();
     file.take(bytes as u64).read_to_end(&mut entry)?;
-    let name = verified(&entry)?.iter().take(usize::from(name_bytes));
+    let parts = verified(&entry)?.split_at_checked(usize::from(name_bytes));
+    let (name, compressed) = parts.ok_or_else(|| damaged("a value is cut"))?;
     Ok(VerifiedValue {
-        name: name.copied().collect(),
-        bytes: u32::from_le_bytes([header[30], header[31], header[32], header[33]]),
-        compressed_bytes,
+        name: name.to_vec(),
+        compressed: compressed.to_vec(),
+        stated_bytes: u32::from_le_bytes([header[30], header[31], header[32], header[33]]),
     })
 }
 

@@ -117,7 +117,8 @@ pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: imp
     } else if tables.read_errors.bad_files.note(&file.path, Verdict::Mismatched) {
         tracing::warn!(
             file = %file.path.display(),
-            "all parts of a file are intact, but the sum of the whole is wrong, as after a short write: it is rewritten"
+            "all parts of a file are intact, but the sum of the whole is wrong, as after a short write or a rebuilt \
+             footer: it is rewritten"
         );
     }
     // If the blocks can't be read now, the attempt to rewrite the table reports them later.

@@ -69,3 +69,17 @@ fn a_file_that_may_lack_data_is_named_and_left_as_it_is() -> io::Result<()> {
     }
     Ok(())
 }
+
+/// With too small a sum of its values' lengths, `lsm-tree` would delete the file while a value in it lives.
+#[test]
+fn a_footer_is_not_rebuilt_from_a_corrupt_length() -> io::Result<()> {
+    let (dir, _) = filled();
+    let path = dir.path().join("records/blobs/1");
+    let mut damaged = std::fs::read(&path)?;
+    damaged[30..34].fill(0);
+    damaged.pop();
+    std::fs::write(&path, &damaged)?;
+    assert!(Tables::open(dir.path(), CACHE_BYTES).is_err());
+    assert_eq!(std::fs::read(&path)?, damaged);
+    Ok(())
+}
