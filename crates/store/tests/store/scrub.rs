@@ -77,6 +77,7 @@ fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError> {
 fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once() {
     let dir = filled();
     let mut refused = 0;
+    let mut with_ranges = 0;
     for step in 0..24 {
         let copy = dir.copy();
         let long = copy.files("store/tables/records/blobs").remove(0);
@@ -90,11 +91,16 @@ fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once()
         let found = scrub(&mut tested, 1 << 20).expect("goes on");
         assert!(found.corrupt.iter().all(|corrupt| Path::new(&corrupt.file) == file));
         assert_eq!(tested.store.stats().damaged_files, 1, "place {step}");
+        with_ranges += usize::from(!found.corrupt.is_empty());
         failing(&mut tested, StoreError::Damaged);
         tested.run(found.corrupt.into_iter().map(StoreOp::Discard));
         tested.until(|_| !file.exists());
     }
     assert!(refused < 12, "{refused} of 24: most are found while the node serves");
+    assert!(
+        with_ranges > 12,
+        "{with_ranges} of 24: most lie in data blocks, whose ranges are reported"
+    );
 }
 
 /// A repaired file system may leave files truncated or empty. That must count as damage, not as "invalid argument", or

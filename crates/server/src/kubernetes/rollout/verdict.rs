@@ -72,6 +72,12 @@ mod tests {
         ask("t-1", run).now_or_never().expect("nothing waits")
     }
 
+    #[test]
+    fn a_node_stops_if_may_stop_agrees() {
+        let agree = async |_: &[&str]| Ok(Exit::Success(String::new()));
+        assert_eq!(ask("t-1", agree).now_or_never(), Some(Ok("which may stop".into())));
+    }
+
     /// A bucket with a single copy must not switch off the guard of all other buckets.
     #[test]
     fn a_node_that_is_always_needed_stops_only_if_there_is_nobody_to_wait_for() {

@@ -137,6 +137,26 @@ fn the_intact_blocks_between_more_damaged_ones_than_are_reported_singly_stay() {
     assert!(lost(&tables, &reported) <= 43 * blocks);
 }
 
+#[test]
+fn if_another_table_can_not_be_opened_the_old_manifest_stays() -> std::io::Result<()> {
+    let (dir, tables, file) = written();
+    damage(&file, 300_000);
+    let reported = found(&tables);
+    let older = tables.files()[&0].path.clone();
+    let aside = dir.path().join("aside");
+    // A link to itself fails to open, and is no damage.
+    std::fs::rename(&older, &aside)?;
+    std::os::unix::fs::symlink(&older, &older)?;
+    discard(&tables, &reported).expect_err("the tree does not open");
+    assert!(file.exists());
+
+    std::fs::rename(&aside, &older)?;
+    discard(&tables, &reported).expect("given up");
+    drop(tables);
+    assert!(lost(&open(&dir), &reported) < 50);
+    Ok(())
+}
+
 /// The tree opens again only without both.
 #[test]
 fn two_tables_that_have_lost_their_ends_are_rewritten_together_and_keep_their_first_blocks() {
