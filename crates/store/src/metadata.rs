@@ -97,6 +97,11 @@ pub(crate) fn is_fact(name: &[u8]) -> bool {
     name.starts_with(&FACTS)
 }
 
+/// True if the value of a fact has its checksum.
+pub(crate) fn is_intact(value: &[u8]) -> bool {
+    opened(value).is_some()
+}
+
 /// Encodes a piece of metadata that the core asks to keep.
 pub(crate) fn stored(meta: &Meta) -> StoredFact {
     match meta {

@@ -43,7 +43,9 @@ impl fmt::Display for MissingFiles {
             FilesState::Saved => return f.write_str("all that a start needs is saved"),
             FilesState::Saving => "writes wait until the files are saved",
             FilesState::Unsaved(why) => &format!("nothing is written while the files can't be saved: {why}"),
-            FilesState::AwaitingRepair => "values are refused until other replicas have replaced what is gone",
+            FilesState::AwaitingRepair => {
+                "values are refused until other replicas have replaced what is gone; if that lasts, it needs `--rebuild`"
+            }
             FilesState::Lost => "nothing is written: the contents are gone, so it needs `--rebuild` or a backup",
         };
         write!(f, "the node could not start again, and {why}")

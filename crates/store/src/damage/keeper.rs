@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use crate::api::missing_files::{FilesState, MissingFiles};
 use crate::base::lock::lock;
 use crate::damage::reports::{Reports, withdraw};
+use crate::damage::start_obstacles::StartObstacles;
 use crate::directory::Directory;
 use crate::disk::errors::is_absent;
 use crate::disk::files::sync_parent;
@@ -49,6 +50,7 @@ struct Folder {
 /// Checks until the store is closed. Unparking the thread requests a check.
 pub(crate) fn keep(shared: &Shared, keeper: &Mutex<Keeper>) {
     let (mut pause, mut filled_at) = (PAUSE_MIN, Instant::now());
+    let mut obstacles = StartObstacles::default();
     loop {
         let rest = pause / PAUSE_PARTS;
         std::thread::sleep(rest);
@@ -59,6 +61,9 @@ pub(crate) fn keep(shared: &Shared, keeper: &Mutex<Keeper>) {
         }
         let begun = Instant::now();
         let is_complete = keeper.check(shared);
+        if is_complete {
+            publish_obstacle(shared, obstacles.check(shared));
+        }
         *lock(&shared.files_checked_at) = Some(begun);
         pause = (PAUSE_FACTOR * begun.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX);
         if is_complete && let Err(error) = shared.log.unshare_newest() {
@@ -176,5 +181,14 @@ fn publish(shared: &Shared, missing: &[Missing], state: FilesState) {
     }
     if is_new && let Some(published) = &*published {
         tracing::error!("{published}");
+    }
+}
+
+fn publish_obstacle(shared: &Shared, obstacle: Option<String>) {
+    let before = std::mem::replace(&mut *lock(&shared.start_obstacle), obstacle.clone());
+    if obstacle != before
+        && let Some(obstacle) = obstacle
+    {
+        tracing::error!("{obstacle}");
     }
 }

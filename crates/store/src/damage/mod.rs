@@ -5,3 +5,4 @@ pub(crate) mod prober;
 mod reports;
 pub(crate) mod salvage;
 pub(crate) mod scrub;
+mod start_obstacles;

@@ -8,6 +8,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use torc_core::model::causality::codec;
@@ -153,7 +154,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
         }
         part.bytes += (name.len() + stored.as_deref().map_or(0, <[u8]>::len)) as u64;
         if let Some(stored) = stored {
-            verify(&name, &stored, &mut part);
+            verify(tables, &name, &stored, &mut part);
         }
         name[..].clone_into(&mut at);
     }
@@ -169,11 +170,12 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
     Ok(part)
 }
 
-fn verify(name: &[u8], stored: &[u8], part: &mut Scrubbed) {
+fn verify(tables: &Tables, name: &[u8], stored: &[u8], part: &mut Scrubbed) {
     if metadata::is_fact(name) {
         if Facts::default().read(name, stored).is_none() {
             let name = name.escape_ascii();
             tracing::error!(%name, "a fact about this node is damaged: run `torc serve --rebuild`");
+            tables.are_facts_suspected.store(true, Relaxed);
         }
         return;
     }

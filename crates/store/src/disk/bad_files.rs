@@ -121,6 +121,12 @@ impl BadFiles {
             .is_some_and(|file| file.verdict == Verdict::Damaged)
     }
 
+    pub(crate) fn has_damaged_below(&self, folder: &Path) -> bool {
+        lock(&self.files)
+            .iter()
+            .any(|(path, file)| file.verdict == Verdict::Damaged && path.starts_with(folder))
+    }
+
     /// How many files are damaged and not replaced yet.
     pub(crate) fn unrepaired(&self) -> usize {
         lock(&self.files)

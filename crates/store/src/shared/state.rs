@@ -50,6 +50,8 @@ pub(crate) struct Shared {
     pub is_space_short: AtomicBool,
     /// What the keeper has last found missing.
     pub missing_files: Mutex<Option<MissingFiles>>,
+    /// Damage that would prevent a start although no file is missing, as of the keeper's last check.
+    pub start_obstacle: Mutex<Option<String>>,
     /// When the keeper began the last check that it has finished.
     pub files_checked_at: Mutex<Option<Instant>>,
     /// Set when a write or sync has failed for good, or the log was cut. It stays set until the store is reopened.
@@ -83,6 +85,7 @@ impl Shared {
             tombstones_passed: AtomicU64::new(0),
             is_space_short: AtomicBool::new(false),
             missing_files: Mutex::default(),
+            start_obstacle: Mutex::default(),
             files_checked_at: Mutex::default(),
             out_of_service: AtomicBool::new(false),
         }

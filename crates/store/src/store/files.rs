@@ -42,6 +42,9 @@ impl Store {
         {
             return Some(missing.to_string());
         }
+        if let Some(obstacle) = &*lock(&self.shared.start_obstacle) {
+            return Some(obstacle.clone());
+        }
         let is_damaged = self.shared.log.bytes_of(Segment::is_damaged) > 0;
         is_damaged.then(|| "a damaged segment of the log is not replaced yet, and may prevent a start".into())
     }

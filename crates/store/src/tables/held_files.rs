@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::SystemTime;
 
 use lsm_tree::{AbstractTree, AnyTree};
 use rustix::process::{Resource, getrlimit};
@@ -51,6 +52,8 @@ struct HeldFile {
     /// The file's length when it was first seen.
     bytes: Option<u64>,
     handle: Option<Arc<File>>,
+    /// The file's time of modification, as last seen.
+    modified_at: Option<SystemTime>,
 }
 
 /// What writes new files. A tree runs one of each at a time, and a repair counts as a merge.
@@ -167,6 +170,23 @@ impl HeldFiles {
         missing.collect()
     }
 
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        self.files.contains_key(path)
+    }
+
+    /// The files whose time of modification has changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> Vec<PathBuf> {
+        let mut changed = Vec::new();
+        for (path, file) in &mut self.files {
+            if let Ok(modified_at) = path.metadata().and_then(|found| found.modified())
+                && file.modified_at.replace(modified_at) != Some(modified_at)
+            {
+                changed.push(path.clone());
+            }
+        }
+        changed
+    }
+
     /// Puts back the missing files that are still open. Each is closed before the next is copied, so room for one is
     /// enough.
     pub(crate) fn save(&mut self, tree: &AnyTree) -> io::Result<()> {
@@ -185,6 +205,7 @@ impl HeldFile {
         let found = handle.as_deref().map_or_else(|| path.metadata(), File::metadata).ok();
         Self {
             id,
+            modified_at: found.as_ref().and_then(|found| found.modified().ok()),
             bytes: found.map(|found| found.len()),
             // The handle of a file that is deleted already is its only copy, so it stays even beyond the bound.
             handle: handle.filter(|handle| is_displaced(handle, path)),

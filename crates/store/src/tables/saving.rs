@@ -1,7 +1,7 @@
 //! Finds the trees' files that another program has deleted, renamed, replaced or cut, and saves those that it can.
 
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 
 use lsm_tree::{AbstractTree, AnyTree};
@@ -9,7 +9,8 @@ use lsm_tree::{AbstractTree, AnyTree};
 use crate::base::lock::lock;
 use crate::disk::errors::is_absent;
 use crate::disk::missing::{Missing, Prospect};
-use crate::tables::error::guard;
+use crate::tables::checksums;
+use crate::tables::error::{guard, is_lost};
 use crate::tables::folders::FOLDERS;
 use crate::tables::lookup::NEWEST;
 use crate::tables::manifest::{self, CURRENT};
@@ -38,6 +39,27 @@ impl Tables {
             }
         }
         missing
+    }
+
+    /// The files that were written to since the last call. The store itself never writes to a finished file.
+    pub(crate) fn take_changed(&self) -> Vec<PathBuf> {
+        let mut changed = lock(&self.records.held).take_changed();
+        changed.extend(lock(&self.facts.held).take_changed());
+        changed
+    }
+
+    /// True if the file is in use, and corrupt in a part that a start reads. A start reads all facts.
+    pub(crate) fn prevents_start(&self, file: &Path) -> bool {
+        let verified = if file.starts_with(&self.facts.dir) {
+            checksums::verify_all(file)
+        } else {
+            checksums::verify_opening(file)
+        };
+        verified.is_err_and(|error| is_lost(&error)) && lock(&self.tree_with(file).held).contains(file)
+    }
+
+    pub(crate) fn has_damaged_file_of_facts(&self) -> bool {
+        self.read_errors.bad_files.has_damaged_below(&self.facts.dir)
     }
 
     /// Makes all flushes, merges and repairs fail, or lets them run again.

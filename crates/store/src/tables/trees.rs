@@ -60,6 +60,8 @@ pub(crate) struct Tables {
     pub(super) is_damaged: AtomicBool,
     /// The last merge of records failed.
     pub merges_fail: AtomicBool,
+    /// A corrupt fact was seen in the tables, so the keeper must read them all.
+    pub are_facts_suspected: AtomicBool,
     /// The growth of the indexes at which [`Self::fit_indexes`] makes blocks longer.
     index_step_bytes: u64,
     /// Held during a flush. Flushes run one at a time, so that later data get higher sequence numbers.
@@ -95,6 +97,7 @@ impl Tables {
             facts: open("facts", 16, 0)?,
             is_damaged: AtomicBool::new(false),
             merges_fail: AtomicBool::new(false),
+            are_facts_suspected: AtomicBool::new(false),
             index_step_bytes: (block_cache_bytes / 2).max(INDEX_STEP_BYTES_MIN),
             flushing: Mutex::default(),
             repairing: Mutex::default(),
@@ -198,7 +201,14 @@ impl Tables {
             Some(Err(_)) => &self.records,
             None => return Ok(()),
         };
+        let mut has_corrupt_fact = false;
+        let items = items.inspect(|item| {
+            if let Ok((name, Some(stored))) = item {
+                has_corrupt_fact |= metadata::is_fact(name) && !metadata::is_intact(stored);
+            }
+        });
         flush(tree, without_needless_tombstones(tree, items))?;
+        self.are_facts_suspected.fetch_or(has_corrupt_fact, Relaxed);
         *lock(&tree.reclaimed) = None;
         Ok(())
     }

@@ -13,5 +13,6 @@ mod opening;
 mod records;
 mod scrub;
 mod space;
+mod start_obstacles;
 #[path = "../../src/base/test_machine.rs"]
 mod test_machine;

@@ -65,7 +65,7 @@ fn await_state(tested: &mut Tested, state: &FilesState) {
 }
 
 /// The state after a check that has seen all of a harm. No record is read meanwhile, which could begin a repair.
-fn checked_state(tested: &Tested) -> Option<FilesState> {
+pub fn checked_state(tested: &Tested) -> Option<FilesState> {
     let requested_at = tested.store.request_files_check();
     while !tested.store.has_checked_files_since(requested_at) {
         assert!(requested_at.elapsed() < TIMEOUT, "no check has ended");

@@ -47,7 +47,7 @@ fn failing(tested: &mut Tested, error: StoreError) -> Vec<u64> {
 }
 
 /// A whole pass, in parts of `bytes_max`. A pass that fails must have called nothing damaged.
-fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError> {
+pub fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError> {
     let mut sum = Scrubbed::default();
     let mut from = Bytes::new();
     loop {

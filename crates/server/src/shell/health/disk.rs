@@ -23,6 +23,8 @@ const GROWTH_MS_MAX: u64 = 3_600_000;
 /// The remedy for a backlog of the expiry sweep, which unlike other background work can be neither paused nor paced.
 const SWEEP_REMEDY: &str = "Look for slow disks, stuck locks and damaged records in the consistent buckets that this \
                             node leads. Otherwise split the busiest of them, and add nodes.";
+const NO_RESTART_REMEDY: &str = "Don't stop the node yet. If this lasts, make a backup, and then restart the node with \
+                                 `--rebuild=always`. Wait until it is ready before you do that to the next.";
 const SCRUB_AGE_MS_MAX: u64 = 7 * DAY_MS;
 /// How long after its start a node may lack a finished scrub before that is a finding.
 const SCRUB_TIME_MS: u64 = 3 * DAY_MS;
@@ -40,6 +42,10 @@ pub(super) fn check(shell: &Shell, rights: &Rights, report: &mut Report) {
     let is_recent = |missing: &MissingFiles| missing.seen_at.elapsed().as_millis() as u64 + age_ms(shell) < SAVED_MS;
     if let Some(missing) = missing.filter(|missing| lacks_files || is_recent(missing)) {
         report.add(table::STORE_FILES_MISSING.found(missing.to_string()));
+    }
+    let why_no_restart = shell.engine.borrow().store().why_no_restart();
+    if !lacks_files && let Some(why) = why_no_restart {
+        report.add(table::DAMAGE_UNREPAIRED.found(why).with_remedy(NO_RESTART_REMEDY));
     }
     check_errors(shell, &store, report);
     check_contexts(shell, rights, report);

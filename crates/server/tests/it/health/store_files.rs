@@ -138,3 +138,38 @@ fn a_copy_of_hard_links_is_no_finding_and_stays_as_it_is() {
     cluster.stop_all();
     shell(&cluster[0], "diff -r ../linked ../copied");
 }
+
+#[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
+fn nodes_whose_metadata_are_all_corrupt_refuse_to_stop_and_are_rebuilt_in_turn() {
+    let mut cluster = Cluster::start(&small(3));
+    write(&cluster[0], "1");
+    for at in 0..3 {
+        // A start flushes the metadata to a table, which a merge then replaces.
+        cluster[at].kill();
+        cluster[at].start();
+        cluster[at].await_ready();
+        let facts = cluster[at].dir.join("store/tables/facts");
+        eventually("the metadata are merged", WAIT, || {
+            facts.join("tables/1").exists() && !facts.join("tables/0").exists()
+        });
+        shell(
+            &cluster[at],
+            "dd if=/dev/zero of=store/tables/facts/tables/1 bs=100 count=1 conv=notrunc status=none",
+        );
+    }
+    for at in 0..3 {
+        cluster.await_settled();
+        let node = &mut cluster[at];
+        eventually("it says why it must not stop", WAIT, || {
+            node.get(MAY_STOP).text().contains("metadata are corrupt")
+        });
+        eventually("the finding has the remedy", WAIT, || {
+            node.get("/v1/status").text().contains("--rebuild=always")
+        });
+        node.kill();
+        node.start_with(&["--rebuild=always"]);
+        node.await_ready();
+    }
+    read(&cluster[0], "1");
+}

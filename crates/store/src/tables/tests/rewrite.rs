@@ -151,6 +151,7 @@ fn if_another_table_can_not_be_opened_the_old_manifest_stays() -> std::io::Resul
     assert!(file.exists());
 
     std::fs::rename(&aside, &older)?;
+    let reported = found(&tables);
     discard(&tables, &reported).expect("given up");
     drop(tables);
     assert!(lost(&open(&dir), &reported) < 50);
