@@ -11,6 +11,8 @@ use torc_core::model::storage::{StoreOp, StoreReply};
 use crate::harness::{Dir, key, put, record};
 
 const DIR_VARIABLE: &str = "TORC_STORE_TEST_DIR";
+/// Numbers the child's keys. Its count of boots would not do: a start that meets a full disk may count two.
+const RUN_VARIABLE: &str = "TORC_STORE_TEST_RUN";
 /// Enough to fill seven segments, so that files are used again and tables are merged.
 const ROUNDS: u8 = 28;
 
@@ -36,16 +38,19 @@ fn take_steps() {
     let mut dir = Dir::new();
     std::fs::remove_dir(&dir.options.dir).expect("empty");
     dir.options.dir = std::env::var(DIR_VARIABLE).expect("set by the parent").into();
+    let run = std::env::var(RUN_VARIABLE).expect("set by the parent");
+    let run = run.parse().expect("a number");
     assert!(exchange(&mut parent));
     let mut tested = match dir.try_open() {
         Ok(tested) => tested,
         Err(error) => return assert!(!error.is_damage(), "{error}"),
     };
+    assert!(tested.boot.incarnation >= run, "a boot is forgotten");
     // The next start has the log of a group to read.
     tested.submit(StoreOp::ChangeLog(Box::default()));
     let mut round = 0;
     while exchange(&mut parent) {
-        let puts = writes(tested.boot.incarnation, round).map(|(key, value)| put(key, record(&value)));
+        let puts = writes(run, round).map(|(key, value)| put(key, record(&value)));
         let last = puts.fold(None, |_, put| Some(tested.submit(put)));
         if tested.wait(last.expect("some")) != StoreReply::Done {
             return;
@@ -59,10 +64,11 @@ fn exchange(socket: &mut UnixStream) -> bool {
     socket.write_all(&[0]).is_ok() && socket.read_exact(&mut [0]).is_ok()
 }
 
-fn start(dir: &Dir) -> (Child, UnixStream) {
+fn start(dir: &Dir, run: u64) -> (Child, UnixStream) {
     let (mut ours, theirs) = UnixStream::pair().expect("sockets");
     let mut child = Command::new(std::env::current_exe().expect("this test"));
     child.args(["--exact", "crash::child", "--ignored", "--nocapture"]);
+    child.env(RUN_VARIABLE, run.to_string());
     child.env(DIR_VARIABLE, &dir.options.dir).stdin(OwnedFd::from(theirs));
     let child = child.stdout(Stdio::null()).spawn().expect("starts");
     ours.read_exact(&mut [0]).expect("it is ready");
@@ -83,8 +89,8 @@ fn check(dir: &Dir, runs: &[u8]) {
 /// A directory whose process was killed in each run, after the given number of rounds.
 fn killed_after(runs: &[u8]) -> Dir {
     let dir = Dir::new();
-    for &rounds in runs {
-        let (mut child, mut socket) = start(&dir);
+    for (run, &rounds) in (1..).zip(runs) {
+        let (mut child, mut socket) = start(&dir, run);
         assert!((0..=rounds).all(|_| exchange(&mut socket)));
         socket.write_all(&[0]).expect("it listens");
         child.kill().and_then(|()| child.wait()).expect("it ends");
@@ -99,10 +105,10 @@ fn acknowledged_commits_survive_a_kill() {
     check(&killed_after(&runs), &runs);
 }
 
-/// Has strace inject faults into the child's system calls, from its start or once the store is open. Returns the
-/// acknowledged rounds, or `None` if the store was not opened.
+/// Has strace inject faults into the system calls of the second run, from its start or once the store is open. Returns
+/// the acknowledged rounds, or `None` if the store was not opened.
 fn traced(dir: &Dir, call: &str, fault: &str, from_start: bool) -> Option<u8> {
-    let (mut child, mut socket) = start(dir);
+    let (mut child, mut socket) = start(dir, 2);
     assert!(from_start || exchange(&mut socket));
     let arguments = format!("-fo /dev/null -e {call} -e inject={call}:{fault} -p {}", child.id());
     let mut strace = Command::new("strace");
