@@ -10,6 +10,7 @@ pub(crate) mod clock;
 pub(crate) mod data_centres;
 pub(crate) mod disk;
 pub(crate) mod events;
+mod failed_pulls;
 pub(crate) mod handshakes;
 pub(crate) mod host;
 pub(crate) mod image;
@@ -42,6 +43,7 @@ use crate::coverage::{Coverage, Situation, SplitEvent};
 use crate::rng::Rng;
 use crate::setup::Setup;
 use crate::world::events::{Alarm, Event};
+use crate::world::failed_pulls::FailedPulls;
 use crate::world::handshakes::Handshakes;
 use crate::world::host::Host;
 use crate::world::membership::{Standing, founding};
@@ -59,6 +61,7 @@ pub(crate) struct World {
     pub handshakes: Option<Handshakes>,
     pub trace: Trace,
     pub coverage: Coverage,
+    pub failed_pulls: FailedPulls,
     /// A leader has dropped records of a bucket's change feed for lack of space, and a checker has agreed.
     pub has_dropped_changes: bool,
     /// What the driver has to check. It takes these after each event.
@@ -114,6 +117,7 @@ impl World {
             handshakes: setup.access.map(|_| Handshakes::default()),
             trace: Trace::new(count, steps_kept),
             coverage: Coverage::default(),
+            failed_pulls: FailedPulls::default(),
             has_dropped_changes: false,
             setup,
             hosts,
@@ -377,6 +381,7 @@ impl World {
         };
         self.stepped |= 1 << host;
         self.trace.input(self.now_us, host, &input);
+        self.failed_pulls.on_input(&input, host, self.now_us);
         if self.setup.kind.is_split() {
             self.coverage.on_input(&input, self.ring.cluster());
         }

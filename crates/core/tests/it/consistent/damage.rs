@@ -83,6 +83,7 @@ fn a_record_is_not_lost_and_stops_no_other_while_the_member_with_the_good_copy_i
     cluster.damage_a(other);
     cluster.scrub_all();
     assert_eq!(cluster.call(leader, "INCR b"), Ok(Reply::Integer(1)));
+    assert!(matches!(cluster.call(leader, "GET a"), Ok(Reply::Error(_))));
     cluster.bring_back(away);
     cluster.run_until(|cluster| cluster.disks.values().all(|disk| disk.damaged.is_empty()));
     assert_eq!(

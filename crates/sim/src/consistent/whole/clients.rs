@@ -128,7 +128,7 @@ impl WholeBucketClients {
     pub(crate) fn end(&mut self, request: RequestId, outcome: &Outcome, world: &mut World) -> Result<(), Violation> {
         let call = &mut self.calls[self.open.remove(&request).expect("only these clients ask")];
         let error = call.end(outcome, world.now_us);
-        let is_unexplained = error.is_some_and(|error| !is_explained(&error, world));
+        let is_unexplained = error.is_some_and(|error| !is_explained(&error, call.began_us, world));
         let is_early = call.fate == CallFate::Nil && call.ended_us < call.began_us + wait_ms(&call.shape) * 999;
         let must_serve = world.setup.is_calm() && !world.is_removed(call.host);
         if is_unexplained || is_early || (must_serve && matches!(outcome, Outcome::Failed(_))) {
@@ -217,10 +217,11 @@ fn wait_ms(shape: &Shape) -> u64 {
 }
 
 /// True if a fault of this run may end a job with this error.
-fn is_explained(error: &str, world: &World) -> bool {
+fn is_explained(error: &str, began_us: u64, world: &World) -> bool {
     world.setup.faults.iter().any(|fault| match fault {
         FaultKind::DiskFull => error.contains("DISKFULL"),
         FaultKind::FailingReads | FaultKind::FailingSync => error.contains("IOERR"),
+        FaultKind::BitFlip => error.contains("IOERR") && world.failed_pulls.may_affect(began_us),
         FaultKind::Pause => error.contains("was stopped after"),
         _ => false,
     })
