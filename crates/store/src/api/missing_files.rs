@@ -44,7 +44,7 @@ impl fmt::Display for MissingFiles {
             FilesState::Saving => "writes wait until the files are saved",
             FilesState::Unsaved(why) => &format!("nothing is written while the files can't be saved: {why}"),
             FilesState::AwaitingRepair => {
-                "values are refused until other replicas have replaced what is gone; if that lasts, it needs `--rebuild`"
+                "values are refused until other replicas have replaced what is gone; if that lasts, use `--rebuild`"
             }
             FilesState::Lost => "nothing is written: the contents are gone, so it needs `--rebuild` or a backup",
         };
