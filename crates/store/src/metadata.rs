@@ -97,9 +97,9 @@ pub(crate) fn is_fact(name: &[u8]) -> bool {
     name.starts_with(&FACTS)
 }
 
-/// True if the value of a fact has its checksum.
-pub(crate) fn is_intact(value: &[u8]) -> bool {
-    opened(value).is_some()
+/// True if a start could read this fact.
+pub(crate) fn is_intact(name: &[u8], value: &[u8]) -> bool {
+    Facts::default().read(name, value).is_some()
 }
 
 /// Encodes a piece of metadata that the core asks to keep.

@@ -8,7 +8,7 @@ use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 
-/// The member then serves its other keys for ten seconds before it asks again. The rest allows for its slow disk.
+/// After a failed pull, a member asks for no record for ten seconds. One more second allows for a slow disk.
 const PAUSE_US: u64 = 11_000_000;
 
 #[derive(Debug, Default)]

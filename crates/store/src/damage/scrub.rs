@@ -17,7 +17,7 @@ use torc_core::model::storage::{Direction, Scrubbed, StoreError};
 
 use crate::base::lock::lock;
 use crate::base::priority::yield_if_due;
-use crate::metadata::{self, Facts};
+use crate::metadata;
 use crate::tables::error::is_lost;
 use crate::tables::files::TableFile;
 use crate::tables::trees::Tables;
@@ -172,7 +172,7 @@ fn records(tables: &Tables, from: &[u8], bytes_max: u64) -> Result<Scrubbed, Sto
 
 fn verify(tables: &Tables, name: &[u8], stored: &[u8], part: &mut Scrubbed) {
     if metadata::is_fact(name) {
-        if Facts::default().read(name, stored).is_none() {
+        if !metadata::is_intact(name, stored) {
             let name = name.escape_ascii();
             tracing::error!(%name, "a fact about this node is damaged: run `torc serve --rebuild`");
             tables.are_facts_suspected.store(true, Relaxed);

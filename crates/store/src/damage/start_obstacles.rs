@@ -40,12 +40,12 @@ impl StartObstacles {
     }
 }
 
-/// True unless the tables have only intact facts, or the WAL has newer versions of the others.
+/// True if the tables have a corrupt fact of which the WAL has no newer version.
 fn has_corrupt_facts(shared: &Shared) -> bool {
     let first = metadata::range().start;
     for entry in shared.tables.entries(&first, None, Direction::Forwards, |_| true) {
         match entry {
-            Ok((name, Some(stored))) if !metadata::is_intact(&stored) => {
+            Ok((name, Some(stored))) if !metadata::is_intact(&name, &stored) => {
                 if !shared.is_in_log(&name) {
                     return true;
                 }

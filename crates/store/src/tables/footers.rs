@@ -50,14 +50,18 @@ pub(super) fn rebuild(dir: &Path, manifest_number: u64, block_bytes: u32) -> io:
                     tracing::error!(file = %path.display(), "a file's damaged footer was rebuilt; no record is lost");
                     outcome.rebuilt.push(file);
                 }
-                Err(error) => outcome.failure = Some(explained(&file, &error)),
+                Err(error) => {
+                    tracing::error!(file = %path.display(), %error, "a file's footer can't be rebuilt");
+                    outcome.failure = Some(explained(&file, &error));
+                }
             }
         }
     }
     Ok(outcome)
 }
 
-/// The error is not of the kind `StorageFull`, for which a start would spend its small reserve in vain.
+/// Fails unless the disk has room for a copy of the file. The error is not of the kind `StorageFull`, for which a
+/// start would spend its small reserve in vain.
 fn ensure_room(path: &Path) -> io::Result<()> {
     let file = File::open(path)?;
     let bytes = file.metadata()?.len();

@@ -204,7 +204,7 @@ impl Tables {
         let mut has_corrupt_fact = false;
         let items = items.inspect(|item| {
             if let Ok((name, Some(stored))) = item {
-                has_corrupt_fact |= metadata::is_fact(name) && !metadata::is_intact(stored);
+                has_corrupt_fact |= metadata::is_fact(name) && !metadata::is_intact(name, stored);
             }
         });
         flush(tree, without_needless_tombstones(tree, items))?;
