@@ -210,6 +210,11 @@ fn read_change<'a>(data: &[u8], rest: &mut &'a [u8]) -> Option<Change<'a>> {
     is_name(name).then_some(Change { name, value })
 }
 
+/// True if the store accepts a range bound of this length.
+pub(crate) fn is_short(bound: &[u8]) -> bool {
+    bound.len() <= RecordKey::BYTES_MAX
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::collection::vec;

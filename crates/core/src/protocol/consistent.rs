@@ -149,7 +149,8 @@ pub struct Pull {
 pub struct Pulled {
     /// Names and values, in order.
     pub records: Vec<(Bytes, Bytes)>,
-    /// The page is complete below this store key. If that is where the pull began, the sender lacks that record too.
+    /// The page is complete below this store key. If that is where the pull began, the sender lacks that record too,
+    /// and all others before the first name in `records`.
     pub end: Bytes,
     /// The records reflect no entry after this one.
     pub at_most: u64,

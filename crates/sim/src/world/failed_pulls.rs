@@ -29,7 +29,7 @@ impl FailedPulls {
             return;
         };
         let before = self.refused.remove(&host);
-        if page.records.is_empty() {
+        if page.records.iter().all(|(name, _)| *name > page.end) {
             self.refused.insert(host, page.end.clone());
             if before.as_ref() == Some(&page.end) {
                 self.failed_at_us = Some(now_us);

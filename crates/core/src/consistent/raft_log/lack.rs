@@ -1,9 +1,5 @@
 //! Tracks the range of records that a member lacks, until a snapshot transfer has replaced them. The range is part of
-//! the log's *head* (its hard state on disk), so it survives a restart.
-//!
-//! In memory the member also knows the *holes* within that range: the parts that it really lacks. It pulls only those,
-//! and serves pulls of the rest, so that members with damage in different places can repair one another. A single
-//! damaged record is no hole, since reading it fails by itself.
+//! the log's *head* (its hard state on disk), so it survives a restart. Only its [holes](super::holes) are pulled.
 
 use bytes::Bytes;
 
@@ -72,8 +68,56 @@ impl RaftLog {
 
     /// The first hole that ends after `from`.
     pub(crate) fn next_hole(&self, from: &[u8]) -> Option<&std::ops::Range<Bytes>> {
-        let later = self.holes.iter().filter(|hole| self.lack.is_some() && hole.end > from);
-        later.min_by_key(|hole| &hole.start)
+        self.lack.as_ref()?;
+        self.holes.next(from)
+    }
+
+    /// Where the range around `key` ends for which this member has no records yet, if there is one.
+    pub(crate) fn unfilled_until(&self, key: &Bytes) -> Option<&Bytes> {
+        self.holes.unfilled_until(key, &self.lack.as_ref()?.next)
+    }
+
+    /// Advances the snapshot transfer to `until`, over records that no voter has given.
+    pub(crate) fn skip_unavailable(&mut self, until: Bytes) {
+        let lack = self.lack.as_mut().expect("a page was asked for");
+        let from = std::mem::replace(&mut lack.next, until.clone());
+        self.holes.skip(from..until);
+    }
+
+    /// Takes a snapshot transfer that has reached its end back to the ranges that it has skipped. False if there are
+    /// none. The other holes count as filled, so the store must have applied `upto`.
+    pub(crate) fn return_to_skipped(&mut self) -> bool {
+        let Some(lack) = &mut self.lack else { return false };
+        let Some(around) = self.holes.keep_skipped() else {
+            return false;
+        };
+        lack.next = around.start.clone();
+        lack.start = around.start;
+        lack.end = around.end;
+        true
+    }
+
+    /// Writes the holes to the disk if they have changed.
+    pub(crate) fn save_holes(&mut self, site: &mut Site) {
+        if self.lack.is_some() && self.holes.is_changed() {
+            self.write(Awaited::Nothing, &[], site);
+        }
+    }
+
+    /// The lacking range as a restart must find it: the snapshot transfer resumes at the first range that it skipped.
+    pub(super) fn lack_to_store(&self) -> Option<Lack> {
+        let mut lack = self.lack.clone()?;
+        if let Some(first) = self.holes.first_skipped() {
+            lack.next = first.clone();
+        }
+        Some(lack)
+    }
+
+    pub(super) fn holes_to_store(&mut self, site: &Site) -> Option<Bytes> {
+        let lack = self.lack.as_ref()?;
+        let member_id = self.head.member_id;
+        self.holes
+            .take_change(&lack.start..&lack.end, member_id, site.incarnation)
     }
 
     /// Advances the snapshot transfer to its next hole.
@@ -96,11 +140,13 @@ impl RaftLog {
     }
 
     pub(super) fn widen_lack(&mut self, (start, end): (Bytes, Bytes), is_refill: bool) {
-        self.holes
-            .retain(|hole| self.lack.is_some() && (hole.start < start || hole.end > end));
-        self.holes.push(start.clone()..end.clone());
+        let old = self.lack_to_store();
+        if old.is_none() {
+            self.holes.clear();
+        }
+        self.holes.add(start.clone()..end.clone());
         let (next, upto) = (start.clone(), 0);
-        self.lack = Some(match self.lack.take() {
+        self.lack = Some(match old {
             None => Lack {
                 start,
                 end,

@@ -8,6 +8,7 @@
 mod apply;
 mod clock;
 mod compaction;
+mod holes;
 mod lack;
 pub(super) mod loader;
 mod superseded;
@@ -28,6 +29,7 @@ use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::placement::bucket_of;
 use crate::consistent::raft_log::clock::GroupClock;
+use crate::consistent::raft_log::holes::Holes;
 use crate::consistent::raft_log::lack::Lack;
 use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
@@ -82,7 +84,7 @@ pub(crate) struct RaftLog {
     /// The records that this member still needs from a snapshot transfer.
     pub lack: Option<Lack>,
     /// The parts of `lack` in which even a readable record, or its absence, may be wrong.
-    holes: Vec<std::ops::Range<Bytes>>,
+    holes: Holes,
     /// No entry is applied while a page of a snapshot transfer is in flight.
     pub is_paused: bool,
     /// A stale read runs, or is about to, so no further batch is announced.
@@ -150,10 +152,11 @@ impl RaftLog {
     /// Opens the log from the disk; `None` if it can't be resumed, as when the replica is being removed.
     pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
         let (notes, head, entries) = read(log)?;
+        let lacking = notes.lack.clone().map(|lack| lack.start..lack.end);
         let mut raft_log = Self {
             era: notes.era,
             member_since_boot: notes.member_since_boot.min(site.incarnation),
-            holes: Vec::from_iter(notes.lack.clone().map(|lack| lack.start..lack.end)),
+            holes: Holes::open(&log.snapshot, lacking, head.member_id, site.incarnation),
             lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
             applied: notes.applied,
             stored: notes.applied,
@@ -175,7 +178,7 @@ impl RaftLog {
             last: raft.last().index,
             raft,
             lack: None,
-            holes: Vec::new(),
+            holes: Holes::default(),
             is_paused: false,
             is_read: false,
             is_fit: false,
@@ -483,8 +486,9 @@ impl RaftLog {
                 self.applied
             },
             time_ms: self.time_ms(now),
-            lack: self.lack.clone(),
+            lack: self.lack_to_store(),
         };
+        let holes = self.holes_to_store(site);
         let data_of = |(index, entry): (u64, &Entry)| match &entry.content {
             Content::Data(data) => Some((index, data.clone())),
             Content::Voters(_) => None,
@@ -492,7 +496,7 @@ impl RaftLog {
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
             group: self.group,
             head: packed::to_bytes(VERSION, &notes),
-            snapshot: None,
+            snapshot: holes,
             start: self.head.start.at.index,
             after,
             entries: entries.iter().map(Entry::to_bytes).collect(),

@@ -16,8 +16,39 @@ pub(super) enum Remedy {
     /// It goes on without the record, which stays unknown.
     Keep,
     Remove,
-    /// It can't go on, since the record would read as absent.
+    /// The record lies in a hole, and would read as absent. The member pulls its other holes first.
+    Skip,
+    /// It tries again later.
     Wait,
+}
+
+/// The voters that have said that they lack the member's next record too.
+#[derive(Debug, Default)]
+pub(super) struct Lacking {
+    voters: Vec<NodeId>,
+    /// The first key that one of them may have.
+    until: Option<Bytes>,
+}
+
+impl Lacking {
+    /// Notes a voter's [`lacking_page`] for a pull up to `asked_end`. True if that voter has answered so before.
+    pub(super) fn add(&mut self, voter: NodeId, page: &Pulled, asked_end: &Bytes) -> bool {
+        let named = page.records.first().map(|(name, _)| name);
+        let named = named.filter(|name| page.end < **name && *name < asked_end && records::is_short(name));
+        let until = named.unwrap_or(asked_end);
+        if self.until.as_ref().is_none_or(|known| until < known) {
+            self.until = Some(until.clone());
+        }
+        let is_known = self.voters.contains(&voter);
+        self.voters.push(voter);
+        is_known
+    }
+
+    /// True if all other voters have answered.
+    pub(super) fn is_unanimous(&self, raft_log: &RaftLog, site: &Site) -> bool {
+        let mut voters = raft_log.raft.voters().iter();
+        voters.all(|voter| voter.node == site.id || self.voters.contains(&voter.node))
+    }
 }
 
 /// The answer to a pull, from the source's scan. Lost records are left out unless the pull asks for nothing else, since
@@ -29,6 +60,9 @@ pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, 
             site.damage.is_lost(key) && !records::is_root(key) && !is_one_record(&pull.start, &pull.end);
         if raft_log.has_others() && !may_be_left_out {
             end = key.to_bytes();
+            if end == pull.start {
+                return lacking_page(pull, records::bounds_of(key).1);
+            }
             break;
         }
         site.note_lost(key);
@@ -52,9 +86,14 @@ pub(super) fn empty_page(end: Bytes) -> Pulled {
     }
 }
 
-pub(super) fn are_all_other_voters(nodes: &[NodeId], raft_log: &RaftLog, site: &Site) -> bool {
-    let mut voters = raft_log.raft.voters().iter();
-    voters.all(|voter| voter.node == site.id || nodes.contains(&voter.node))
+/// The answer of a source that lacks the records from the pull's start up to `until`. If the pull reaches further, the
+/// page names `until` as its only record. Release 0.4.0 takes such a page for a refusal.
+pub(super) fn lacking_page(pull: &Pull, until: Bytes) -> Pulled {
+    let mut page = empty_page(pull.start.clone());
+    if until < pull.end {
+        page.records.push((until, Bytes::new()));
+    }
+    page
 }
 
 /// True if the member's next pull is for a single record.
@@ -66,7 +105,7 @@ pub(super) fn wants_one_record(raft_log: &RaftLog) -> bool {
 
 /// Decides about the one record that no voter has given. `own` is the member's scan of it after all applied
 /// entries, and `lacking` the voters that lack it too.
-pub(super) fn judge(own: Option<&ScanPage>, lacking: &[NodeId], raft_log: &RaftLog, site: &mut Site) -> Remedy {
+pub(super) fn judge(own: Option<&ScanPage>, lacking: &Lacking, raft_log: &RaftLog, site: &mut Site) -> Remedy {
     let Some((start, end)) = raft_log.wanted() else {
         return Remedy::Wait;
     };
@@ -80,7 +119,7 @@ pub(super) fn judge(own: Option<&ScanPage>, lacking: &[NodeId], raft_log: &RaftL
     };
     match own.damaged.first() {
         // A voter that is away may have the record. The group must serve its other keys until that is back.
-        Some(key) if !are_all_other_voters(lacking, raft_log, site) => {
+        Some(key) if !lacking.is_unanimous(raft_log, site) => {
             site.note_damage(key);
             site.damage.pause_fetches(key.bucket(), site.now.time);
             Remedy::Keep
@@ -92,10 +131,7 @@ pub(super) fn judge(own: Option<&ScanPage>, lacking: &[NodeId], raft_log: &RaftL
             site.damage.keep_lost(key, site.now.time);
             Remedy::Keep
         }
-        None if raft_log.next_hole(&start).is_some() => {
-            report_hole(lacking, raft_log, site);
-            Remedy::Wait
-        }
+        None if raft_log.next_hole(&start).is_some() => Remedy::Skip,
         None => {
             site.damage.forget_range(&start[..]..&end[..]);
             Remedy::Keep
@@ -103,13 +139,18 @@ pub(super) fn judge(own: Option<&ScanPage>, lacking: &[NodeId], raft_log: &RaftL
     }
 }
 
-/// Reports the member's next hole if all other voters lack it. A member that is only behind has lost nothing itself.
-pub(super) fn report_hole(lacking: &[NodeId], raft_log: &RaftLog, site: &mut Site) {
-    if let Some(lack) = raft_log.lack.as_ref().filter(|lack| !lack.is_refill)
-        && are_all_other_voters(lacking, raft_log, site)
-    {
+/// Skips the part of the member's next hole that no voter gives, and reports it as lost if all other voters lack it. A
+/// member that is only behind has lost nothing itself, and waits.
+pub(super) fn skip_hole(lacking: Lacking, raft_log: &mut RaftLog, site: &mut Site) {
+    let Some(lack) = raft_log.lack.as_ref().filter(|lack| !lack.is_refill) else {
+        return;
+    };
+    if lacking.is_unanimous(raft_log, site) {
         let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
         site.note_lost_range(bucket.unwrap_or(raft_log.bucket()), lack.next.clone());
+    }
+    if let Some(until) = lacking.until {
+        raft_log.skip_unavailable(until);
     }
 }
 

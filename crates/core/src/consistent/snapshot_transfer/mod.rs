@@ -5,6 +5,9 @@
 //! replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it
 //! has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges
 //! entries, since its log is intact.
+//!
+//! A member with damage skips a range that no voter gives, and returns to it after all others. So if that range is lost
+//! for good, every member has all the remaining records, whichever of them a rescue chooses.
 
 mod damage;
 mod digests;
@@ -22,8 +25,8 @@ use crate::base::time::Time;
 use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::raft_log::RaftLog;
-use crate::consistent::records;
-use crate::consistent::snapshot_transfer::damage::Remedy;
+use crate::consistent::records::{self, is_short};
+use crate::consistent::snapshot_transfer::damage::{Lacking, Remedy};
 use crate::model::key::RecordKey;
 use crate::model::storage::{ScanPage, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
@@ -54,10 +57,12 @@ enum State {
     },
     /// The member reads its own records in the page's range, to send their [`digests`].
     Reading(Token),
-    /// The page is requested, and counts as lost at `until`. `own` has the records whose digests were sent.
+    /// The page up to the key `end` is requested, and counts as lost at `until`. `own` has the records whose digests
+    /// were sent.
     Asked {
         source: NodeId,
         nonce: u64,
+        end: Bytes,
         asked_at: Time,
         until: Time,
         own: Vec<(Bytes, Bytes)>,
@@ -98,8 +103,7 @@ pub(crate) struct SnapshotTransfer {
     state: State,
     /// Attempts that failed. Each moves on to the next voter.
     failures: usize,
-    /// The voters that have said that they lack the next record too.
-    lacking: Vec<NodeId>,
+    lacking: Lacking,
     pulls: BTreeMap<NodeId, ServedPull>,
     /// When the last page was read, and [`RaftLog::applied_records`] then.
     last_read: Option<(Time, u64)>,
@@ -114,7 +118,7 @@ impl SnapshotTransfer {
         Self {
             state: State::Resting { until: Time(0) },
             failures: 0,
-            lacking: Vec::new(),
+            lacking: Lacking::default(),
             pulls: BTreeMap::new(),
             last_read: None,
             page_began_at: Time(0),
@@ -134,15 +138,13 @@ impl SnapshotTransfer {
     /// Serves the pulls of other members, and takes the next step of this member's own transfer, if it lacks records.
     pub(crate) fn advance(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
         self.serve_pulls(raft_log, site);
+        raft_log.save_holes(site);
         raft_log.skip_intact();
         let Some(lack) = &raft_log.lack else { return };
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
                 if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
-                    match site.damage.next_in(raft_log.bucket(), site.now.time) {
-                        Some(damaged) => raft_log.lack_record(&damaged, site),
-                        None => raft_log.end_lack(site),
-                    }
+                    self.finish(raft_log, site);
                 }
             }
             State::Resting { until } if *until <= site.now.time => self.begin_page(raft_log, site),
@@ -166,6 +168,17 @@ impl SnapshotTransfer {
             }
             State::Resting { .. } | State::Asked { .. } | State::Comparing { .. } => {}
             State::Rereading(_) | State::Reading(_) | State::Writing { .. } => {}
+        }
+    }
+
+    /// Goes on after the last page: with the ranges that were skipped, or with a damaged record, or as a whole member.
+    fn finish(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
+        if raft_log.return_to_skipped() {
+            return self.retry(raft_log, site);
+        }
+        match site.damage.next_in(raft_log.bucket(), site.now.time) {
+            Some(damaged) => raft_log.lack_record(&damaged, site),
+            None => raft_log.end_lack(site),
         }
     }
 
@@ -241,11 +254,12 @@ impl SnapshotTransfer {
             return self.retry(raft_log, site);
         };
         let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
+        let end = own_end.unwrap_or(end);
         let pull = Pull {
             era: raft_log.era,
             nonce,
             start,
-            end: own_end.unwrap_or(end),
+            end: end.clone(),
             at_least: raft_log.applied(),
         };
         let message = match own.is_empty() {
@@ -258,6 +272,7 @@ impl SnapshotTransfer {
         self.state = State::Asked {
             source,
             nonce,
+            end,
             asked_at: site.now.time,
             until,
             own,
@@ -300,9 +315,10 @@ impl SnapshotTransfer {
             .next_hole(&pull.start)
             .filter(|_| !active(Mutant::GivesWhatItLacks))
         {
-            let is_unfilled = raft_log.lack.as_ref().is_some_and(|lack| lack.next <= pull.start);
-            if hole.start <= pull.start && is_unfilled && pull.era == raft_log.era {
-                let message = GroupMessage::Pulled(pull.nonce, Some(damage::empty_page(pull.start)));
+            if let Some(until) = raft_log.unfilled_until(&pull.start)
+                && pull.era == raft_log.era
+            {
+                let message = GroupMessage::Pulled(pull.nonce, Some(damage::lacking_page(&pull, until.clone())));
                 return send_about_group(&[from], raft_log.group, message, site);
             }
             pull.end = pull.end.min(hole.start.clone());
@@ -361,17 +377,28 @@ impl SnapshotTransfer {
         raft_log: &mut RaftLog,
         site: &mut Site,
     ) {
-        let (State::Asked { source, nonce, own, .. }, Some(lack)) = (&mut self.state, &raft_log.lack) else {
+        let Some(lack) = &raft_log.lack else { return };
+        let State::Asked {
+            source,
+            nonce,
+            end,
+            own,
+            ..
+        } = &mut self.state
+        else {
             return;
         };
-        if *nonce == answered && page.as_ref().is_some_and(|page| page.end == lack.next) {
-            let source = *source;
-            return self.on_lacking(source, raft_log, site);
+        if let Some(page) = &page
+            && *nonce == answered
+            && page.end == lack.next
+        {
+            let has_asked_all = self.lacking.add(*source, page, end);
+            return self.on_lacking(has_asked_all, raft_log, site);
         }
         match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
             _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
             Some(mut page) => {
-                self.lacking.clear();
+                self.lacking = Lacking::default();
                 let sent = page.records.len();
                 page.records.extend(digests::known(std::mem::take(own), bits));
                 // The member's own records follow those that were sent, so they are sorted: the estimate of progress
@@ -390,18 +417,15 @@ impl SnapshotTransfer {
     }
 
     /// A source lacks the next record too.
-    fn on_lacking(&mut self, source: NodeId, raft_log: &mut RaftLog, site: &mut Site) {
-        let has_asked_all = self.lacking.contains(&source);
-        self.lacking.push(source);
-        let is_unanimous = damage::are_all_other_voters(&self.lacking, raft_log, site);
-        if !has_asked_all && !is_unanimous {
+    fn on_lacking(&mut self, has_asked_all: bool, raft_log: &mut RaftLog, site: &mut Site) {
+        if !has_asked_all && !self.lacking.is_unanimous(raft_log, site) {
             self.retry(raft_log, site);
             // The next voter is asked at once: if all lack the record, the group serves nobody meanwhile.
             self.state = State::Resting { until: site.now.time };
         } else if damage::wants_one_record(raft_log) {
             self.state = State::Rereading(None);
         } else {
-            damage::report_hole(&std::mem::take(&mut self.lacking), raft_log, site);
+            damage::skip_hole(std::mem::take(&mut self.lacking), raft_log, site);
             self.retry(raft_log, site);
         }
     }
@@ -425,6 +449,10 @@ impl SnapshotTransfer {
                     raft_log,
                     site,
                 )
+            }
+            Remedy::Skip => {
+                damage::skip_hole(lacking, raft_log, site);
+                self.retry(raft_log, site);
             }
             Remedy::Wait => self.retry(raft_log, site),
         }
@@ -515,11 +543,6 @@ fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &
     let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
     let records_max = if may_grow { PAGE_RECORDS_MAX } else { STEP_RECORDS_MAX };
     (2 * applied).clamp(bearable.into(), records_max.into()) as u32
-}
-
-/// True if the store accepts a range bound of this length.
-fn is_short(bound: &[u8]) -> bool {
-    bound.len() <= RecordKey::BYTES_MAX
 }
 
 /// Makes the member's own records equal to a page, in the range that both the page and `own` cover.

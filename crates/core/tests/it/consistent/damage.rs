@@ -1,10 +1,13 @@
 //! Damage at all members of a group at once.
 
+use std::ops::Range;
+
 use torc_core::model::key::RecordKey;
 use torc_core::protocol::effect::Input;
 use torc_redis::Reply;
 
 use super::N1;
+use super::rescues::restart;
 use crate::cluster::Cluster;
 
 const VALUE_BYTES: usize = 500;
@@ -115,6 +118,89 @@ fn a_block_that_all_members_have_lost_is_reported_and_stops_the_group_until_its_
     assert!(cluster.call(N1, "GET a").is_err());
     cluster.rescue(N1);
     assert_eq!(cluster.call(N1, "INCR b"), Ok(Reply::Integer(1)));
+}
+
+/// Damages blocks at each member, given by the positions of their records among `names`.
+fn damage_blocks(cluster: &mut Cluster, names: &[RecordKey], blocks: [&[Range<usize>]; 3]) {
+    for (disk, blocks) in cluster.disks.values_mut().zip(blocks) {
+        for block in blocks {
+            disk.damage_block(&names[block.clone()]);
+        }
+    }
+}
+
+fn assert_all_members_lack_only(lost: &[usize], cluster: &Cluster, names: &[RecordKey]) {
+    for (node, disk) in &cluster.disks {
+        let lacking = (0..names.len()).filter(|at| !disk.records.contains_key(&names[*at]));
+        assert_eq!(Vec::from_iter(lacking), lost, "at {node:?}");
+    }
+}
+
+/// A rescue replaces the other members' records by those of one. So that one must first have all that they can read.
+#[test]
+fn members_whose_bad_blocks_overlap_fetch_all_other_records_and_a_rescue_keeps_those() {
+    let (mut cluster, names) = written(3);
+    let blocks: [&[_]; 3] = [
+        &[5..10, 20..23, 40..41, 50..52],
+        &[3..8, 30..32, 40..41, 53..55],
+        &[6..9, 33..35, 39..42, 56..58],
+    ];
+    damage_blocks(&mut cluster, &names, blocks);
+    cluster.scrub_all();
+    assert_all_members_lack_only(&[6, 7, 40], &cluster, &names);
+    assert_eq!(cluster.losses(), (6, 6));
+    cluster.rescue(N1);
+    cluster.run_for_ms(5_000);
+    assert_all_members_lack_only(&[6, 7, 40], &cluster, &names);
+    assert_eq!(cluster.call(N1, "INCR a"), Ok(Reply::Integer(2)));
+}
+
+#[test]
+fn a_skipped_range_is_fetched_when_its_only_good_copy_returns_after_a_restart() {
+    let (mut cluster, names) = written(3);
+    let [a, b, away] = <[_; 3]>::try_from(cluster.names.clone()).expect("three nodes");
+    cluster.cut(away);
+    damage_blocks(&mut cluster, &names, [&[5..8, 20..23], &[5..8, 30..33], &[]]);
+    cluster.scrub_all();
+    for node in [a, b] {
+        assert_eq!(
+            cluster.disks[&node].records.len() + 3,
+            cluster.disks[&away].records.len()
+        );
+        restart(&mut cluster, node);
+    }
+    for node in [a, b, away] {
+        cluster.bring_back(node);
+    }
+    cluster.run_for_ms(5_000);
+    assert_all_members_lack_only(&[], &cluster, &names);
+    assert_eq!(cluster.losses(), (0, 0));
+}
+
+/// The range around a member's bad blocks overlaps those of the others, although the blocks do not.
+#[test]
+fn members_that_all_restart_before_their_repair_still_repair_one_another() {
+    let (mut cluster, names) = written(3);
+    for node in cluster.names.clone() {
+        cluster.cut(node);
+    }
+    damage_blocks(
+        &mut cluster,
+        &names,
+        [&[0..2, 50..52], &[3..5, 53..55], &[6..8, 56..58]],
+    );
+    cluster.scrub_all();
+    assert!(cluster.disks.values().all(|disk| disk.corrupt.is_empty()));
+    for node in cluster.names.clone() {
+        restart(&mut cluster, node);
+    }
+    for node in cluster.names.clone() {
+        cluster.bring_back(node);
+    }
+    cluster.run_for_ms(10_000);
+    assert_all_members_lack_only(&[], &cluster, &names);
+    assert_eq!(cluster.losses(), (0, 0));
+    assert_eq!(cluster.call(N1, "INCR a"), Ok(Reply::Integer(2)));
 }
 
 #[test]

@@ -28,7 +28,8 @@ fn stopped() -> (Cluster, Command, [NodeId; 3]) {
     (cluster, rescue.command, nodes.try_into().expect("three nodes"))
 }
 
-fn restart(cluster: &mut Cluster, node: NodeId) {
+/// Restarts a node for the first time. It is left cut off.
+pub(super) fn restart(cluster: &mut Cluster, node: NodeId) {
     cluster.cut(node);
     let boot = BootState {
         incarnation: 2,
@@ -38,7 +39,6 @@ fn restart(cluster: &mut Cluster, node: NodeId) {
         ..BootState::default()
     };
     cluster.restart(node, boot);
-    cluster.bring_back(node);
 }
 
 fn assert_second_rescue_keeps_the_keys(mut cluster: Cluster, [survivor, a, b]: [NodeId; 3]) {
@@ -59,6 +59,7 @@ fn a_second_rescue_has_the_other_copies_if_the_survivor_dies_before_it_serves() 
     cluster.decide(|_| rescue);
     cluster.run_for_ms(2_000);
     restart(&mut cluster, a);
+    cluster.bring_back(a);
     cluster.run_for_ms(10_000);
     for node in [a, b] {
         let copy = cluster.copy(node);
