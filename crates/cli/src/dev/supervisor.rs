@@ -139,6 +139,9 @@ impl Supervisor {
                 (None, Some(first)) => println!("The console: http://{}/console/", first.http),
                 (None, None) => {}
             }
+            if self.plan.temporary {
+                println!("The data is deleted when the cluster stops; `--dir` keeps it");
+            }
             if let Some(notice) = torc_host::build_profile::speed_notice() {
                 println!("{notice}");
             }

@@ -19,7 +19,7 @@ use torc_host::config::home;
 use torc_redis::Piece;
 
 use super::lines::{Content, Line};
-use super::output::{Output, misleading_name};
+use super::output::{Output, misleading_directory, misleading_name};
 use super::pieces::Pieces;
 use super::proof::{self, NO_RECORDS, Prover, Sum};
 use super::settings::Settings;
@@ -95,7 +95,8 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         return Err(Failure::local("bad_request", text));
     }
     let named = args.output.iter().chain(&args.table);
-    let warnings = Vec::from_iter(named.filter_map(|path| misleading_name(path)));
+    let mut warnings = Vec::from_iter(named.filter_map(|path| misleading_name(path)));
+    warnings.extend(args.all.as_deref().and_then(misleading_directory));
     for warning in warnings.iter().filter(|_| !session.json) {
         note(&format!("warning: {warning}"));
     }

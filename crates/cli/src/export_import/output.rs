@@ -83,16 +83,30 @@ impl Output {
 
 /// The warning for a name that promises a format which the file will not have.
 pub fn misleading_name(path: &Path) -> Option<String> {
-    let ending = path.extension()?.to_str()?;
-    let is_foreign = FOREIGN_ENDINGS
-        .iter()
-        .any(|foreign| ending.eq_ignore_ascii_case(foreign));
-    is_foreign.then(|| {
+    has_foreign_ending(path).then(|| {
         format!(
             "{} gets plain text despite its name; only a name in .gz is compressed",
             path.display()
         )
     })
+}
+
+/// The warning for a directory of `--all` whose name promises a compressed file or an archive.
+pub fn misleading_directory(path: &Path) -> Option<String> {
+    let misleads = has_foreign_ending(path) || gzip::has_ending(path);
+    misleads.then(|| {
+        format!(
+            "{} is a directory of plain files despite its name; compress them with `gzip -r`",
+            path.display()
+        )
+    })
+}
+
+fn has_foreign_ending(path: &Path) -> bool {
+    let ending = path.extension().unwrap_or_default();
+    FOREIGN_ENDINGS
+        .iter()
+        .any(|foreign| ending.eq_ignore_ascii_case(foreign))
 }
 
 impl Sink {

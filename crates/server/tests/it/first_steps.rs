@@ -52,6 +52,7 @@ fn a_name_in_gz_gets_gzip_and_an_import_goes_by_the_content() {
     std::fs::write(cluster.dir.path().join("plain.gz"), unpacked("packed.gz")).expect("written");
     assert!(err(&run(&cluster, "export strong -o plain.zst")).contains("plain.zst gets plain text"));
     assert!(done(&run(&cluster, "export strong -o plain.xz --json")).contains("plain.xz gets plain text"));
+    assert!(err(&run(&cluster, "export --all all.tar.gz")).contains("all.tar.gz is a directory of plain files"));
     for name in ["packed.gz", "plain.gz", "plain.zst"] {
         done(&run(&cluster, "delete strong k"));
         done(&run(&cluster, &format!("import strong {name}")));
