@@ -11,7 +11,7 @@ mod table;
 
 use std::io::{self, Chain, Cursor, ErrorKind, Read};
 
-use torc_core::base::limits::TTL_SECONDS_MAX;
+use torc_core::base::limits::{TTL_SECONDS_MAX, VALUE_BYTES_MAX_MAX};
 
 use objects::Objects;
 use table::Table;
@@ -263,7 +263,7 @@ fn row(
         None if matches!(layout.shape, Shape::Hash) => {
             Value::Hash(named.map(|cell| (cell.name.to_owned(), cell.text.to_owned())).collect())
         }
-        None => Value::Json(object(named)),
+        None => Value::Json(object(named)?),
     };
     let is_unused = |cell: &Cell<'_>| !cell.text.is_empty() && (places.value.is_some() || cell.name.is_empty());
     if notes.unused.is_none() && rest.clone().any(|cell| is_unused(&cell)) {
@@ -283,10 +283,16 @@ fn row(
 }
 
 /// The cells of a table become strings, so that 007 stays 007.
-fn object<'a>(cells: impl Iterator<Item = Cell<'a>>) -> String {
+fn object<'a>(cells: impl Iterator<Item = Cell<'a>>) -> Result<String, String> {
     let mut json = Vec::new();
     let string = |json: &mut Vec<u8>, text: &str| serde_json::to_writer(json, text).expect("a vector grows");
     for cell in cells {
+        // Escapes can make a text six times as long, so one that can't fit is not even written.
+        if json.len() + cell.name.len() + cell.text.len() > VALUE_BYTES_MAX_MAX as usize {
+            return Err(format!(
+                "the row has more than {VALUE_BYTES_MAX_MAX} bytes as JSON, which no bucket takes; leave columns out"
+            ));
+        }
         json.push(if json.is_empty() { b'{' } else { b',' });
         string(&mut json, cell.name);
         json.push(b':');
@@ -295,7 +301,8 @@ fn object<'a>(cells: impl Iterator<Item = Cell<'a>>) -> String {
             None => string(&mut json, cell.text),
         }
     }
-    String::from_utf8(json).expect("it is made of text") + "}"
+    json.push(b'}');
+    Ok(String::from_utf8(json).expect("it is made of text"))
 }
 
 fn ttl(cell: Cell<'_>) -> Result<Option<u64>, String> {

@@ -136,6 +136,14 @@ fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
 
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
+fn a_row_that_escapes_would_inflate_is_refused_before_it_becomes_json() {
+    let file = packed("id,text\n1,", "\x01", 31, "\n");
+    let told = ["more than 8388608 bytes as JSON"];
+    fails_in_bounds(&one_node(), "load strong input.gz --key id", &file, &told);
+}
+
+#[test]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn an_import_parses_no_json_that_would_fill_its_memory() {
     let cluster = one_node();
     let objects = packed(r#"{"buckets":["#, r#"{"":0},"#, 1, "0]}");
