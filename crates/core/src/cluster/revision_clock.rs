@@ -18,6 +18,8 @@ const REVISIONS_PER_MS: u64 = 1_000;
 const BY_DATE_MAX: u64 = 1 << 52;
 /// Each new bucket advances the clock by this, which is over an hour. So nodes need not agree on the date.
 const BUCKET_STEP: u64 = 1 << 32;
+/// No clock gets this far, so a peer that reports more is wrong.
+const READING_MAX: u64 = 1 << 53;
 
 /// What one node has seen of its cluster's revisions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -43,6 +45,20 @@ impl RevisionClock {
         *self != before
     }
 
+    /// Sets the clock forward to another node's [`reading`](Self::reading).
+    pub fn on_reading(&mut self, reading: u64) {
+        if reading <= READING_MAX {
+            self.highest = self.highest.max(reading);
+        }
+    }
+
+    /// The highest revision that a bucket which this node has seen can have reached.
+    #[must_use]
+    pub fn reading(mut self, cluster: &Cluster, now: Wall) -> u64 {
+        self.on_cluster(cluster, now);
+        without_lead(cluster, now).saturating_add(self.lead).max(self.highest)
+    }
+
     /// Raises the base revision of a bucket that is about to be created, unless its name is proven new.
     pub fn stamp(self, bucket: &mut Bucket, names: &BucketHistory, cluster: &Cluster, now: Wall) {
         let name = &bucket.name;
@@ -56,10 +72,8 @@ impl RevisionClock {
 
     /// The base revision with which a new bucket begins above all revisions that the cluster has given out.
     #[must_use]
-    pub fn base_for(mut self, bucket: &Bucket, cluster: &Cluster, now: Wall) -> u64 {
-        self.on_cluster(cluster, now);
-        let reading = without_lead(cluster, now).saturating_add(self.lead);
-        let base = reading.max(self.highest).saturating_add(BUCKET_STEP);
+    pub fn base_for(self, bucket: &Bucket, cluster: &Cluster, now: Wall) -> u64 {
+        let base = self.reading(cluster, now).saturating_add(BUCKET_STEP);
         // In a rescued cluster the founding of the first group adds a jump, which would pile up from bucket to bucket.
         match bucket.groups {
             0 => base.saturating_sub(cluster.revision_min_of_next_bucket()),
@@ -187,6 +201,20 @@ mod tests {
             first = fixture.create();
             assert!(first > last, "{first} after {last}");
         }
+    }
+
+    #[test]
+    fn a_node_that_has_missed_a_rescue_begins_above_it_after_the_reading_of_one_that_has_not() {
+        let mut fixture = Fixture::new();
+        fixture.create();
+        fixture.drop_bucket();
+        fixture.create();
+        let last = fixture.found();
+        fixture.drop_bucket();
+        let reading = std::mem::take(&mut fixture.clock).reading(&fixture.cluster, fixture.now);
+        fixture.clock.on_reading(reading);
+        fixture.clock.on_reading(READING_MAX + 1);
+        assert!((last + 1..last + 3 * BUCKET_STEP).contains(&fixture.create()));
     }
 
     #[test]

@@ -21,7 +21,7 @@ const FILE: &str = "buckets";
 /// The retry interval: a proposal may get lost.
 const PROPOSE_EVERY: Duration = Duration::from_millis(250);
 
-/// The JSON in the file: the cluster's id, and the fields of [`BucketHistory`] and [`RevisionClock`].
+/// The JSON in the file: the cluster's id, and the fields of [`Remembered`].
 #[derive(Serialize, Deserialize)]
 struct Stored {
     cluster: u64,
@@ -32,6 +32,36 @@ struct Stored {
     revision_lead: u64,
     #[serde(default)]
     revision_highest: u64,
+    #[serde(default)]
+    is_assumed: bool,
+}
+
+/// What the file holds.
+#[derive(Clone)]
+struct Remembered {
+    history: BucketHistory,
+    clock: RevisionClock,
+    /// The file was once missing, so the history only assumes that no bucket had been dropped until then.
+    is_assumed: bool,
+}
+
+impl Remembered {
+    fn of_joiner(cluster: &Cluster) -> Self {
+        Self {
+            history: BucketHistory::of_joiner(cluster),
+            clock: RevisionClock::default(),
+            is_assumed: false,
+        }
+    }
+
+    /// The history by which a name counts as new, so that its revisions begin at 0. No assumption may decide that.
+    fn proven_history(&self) -> BucketHistory {
+        let mut history = self.history.clone();
+        if self.is_assumed {
+            history.complete_to = 0;
+        }
+        history
+    }
 }
 
 /// Begins the history of a node that founds or joins a cluster. It must be on disk before the cluster is.
@@ -39,9 +69,8 @@ struct Stored {
 /// # Errors
 /// If the file can't be written.
 pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
-    let first = |_| (BucketHistory::of_joiner(cluster), RevisionClock::default());
-    let (history, clock) = read(dir, cluster).unwrap_or_else(first);
-    write(dir, cluster.id(), history, clock)
+    let remembered = read(dir, cluster).unwrap_or_else(|_| Remembered::of_joiner(cluster));
+    write(dir, cluster.id(), remembered)
 }
 
 /// Keeps the history up to date and creates the listed buckets that are new, until the node stops.
@@ -50,35 +79,48 @@ pub async fn keep(shell: Rc<Shell>) {
     let mut rings = shared.rings();
     let cluster = Arc::clone(shared.ring().cluster());
     let stored = read(&shared.config.dir, &cluster);
-    let mut clock = stored.as_ref().map(|(_, clock)| *clock).unwrap_or_default();
-    let (mut history, mut is_unwritten) = match stored {
-        Ok((history, _)) => (history, false),
-        // The directory was written by a release that kept no history. That release never created a listed bucket in a
-        // running cluster.
-        Err(error) if error.kind() == ErrorKind::NotFound => (BucketHistory::from_now(&cluster), true),
-        Err(_) => (BucketHistory::of_joiner(&cluster), true),
+    let mut is_unwritten = stored.is_err();
+    let mut remembered = match stored {
+        Ok(remembered) => remembered,
+        // The file was deleted, or the directory was written by a release that kept no history. That release never
+        // created a listed bucket in a running cluster.
+        Err(error) if error.kind() == ErrorKind::NotFound => Remembered {
+            history: BucketHistory::from_now(&cluster),
+            clock: RevisionClock::default(),
+            is_assumed: true,
+        },
+        Err(_) => Remembered::of_joiner(&cluster),
     };
-    shell.engine.borrow_mut().decisions.bucket_history.clone_from(&history);
+    shell.engine.borrow_mut().decisions.bucket_history = remembered.proven_history();
+    shell.engine.borrow_mut().decisions.revision_clock = remembered.clock;
     let mut listed = shared.config.listed_buckets();
     let mut has_told_refusal = BTreeSet::new();
     loop {
         let cluster = Arc::clone(shared.ring().cluster());
         for (id, name) in shell.engine.borrow_mut().decisions.take_created() {
-            is_unwritten |= history.on_bucket(id, &name);
+            is_unwritten |= remembered.history.on_bucket(id, &name);
         }
-        is_unwritten |= history.on_cluster(&cluster);
-        is_unwritten |= clock.on_cluster(&cluster, shared.agreed_wall(shared.clock.now()));
-        shell.engine.borrow_mut().decisions.revision_clock = clock;
+        is_unwritten |= remembered.history.on_cluster(&cluster);
+        let now = shared.agreed_wall(shared.clock.now());
+        shell
+            .engine
+            .borrow_mut()
+            .decisions
+            .revision_clock
+            .on_cluster(&cluster, now);
+        let clock = shell.engine.borrow().decisions.revision_clock;
+        is_unwritten |= clock != remembered.clock;
+        remembered.clock = clock;
         if is_unwritten {
-            shell.engine.borrow_mut().decisions.bucket_history.clone_from(&history);
-            let (dir, id, history) = (shared.config.dir.clone(), cluster.id(), history.clone());
-            let result = tokio::task::spawn_blocking(move || write(&dir, id, history, clock)).await;
+            shell.engine.borrow_mut().decisions.bucket_history = remembered.proven_history();
+            let (dir, id, remembered) = (shared.config.dir.clone(), cluster.id(), remembered.clone());
+            let result = tokio::task::spawn_blocking(move || write(&dir, id, remembered)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => is_unwritten = false,
                 Err(error) => tracing::debug!(%error, "cannot note the names of the buckets"),
             }
         }
-        listed.retain(|bucket| is_to_create(bucket, &history, &cluster));
+        listed.retain(|bucket| is_to_create(bucket, &remembered.history, &cluster));
         // One at a time: each creation makes the other proposals stale.
         for bucket in &listed {
             match propose(&shell, bucket, &cluster).await {
@@ -145,7 +187,7 @@ async fn propose(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Resu
     Ok(())
 }
 
-fn read(dir: &Path, cluster: &Cluster) -> io::Result<(BucketHistory, RevisionClock)> {
+fn read(dir: &Path, cluster: &Cluster) -> io::Result<Remembered> {
     let stored: Stored = serde_json::from_slice(&std::fs::read(dir.join(FILE))?)?;
     if stored.cluster != cluster.id() {
         return Err(io::Error::other("it is of another cluster"));
@@ -158,16 +200,26 @@ fn read(dir: &Path, cluster: &Cluster) -> io::Result<(BucketHistory, RevisionClo
         lead: stored.revision_lead,
         highest: stored.revision_highest,
     };
-    Ok((history, clock))
+    Ok(Remembered {
+        history,
+        clock,
+        is_assumed: stored.is_assumed,
+    })
 }
 
-fn write(dir: &Path, cluster: u64, history: BucketHistory, clock: RevisionClock) -> io::Result<()> {
+fn write(dir: &Path, cluster: u64, remembered: Remembered) -> io::Result<()> {
+    let Remembered {
+        history,
+        clock,
+        is_assumed,
+    } = remembered;
     let stored = Stored {
         cluster,
         complete_to: history.complete_to,
         names: history.names,
         revision_lead: clock.lead,
         revision_highest: clock.highest,
+        is_assumed,
     };
     replace_file(dir, FILE, &serde_json::to_string(&stored)?)
 }

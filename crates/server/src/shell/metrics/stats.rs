@@ -22,11 +22,14 @@ pub async fn record(shell: Rc<Shell>) {
 
 /// The newest samples, at most `count`.
 pub fn view(shell: &Shell, count: usize) -> StatsView {
+    let now = shell.shared.agreed_wall(shell.shared.clock.now());
+    let revision_clock = shell.engine.borrow().decisions.revision_clock;
     StatsView {
         name: shell.shared.config.name.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         uptime_seconds: shell.shared.started.elapsed().as_secs(),
         latency_bounds_us: LATENCY_BOUNDS_US.into(),
         samples: shell.history.borrow().newest(count),
+        revision_clock: Some(revision_clock.reading(shell.shared.ring().cluster(), now)),
     }
 }

@@ -4,6 +4,7 @@
 mod faults;
 pub mod relay;
 mod releases;
+mod revision_clocks;
 mod status;
 
 use std::time::Duration;
@@ -13,8 +14,8 @@ use torc_core::access::{Need, Rights, allows};
 use torc_core::protocol::work::Work;
 use torc_frontends::http::api::PartitionsView;
 use torc_frontends::http::{
-    BucketView, ClusterView, Code, HttpReply, NodeRequest, Order, PaceView, Problem, RingView, inspect_context,
-    machine_may_stop, may_stop,
+    BackupRequest, BucketView, ClusterView, Code, HttpReply, NodeRequest, Order, PaceView, Problem, RingView,
+    inspect_context, machine_may_stop, may_stop,
 };
 
 use crate::shell::admin::{self, users};
@@ -55,7 +56,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
             .await
             .unwrap_or_else(HttpReply::from),
-        NodeRequest::Backup(request) => Box::pin(backups::answer(shell, *request))
+        NodeRequest::Backup(request) => Box::pin(answer_about_backups(shell, *request))
             .await
             .unwrap_or_else(HttpReply::from),
         NodeRequest::Relay { node, target } => Box::pin(relay::ask(shell, &node, &target, rights))
@@ -99,10 +100,20 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
 }
 
 async fn carry_out(shell: &Shell, order: Order, rights: &Rights) -> Result<HttpReply, Problem> {
-    if matches!(&order, Order::PutBucket(change) if change.sets_base_revision()) {
-        releases::check_base_revisions(shell, rights).await?;
+    if let Order::PutBucket(change) = &order {
+        if change.sets_base_revision() {
+            releases::check_base_revisions(shell, rights).await?;
+        }
+        revision_clocks::synchronize_for(shell, &change.name).await;
     }
     admin::carry_out(shell, order).await
+}
+
+async fn answer_about_backups(shell: &Shell, request: BackupRequest) -> Result<HttpReply, Problem> {
+    if matches!(request, BackupRequest::Restore(_)) {
+        revision_clocks::synchronize(shell).await;
+    }
+    backups::answer(shell, request).await
 }
 
 fn pace(shell: &Shell, work: Work) -> HttpReply {

@@ -81,6 +81,40 @@ fn a_source_far_ahead_of_the_cluster_loads_into_a_new_name_whose_revisions_then_
     }
 }
 
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn revisions_rise_at_a_node_that_has_lost_its_list_of_names() {
+    let mut cluster = crate::etcd::of_nodes(1);
+    let last = Gateway::at(&cluster[0], "k8s").put("k", "v");
+    run(&cluster, "bucket drop k8s --yes");
+    cluster[0].stop();
+    std::fs::remove_file(cluster[0].dir.join("buckets")).expect("the node has written it");
+    cluster.start_all();
+    cluster[0].stop();
+    cluster.start_all();
+    run(&cluster, "bucket create k8s --api etcd");
+    revision_above(&cluster, last);
+}
+
+/// A restore makes the revisions jump, which only the nodes see that know the restored bucket.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn revisions_rise_at_a_node_that_has_joined_after_a_restore_and_a_drop() {
+    let target = Target::new();
+    let mut cluster = with_ports(target.cluster(1, ""));
+    Gateway::at(&cluster[0], "k8s").put("k", "v");
+    back_up(&cluster);
+    run(&cluster, "restore latest --bucket k8s --replace --yes");
+    let last = Gateway::at(&cluster[0], "k8s").put("k", "v");
+    run(&cluster, "bucket drop k8s --yes");
+    cluster.add().start();
+    cluster.await_ready();
+    let created = cluster[1].http().send("PUT", "/v1/buckets/k8s", &[], ETCD.as_bytes());
+    created.expect("an answer").expect(201);
+    run(&cluster, "cluster wait");
+    revision_above(&cluster, last);
+}
+
 /// A member that does not answer may run 0.4.0, which ignores base revisions.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
