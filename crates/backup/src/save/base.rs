@@ -19,9 +19,7 @@ use crate::task::worker::Worker;
 /// Changes of up to this size never force a full backup. Building on a base is preferred: its feed lets a restore stop
 /// at any moment between two backups, and a full backup has no such feed.
 const SMALL_BYTES: u64 = 64 << 20;
-/// Up to this many files of the base are test-read, since a listing does not tell whether a file is readable.
-const TRIED_MAX: usize = 256;
-const TRIED_AT_ONCE: usize = 8;
+const TRIED_AT_ONCE: usize = 16;
 
 /// Returns the path of the base's manifest; `None` if the new backup must be a full one.
 pub(super) async fn choose(
@@ -60,13 +58,13 @@ pub(super) async fn choose(
     }
 }
 
-/// Checks that a sample of the base's files is readable. S3's lifecycle rules archive the oldest files first and skip
-/// small ones, so the sample begins with the largest file of the full backup.
+/// Checks that every file of the base is readable, which a listing does not tell. One that is not would leave the new
+/// backup verified, but impossible to restore. S3's lifecycle rules archive the oldest files first and skip small ones,
+/// so the check begins with the largest file of the full backup.
 async fn check_files(archive: &Archive, base: &Manifest) -> Result<()> {
     let mut files = Vec::from_iter(base.files());
     files.sort_by_key(|file| Reverse((file.is_of(base.full_id()), file.bytes)));
-    let sample = files.iter().step_by(files.len().div_ceil(TRIED_MAX).max(1));
-    let paths = Vec::from_iter(sample.map(|file| format!("{}/{}", base.folder(), file.name)));
+    let paths = Vec::from_iter(files.iter().map(|file| format!("{}/{}", base.folder(), file.name)));
     let checks = Vec::from_iter(paths.iter().map(|path| check_readable(archive, path)));
     let mut checks = stream::iter(checks).buffer_unordered(TRIED_AT_ONCE);
     while let Some(checked) = checks.next().await {
@@ -98,9 +96,48 @@ fn flaw(base: &Manifest, listing: &Listing) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::archive::listing::ListedFile;
     use crate::format::manifest::SavedFile;
+    use crate::format::sealing::Keys;
+    use crate::targets::settings::Target;
+
+    fn saved_file(name: &str, bytes: u64) -> SavedFile {
+        SavedFile {
+            name: name.into(),
+            bytes,
+            sha256: String::new(),
+            records: 0,
+            unpacked_bytes: 0,
+        }
+    }
+
+    #[tokio::test]
+    async fn one_unreadable_file_among_hundreds_rules_a_base_out() {
+        let target = tempfile::tempdir().unwrap();
+        let folder = Target::Folder(target.path().into());
+        let archive = Archive::open(&folder, Keys::default(), Duration::from_secs(60)).unwrap();
+        archive.make_folder("c/Z-1").await.unwrap();
+        let path_of = |number: u64| format!("c/Z-1/Z-1-{number}.data");
+        let mut files = Vec::new();
+        for number in 0..600 {
+            std::fs::write(target.path().join(path_of(number)), b"").unwrap();
+            files.push(saved_file(&format!("Z-1-{number}.data"), number));
+        }
+        let base = Manifest::of_pages("c/Z-1/Z-1.manifest", files);
+        assert_eq!(check_files(&archive, &base).await, Ok(()));
+        for path in [0, 1, 2, 599].map(path_of) {
+            archive.delete(&path).await.unwrap();
+            let verdict = check_files(&archive, &base).await;
+            assert!(
+                matches!(verdict, Err(Error::Damaged { name, .. }) if name == path),
+                "{path}"
+            );
+            std::fs::write(target.path().join(path), b"").unwrap();
+        }
+    }
 
     #[test]
     fn a_chain_ends_once_its_changes_are_neither_small_nor_within_half_of_the_full_backup() {
@@ -110,13 +147,7 @@ mod tests {
                 listing
                     .files
                     .insert(format!("c/Z-1/{name}"), ListedFile { bytes, modified_ms: 0 });
-                files.push(SavedFile {
-                    name: name.into(),
-                    bytes,
-                    sha256: String::new(),
-                    records: 0,
-                    unpacked_bytes: 0,
-                });
+                files.push(saved_file(name, bytes));
             }
             flaw(&Manifest::of_pages("c/Z-1/Z-2.manifest", files), &listing).is_some()
         };
