@@ -75,6 +75,9 @@ impl Cut {
             (Outside::Before, _) => "lies before this backup; name an earlier one, or a later moment",
             (Outside::After, true) => "is in the future; if this cluster's clocks are behind, set them right",
             (Outside::After, false) => "lies after this backup, and the feed went with the bucket; leave --until out",
+            (Outside::Untracked, _) => {
+                "can't be found, since the clocks have jumped too often; name another backup, or leave --until out"
+            }
         };
         (found.map(Some)).map_err(|outside| Error::Refused(format!("the moment of --until {}", text(outside))))
     }

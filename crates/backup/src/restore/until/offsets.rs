@@ -6,11 +6,15 @@ pub(super) const JITTER_MS: u64 = 1_000;
 /// The date that is given to a record after the wanted moment, so that it is not loaded.
 pub(super) const LATE: u64 = u64::MAX;
 
-/// Whether the wanted moment lies before the first logged write or after the last, if the log does not cover it.
+/// Where the wanted moment lies, if it is not in the part of the log that can be dated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outside {
+    /// The moment lies before the first logged write.
     Before,
+    /// The moment lies after the last logged write.
     After,
+    /// The moment may lie among more jumps of the clocks than are tracked.
+    Untracked,
 }
 
 pub(super) fn offset(date_ms: u64, time_ms: u64) -> i128 {

@@ -8,7 +8,7 @@ use crate::format::manifest::SavedMark;
 use crate::restore::until::cut::Cut;
 use crate::restore::until::offsets::Outside;
 use crate::restore::until::split::SplitCut;
-use crate::restore::until::whole::Timeline;
+use crate::restore::until::whole::{RUNS_MAX, Timeline};
 
 const RIGHT: u64 = 1_700_000_000;
 const HOUR: u64 = 3_600;
@@ -111,6 +111,44 @@ fn a_clock_that_is_behind_now_takes_moments_by_the_right_one_and_by_itself() {
     ];
     let moments = [RIGHT + 5, RIGHT + 20, RIGHT + 40, behind + 40];
     assert_eq!(moments.map(|until| loaded(&readings, until)), [0, 1, 2, 2].map(Ok));
+}
+
+/// Readings that begin a run each, since the group is down for 10 s after every 10 s. Ten of them exceed the bound.
+fn too_many_runs() -> Vec<(u64, u64)> {
+    Vec::from_iter((0..RUNS_MAX as u64 + 10).map(|at| (10 * at, RIGHT + 20 * at)))
+}
+
+#[test]
+fn a_moment_is_found_beyond_the_most_runs_while_the_clocks_are_right() {
+    let readings = too_many_runs();
+    for at in [RUNS_MAX - 1, RUNS_MAX + 5] {
+        let (_, date) = readings[at];
+        assert_eq!(loaded(&readings, date + 5), Ok(at));
+    }
+}
+
+#[test]
+fn a_wrong_clock_beyond_the_most_runs_refuses_the_moments_that_it_could_misplace() {
+    let mut readings = too_many_runs();
+    let [(_, early), (_, late)] = [readings[5], readings[RUNS_MAX + 5]];
+    let (_, wrong) = &mut readings[RUNS_MAX + 2];
+    *wrong += DAY;
+    assert_eq!(loaded(&readings, late + 5), Err(Outside::Untracked));
+    assert_eq!(loaded(&readings, early + 5), Ok(5));
+    // The same feed without its first runs is within the bound.
+    assert_eq!(loaded(&readings[RUNS_MAX..], late + 5), Ok(5));
+}
+
+#[test]
+fn a_clock_that_stays_ahead_beyond_the_most_runs_refuses_the_moments_that_it_could_misplace() {
+    let readings = too_many_runs();
+    let [(_, until), (_, now)] = [readings[RUNS_MAX + 5], readings[RUNS_MAX + 9]];
+    let mut timeline = Timeline::new(until * 1_000, &mark(0, 0, RIGHT));
+    for (at, (time, date)) in readings.into_iter().enumerate() {
+        let error = if at > RUNS_MAX { DAY } else { 0 };
+        timeline.on_mark(&mark(at as u64, time, date + error));
+    }
+    assert_eq!(timeline.cut(now * 1_000).err(), Some(Outside::Untracked));
 }
 
 #[test]

@@ -12,8 +12,8 @@ use crate::format::manifest::SavedMark;
 use crate::restore::until::offsets::{JITTER_MS, LATE, Outside, date, offset};
 use crate::task::clock::SKEW_MS_MAX;
 
-/// Bounds the memory for runs. Beyond it, all later records join the last run.
-const RUNS_MAX: usize = 1 << 16;
+/// Bounds the memory for runs. Beyond it, all later records join the last run, where wrong dates can't be corrected.
+pub(super) const RUNS_MAX: usize = 1 << 16;
 
 /// Collects the runs of a feed, from its records and marks in order.
 pub(super) struct Timeline {
@@ -26,6 +26,10 @@ pub(super) struct Timeline {
     last_wall_ms: u64,
     /// How far the moment may lie after the last run and still count as within it.
     slack_ms: u64,
+    /// Whether the offset has ever fallen, which only a wrong clock can cause.
+    has_fallen: bool,
+    /// The earliest date since the runs have exceeded [`RUNS_MAX`]; `None` while they have not.
+    joined_date_min_ms: Option<u64>,
 }
 
 /// Revisions up to `early_to` are loaded, and none from `late_from` on. For those between, the group's time plus
@@ -86,6 +90,8 @@ impl Timeline {
             first_revision: first.revision,
             last_wall_ms: 0,
             slack_ms: 0,
+            has_fallen: false,
+            joined_date_min_ms: None,
         };
         timeline.on_mark(first);
         timeline
@@ -120,7 +126,13 @@ impl Timeline {
 
     fn add(&mut self, reading: Reading) {
         let is_continued = |run: &Run| run.last.offset().abs_diff(reading.offset()) <= JITTER_MS.into();
-        if !self.runs.last().is_some_and(is_continued) && self.runs.len() < RUNS_MAX {
+        let is_new = !self.runs.last().is_some_and(is_continued);
+        self.has_fallen |= is_new && self.runs.last().is_some_and(|run| reading.offset() < run.last.offset());
+        if let Some(date_min_ms) = &mut self.joined_date_min_ms {
+            *date_min_ms = reading.date_ms.min(*date_min_ms);
+        } else if is_new && self.runs.len() == RUNS_MAX {
+            self.joined_date_min_ms = Some(reading.date_ms);
+        } else if is_new {
             self.runs.push(Run {
                 first: reading,
                 last: reading,
@@ -144,6 +156,9 @@ impl Timeline {
 
     /// Decides where the restore stops, or on which side of the feed the moment lies.
     pub(super) fn cut(&self, now_ms: u64) -> Result<WholeCut, Outside> {
+        if self.is_untracked(now_ms) {
+            return Err(Outside::Untracked);
+        }
         // A clock that has stepped back shows some dates twice. The latest clock is most likely the right one.
         let latest = self.runs[self.runs.len() - 1].offset();
         let holding = (0..self.runs.len()).filter(|at| self.holds(*at));
@@ -167,6 +182,17 @@ impl Timeline {
         let cut = self.cut_in(at, offset(self.until_ms, self.start_ms(at)));
         let late_from = self.runs[at].first.revision_after;
         Ok(WholeCut { late_from, ..cut })
+    }
+
+    /// True if the cut may depend on wrong dates among the readings that have joined the last run.
+    fn is_untracked(&self, now_ms: u64) -> bool {
+        let Some(date_min_ms) = self.joined_date_min_ms else {
+            return false;
+        };
+        let last = self.runs.len() - 1;
+        let is_ahead = self.runs[last].last.date_ms > now_ms.saturating_add(SKEW_MS_MAX);
+        let is_earlier = self.until_ms < date_min_ms && (0..last).any(|at| self.holds(at));
+        (self.has_fallen || is_ahead) && !is_earlier
     }
 
     /// True if the dates of the run with this index span the moment.
