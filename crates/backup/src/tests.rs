@@ -5,12 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use torc_core::access::Secret;
+use torc_core::base::id::BucketId;
+use torc_core::base::limits::{FRAME_BYTES_MAX, IMPORT_BYTES_MAX};
+use torc_core::cluster::ring::Wanted;
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::causality::{Record, codec};
+use torc_core::model::key::RecordKey;
 
 use crate::archive::access::Archive;
 use crate::archive::listing::{ListedFile, Listing};
 use crate::archive::retention::expired;
 use crate::error::Error;
-use crate::format::manifest::Manifest;
+use crate::format::manifest::{Binary, Content, Manifest, SavedRange};
 use crate::format::sealing::{Keys, Unsealed};
 use crate::targets::settings::Target;
 use crate::task::record_files::{RecordReader, RecordWriter};
@@ -170,6 +176,34 @@ async fn a_new_backup_is_not_verified_without_a_file_that_lies_beyond_the_sample
     worker.archive.delete(&smaller).await.unwrap();
     let verdict = verify_sampling(&worker, &manifest, true, 0).await;
     assert!(matches!(verdict, Err(Error::Damaged { name, .. }) if name == smaller));
+}
+
+/// Saves a value of this size under `large/key`, and verifies its backup.
+async fn verify_record_of(bytes: usize) -> Result<(), Error> {
+    let target = tempfile::tempdir().unwrap();
+    let worker = worker_at(&target).await;
+    let bucket = Bucket::available(BucketId(3), "large", Conflict::Lww);
+    let key = RecordKey::new(bucket.id, 0, b"key", b"");
+    let name = &key.as_bytes()[size_of::<u32>()..];
+    let record = codec::encode(&Record::plain(vec![7; bytes].into()));
+    let mut writer = RecordWriter::new(&worker, FOLDER, "Z-1");
+    writer.push(name, Some(&record)).await.unwrap();
+    let range = SavedRange {
+        records: writer.finish().await.unwrap(),
+        ..SavedRange::default()
+    };
+    let mut manifest = Manifest::of_pages(&format!("{FOLDER}/Z-1.manifest"), Vec::new());
+    manifest.buckets[0].settings = Binary(bucket.to_saved(&Wanted::Copies(3)));
+    manifest.buckets[0].content = Content::Available(vec![range]);
+    verify_sampling(&worker, &manifest, false, 0).await
+}
+
+#[tokio::test]
+#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+async fn the_largest_import_is_verified_and_a_record_above_a_frame_is_refused_with_its_key() {
+    assert_eq!(verify_record_of(IMPORT_BYTES_MAX).await, Ok(()));
+    let refusal = verify_record_of(FRAME_BYTES_MAX).await.unwrap_err().to_string();
+    assert!(refusal.contains("'key' in bucket 'large' are too large"), "{refusal}");
 }
 
 const CLUSTER: &str = "0123456789abcdef";

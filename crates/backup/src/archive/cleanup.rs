@@ -171,6 +171,11 @@ impl Archive {
 
     /// Deletes the files folder by folder, and returns the first error.
     async fn delete_all(&self, files: BTreeSet<&str>) -> Result<()> {
+        self.delete_folders(files, REFUSAL_TIME_MAX).await
+    }
+
+    /// Like `delete_all`. It stops at a folder whose failure has taken longer than `refusal_time_max`.
+    async fn delete_folders(&self, files: BTreeSet<&str>, refusal_time_max: Duration) -> Result<()> {
         let mut by_folder = BTreeMap::<&str, Vec<&str>>::new();
         for path in files {
             by_folder.entry(names::parent(path)).or_default().push(path);
@@ -180,7 +185,7 @@ impl Archive {
             let began = Instant::now();
             if let Err(error) = self.delete_in_order(files).await {
                 outcome = outcome.and(Err(error));
-                if began.elapsed() > REFUSAL_TIME_MAX {
+                if began.elapsed() > refusal_time_max {
                     break;
                 }
             }
@@ -222,4 +227,37 @@ impl Archive {
 
 fn note_of(cluster: &str) -> String {
     format!("{cluster}/undeleted.txt")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::sealing::Keys;
+    use crate::targets::settings::Target;
+
+    #[tokio::test]
+    async fn a_slow_refusal_ends_the_deletions_with_its_error_and_a_quick_one_spares_only_its_folder() {
+        let target = tempfile::tempdir().unwrap();
+        let folder = Target::Folder(target.path().into());
+        let archive = Archive::open(&folder, Keys::default(), Duration::from_secs(60)).unwrap();
+        let (refused, data) = (
+            "c/Z-2/Z-2.manifest",
+            ["c/Z-1/Z-1-0.data", "c/Z-2/Z-2-0.data", "c/Z-3/Z-3-0.data"],
+        );
+        // Not even root can delete a directory as a file.
+        archive.make_folder(refused).await.unwrap();
+        for path in data {
+            archive.make_folder(names::parent(path)).await.unwrap();
+            archive.put(path, Bytes::new()).await.unwrap();
+        }
+        let files = BTreeSet::from_iter(data.into_iter().chain([refused]));
+        let left = || data.map(|path| target.path().join(path).exists());
+
+        let slow = archive.delete_folders(files.clone(), Duration::ZERO).await.unwrap_err();
+        assert!(slow.to_string().contains(refused), "{slow}");
+        assert_eq!(left(), [false, true, true]);
+
+        assert_eq!(archive.delete_all(files).await, Err(slow));
+        assert_eq!(left(), [false, true, false]);
+    }
 }

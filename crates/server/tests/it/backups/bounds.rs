@@ -123,3 +123,61 @@ fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
         assert_eq!(run(&cluster, "backup status")["last_good"], good);
     }
 }
+
+/// Flips a bit in each copy of `value` in the tables of a stopped node.
+fn damage(node: &Node, value: &[u8]) {
+    let (part, mut copies) = (&value[1_000..1_032], 0);
+    for table in files_with(&node.dir, "/records/tables/") {
+        let mut bytes = std::fs::read(&table).expect("a file");
+        while let Some(at) = bytes.windows(part.len()).position(|window| window == part) {
+            bytes[at] ^= 4;
+            copies += 1;
+        }
+        std::fs::write(table, bytes).expect("our file");
+    }
+    assert!(copies > 0, "the tables of {} lack the value", node.name);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn a_record_that_none_of_three_replicas_can_read_makes_the_backup_partial() {
+    let value_of = |number: u64| {
+        let mut random = torc_core::base::random::Random::new(number);
+        Vec::from_iter((0..250).flat_map(|_| random.next_u64().to_le_bytes()))
+    };
+    for (bucket, other, query) in [("redis", "strong", "?w=all"), ("strong", "redis", "")] {
+        let target = Target::new();
+        let mut cluster = target.cluster(3, "");
+        for number in 0..50 {
+            let path = format!("/v1/kv/{bucket}/k{number}{query}");
+            cluster[0].ask("PUT", &path, &[], &value_of(number)).expect(204);
+        }
+        let good = back_up(&cluster);
+        cluster.stop_all();
+        cluster.start_all();
+        eventually("the logs are in tables", SOON, || {
+            // An idle store keeps its segments.
+            cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v");
+            cluster
+                .nodes
+                .iter()
+                .all(|node| files_with(&node.dir, ".log").len() == 1)
+        });
+        cluster.stop_all();
+        for node in &mut cluster.nodes {
+            damage(node, &value_of(25));
+            node.set("backup.patience_seconds", "5");
+        }
+        cluster.start_all();
+        eventually("the consistent bucket answers", SOON, || {
+            cluster[0].get("/v1/kv/strong/absent").status == 404
+        });
+
+        let refusal = refused(&cluster, "backup now --full");
+        assert_has(&refusal, &format!("all but bucket '{bucket}'"));
+        assert!(!refusal.contains(&format!("bucket '{other}'")), "{refusal}");
+        assert_eq!(run(&cluster, "backup status")["last_good"], good);
+        run(&cluster, &format!("restore {good} --bucket {bucket} --as saved --yes"));
+        assert_eq!(cluster[0].get("/v1/kv/saved/k25").body, value_of(25));
+    }
+}
