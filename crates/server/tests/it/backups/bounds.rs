@@ -1,4 +1,6 @@
-//! Backups and restores beyond the reach of the feed, the room on the disks, and the records that can be read.
+//! Backups and restores beyond the reach of the feed, the room on the disks, and the records that can be read or sent.
+
+use torc_core::base::limits::VALUE_BYTES_MAX_MAX;
 
 use super::*;
 
@@ -180,4 +182,40 @@ fn a_record_that_none_of_three_replicas_can_read_makes_the_backup_partial() {
         run(&cluster, &format!("restore {good} --bucket {bucket} --as saved --yes"));
         assert_eq!(cluster[0].get("/v1/kv/saved/k25").body, value_of(25));
     }
+}
+
+/// Lets each of three nodes take two of the largest values for `large/key` while it is cut off, so that the siblings
+/// of any two exceed a frame.
+fn write_siblings_apart(cluster: &Cluster) {
+    let value = vec![7; VALUE_BYTES_MAX_MAX as usize];
+    cluster.make_bucket("large", &json!({ "value_bytes_max": value.len() }).to_string());
+    for node in &cluster.nodes {
+        // Repairs would only keep the nodes busy with records that they can't send.
+        node.admin("hints", r#"{"paused":true}"#);
+        node.admin("anti_entropy", r#"{"paused":true}"#);
+        let others = cluster.nodes.iter().filter(|other| other.name != node.name);
+        let names = Vec::from_iter(others.map(|other| &other.name));
+        node.faults(&json!({ "cut": names }).to_string());
+    }
+    for node in &cluster.nodes {
+        for _ in 0..2 {
+            node.ask("PUT", "/v1/kv/large/key?w=1", &[], &value).expect(204);
+        }
+    }
+    cluster.nodes.iter().for_each(|node| node.faults("{}"));
+}
+
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn siblings_that_exceed_a_frame_make_the_backup_partial_and_spare_the_other_buckets() {
+    let target = Target::new();
+    let cluster = target.cluster(3, "backup.patience_seconds = 5");
+    fill(&cluster[0], 0..10, 0);
+    write_siblings_apart(&cluster);
+    assert_has(&refused(&cluster, "backup now"), "all but bucket 'large'");
+    let partial = listed(&cluster).remove(0);
+    assert_eq!(partial["verified"], false);
+    let id = partial["id"].as_str().expect("an ID");
+    run(&cluster, &format!("restore {id} --bucket redis --as saved --yes"));
+    assert_eq!(exported(&cluster, "saved").len(), 10);
 }
