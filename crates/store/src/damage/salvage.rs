@@ -3,7 +3,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::storage::BootState;
@@ -15,6 +15,8 @@ use crate::disk::read_errors::{PERSISTENT_AFTER, PROBE_PERIOD};
 use crate::tables::trees::Tables;
 
 const CACHE_BYTES: u64 = 8 << 20;
+/// How long a salvage waits for I/O errors to pass, or to prove lasting.
+const PATIENCE: Duration = PERSISTENT_AFTER.saturating_mul(3);
 const RECORDS: &str = "records";
 /// The folder beside [`RECORDS`] in which the copy is made.
 const UNFINISHED: &str = "salvage.unfinished";
@@ -31,7 +33,7 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
     let _lock = lock(dir)?;
     let (tables, aside) = (tables_dir(dir), next_aside(dir));
     let old = Tables::open(&tables, CACHE_BYTES)?;
-    probe_all(&old).map_err(OpenError::io(&tables))?;
+    probe_all(&old, PATIENCE).map_err(OpenError::io(&tables))?;
     if !old.needs_salvage() {
         return Ok(None);
     }
@@ -87,13 +89,13 @@ fn rename(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Waits until each file has either been read completely, or is known to have persistent I/O errors.
-fn probe_all(tables: &Tables) -> io::Result<()> {
+fn probe_all(tables: &Tables, patience: Duration) -> io::Result<()> {
     for file in tables.files().values() {
         tables.read_errors.suspect(&file.path);
     }
     let mut until = None;
     while tables.probe().len() < tables.read_errors.files() {
-        if Instant::now() > *until.get_or_insert(Instant::now() + 3 * PERSISTENT_AFTER) {
+        if Instant::now() > *until.get_or_insert(Instant::now() + patience) {
             return Err(io::Error::other(
                 "reads fail, and nothing proves that the files are damaged: check the disk, then try again",
             ));
@@ -101,4 +103,58 @@ fn probe_all(tables: &Tables) -> io::Result<()> {
         std::thread::sleep(PROBE_PERIOD);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::testing::directory;
+    use crate::disk::page_cache::Wait;
+    use crate::tables::tests::flush;
+
+    /// Makes reads of a file fail with EIO, since no process has memory at address 0. Returns where the file is now.
+    fn fail(file: &Path) -> io::Result<PathBuf> {
+        let aside = file.with_extension("aside");
+        std::fs::rename(file, &aside)?;
+        std::os::unix::fs::symlink("/proc/self/mem", file)?;
+        Ok(aside)
+    }
+
+    #[test]
+    #[ignore = "needs Linux: cargo xtask ci slow-tests"]
+    fn a_salvage_refuses_a_disk_that_fails_for_longer_than_it_waits_and_outwaits_one_that_recovers() -> io::Result<()> {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), CACHE_BYTES).expect("new");
+        flush(&tables, "a 1");
+        let files = ["tables/0", "current"].map(|file| dir.path().join(RECORDS).join(file));
+        let asides = [fail(&files[0])?, fail(&files[1])?];
+        let begun = Instant::now();
+        let error = probe_all(&tables, PROBE_PERIOD).expect_err("nothing is proven");
+        assert!(error.to_string().contains("check the disk"), "{error}");
+        assert!(begun.elapsed() >= PROBE_PERIOD);
+        std::thread::scope(|scope| {
+            let probed = scope.spawn(|| probe_all(&tables, PATIENCE));
+            std::thread::sleep(PROBE_PERIOD / 2);
+            assert!(!probed.is_finished());
+            std::fs::rename(&asides[0], &files[0])?;
+            std::fs::rename(&asides[1], &files[1])?;
+            probed.join().expect("no panic")
+        })?;
+        assert!(!tables.needs_salvage());
+        assert_eq!(tables.get(b"a", Wait::Always), Ok(Some("1".into())));
+        Ok(())
+    }
+
+    #[test]
+    #[ignore = "needs Linux, and 20 seconds: cargo xtask ci slow-tests"]
+    fn a_salvage_waits_long_enough_for_the_io_errors_of_one_file_to_prove_lasting() -> io::Result<()> {
+        let dir = directory();
+        let tables = Tables::open(dir.path(), CACHE_BYTES).expect("new");
+        flush(&tables, "a 1");
+        let file = tables.files()[&0].path.clone();
+        fail(&file)?;
+        probe_all(&tables, PATIENCE)?;
+        assert!(tables.read_errors.is_damaged(&file));
+        Ok(())
+    }
 }

@@ -196,11 +196,14 @@ fn per_mille(files: &BTreeMap<u64, TableFile>, is_done: impl Fn(u64, &TableFile)
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use std::io;
+    use std::time::Instant;
 
     use torc_core::base::id::BucketId;
+    use torc_core::model::causality::{LwwRecord, Payload, Record, Value};
 
     use super::*;
     use crate::commit::testing::{new_log, new_log_in};
+    use crate::tables::repair::REPORTED_RECORDS_MAX;
 
     /// What the kernel has fetched from devices for this thread.
     fn fetched_bytes() -> Option<u64> {
@@ -240,6 +243,41 @@ mod tests {
         }
         let fetched = fetched_bytes().zip(before).map(|(now, before)| now - before);
         assert!(fetched >= Some(3 << 20), "{fetched:?} bytes of 3 MiB");
+        Ok(())
+    }
+
+    #[test]
+    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    fn a_pass_finds_the_bad_values_that_are_too_many_for_a_repair_to_report() -> io::Result<()> {
+        let (_dir, shared, _writer) = new_log();
+        let (tables, count) = (&shared.tables, REPORTED_RECORDS_MAX as u64 + 50);
+        let key = |hash| RecordKey::new(BucketId(2), hash, b"k", b"");
+        let stored = Bytes::from(codec::encode(&Record::Lww(LwwRecord {
+            payload: Payload::Value(Value::plain(vec![1; 4_096].into())),
+            ..LwwRecord::default()
+        })));
+        tables.flush((0..=count).map(|hash| Ok((key(hash).to_bytes(), Some(stored.clone())))))?;
+        // All values but the last are overwritten.
+        let file = tables.files().into_values().last().expect("a value file").path;
+        let mut bytes = std::fs::read(&file)?;
+        let last_at = bytes.windows(4).rposition(|magic| magic == b"BLOB");
+        bytes[..last_at.expect("a value")].fill(0);
+        std::fs::write(&file, bytes)?;
+        FileVerifier::default().first_corruption(tables, || false);
+        assert!(tables.mend(Instant::now(), &|_| false));
+        assert!(!file.exists());
+        let reported = std::mem::take(&mut *lock(&tables.damaged_records));
+        assert_eq!(reported.len(), REPORTED_RECORDS_MAX);
+        let (mut scrubber, mut next) = (Scrubber::default(), Some(Bytes::new()));
+        let (mut damaged, mut intact) = (Vec::new(), 0);
+        while let Some(from) = next {
+            let part = scrubber.part(&shared.log, tables, &from, 50_000).expect("readable");
+            damaged.extend(part.damaged);
+            intact += part.records;
+            next = part.next;
+        }
+        assert!(damaged.into_iter().eq((0..count).map(key)));
+        assert_eq!(intact, 1);
         Ok(())
     }
 

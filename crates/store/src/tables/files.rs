@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use lsm_tree::{AbstractTree, Table};
 
-use crate::base::lock::lock;
 use crate::base::ranges::NameRange;
 use crate::tables::folders::FOLDERS;
 use crate::tables::trash;
@@ -78,8 +77,7 @@ fn files_of(tree: &Tree) -> BTreeMap<u64, TableFile> {
     }
     for table in version.iter_tables() {
         let names = names_of(table);
-        let linked = lock(&tree.links).files_of(table.id());
-        for number in linked {
+        for number in tree.links.files_of(table.id()) {
             // A value file that the manifest lacks is listed too, so that a scrub finds it damaged.
             let blobs = files.entry(BLOBS | (number % BLOBS)).or_default();
             blobs.path = tree.dir.join(format!("blobs/{number}"));

@@ -61,14 +61,14 @@ pub(super) fn rebuild(dir: &Path, manifest_number: u64, block_bytes: u32) -> io:
 }
 
 /// Fails unless the disk has room for a copy of the file. The error is not of the kind `StorageFull`, for which a
-/// start would spend its small reserve in vain.
+/// start would spend its small reserve in vain, nor of one that counts as damage, for which `--rebuild` would set all
+/// data aside.
 fn ensure_room(path: &Path) -> io::Result<()> {
     let file = File::open(path)?;
     let bytes = file.metadata()?.len();
     if !has_room(&file, bytes) {
-        return Err(io::Error::other(format!(
-            "free {bytes} bytes of disk for a copy, and start again"
-        )));
+        let advice = format!("free {bytes} bytes of disk for a copy, and start again");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, advice));
     }
     Ok(())
 }

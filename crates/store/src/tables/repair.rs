@@ -1,6 +1,7 @@
 //! One step of the repair of a bad file: chooses the tables to rewrite, and puts their copies in force. A bad table is
 //! rewritten itself. A bad value file goes once all tables that point to it are rewritten. Each step is one change of
-//! the manifest, before which nothing is deleted. A *name* is a storage key.
+//! the manifest, before which nothing is deleted. Files that could not be read whole are [`kept`] even then.
+//! A *name* is a storage key.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,8 +9,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use lsm_tree::AbstractTree;
-use lsm_tree::blob_tree::FragmentationMap;
-use lsm_tree::compaction::PullDown;
 use torc_core::model::key::RecordKey;
 
 use crate::base::lock::lock;
@@ -20,7 +19,8 @@ use crate::tables::checksums;
 use crate::tables::data_blocks::DataBlocks;
 use crate::tables::error::{guard, is_lost, noted, unusable};
 use crate::tables::held_files::Job;
-use crate::tables::lookup::{NEWEST, TableReader};
+use crate::tables::kept;
+use crate::tables::lookup::TableReader;
 use crate::tables::manifest::{ListedTable, Replacement};
 use crate::tables::rewrite::Rewrite;
 use crate::tables::runs::Run;
@@ -30,7 +30,7 @@ use crate::tables::trees::Tables;
 /// A step rewrites at most this many tables for a value file, which takes no more space and time than a merge.
 pub(super) const STEP_TABLES_MAX: usize = 16;
 /// At most this many damaged records wait for the scrub to report them. Its pass finds the others.
-const REPORTED_RECORDS_MAX: usize = 10_000;
+pub(crate) const REPORTED_RECORDS_MAX: usize = 10_000;
 
 /// The outcome of a step.
 pub(super) enum Step {
@@ -93,12 +93,13 @@ impl Tables {
             may_lose,
             corrupt: Vec::new(),
             unreachable: Vec::new(),
+            incomplete: BTreeSet::new(),
         };
         let mut copies = Vec::new();
         match self.write_copies(&plan, rewrite, is_in_log, &mut copies) {
             Ok(replacement) => {
                 drop(values);
-                let replaced = replace(tree, &replacement);
+                let replaced = tree.replace(&replacement);
                 lock(&tree.held).release(Job::Merge);
                 replaced.map(|()| Step::Done)
             }
@@ -124,9 +125,12 @@ impl Tables {
                 tables_max = usize::MAX;
             }
         }
+        if !bad_values.is_empty() {
+            tree.links.verify()?;
+        }
         let (mut tables, mut is_last) = (Vec::new(), true);
         for table in runs.iter().flat_map(|run| run.iter()) {
-            let is_linked = lock(&tree.links).may_point_to(table.id(), &bad_values);
+            let is_linked = tree.links.may_point_to(table.id(), &bad_values);
             if **table.path == *file || !self.opens(&table.path)? || is_linked && tables.len() < tables_max {
                 tables.push(Arc::clone(table));
             } else if is_linked {
@@ -177,6 +181,16 @@ impl Tables {
         if plan.is_last {
             replacement.dropped_values.clone_from(&plan.bad_values);
         }
+        let mut kept_values = orphaned_values(tree, rewrite.runs, &replacement)?;
+        replacement.dropped_values.extend(&kept_values);
+        if !rewrite.unreachable.is_empty() {
+            kept_values.extend(&plan.bad_values);
+        }
+        // A corrupt list may name any number.
+        let version = tree.read().tree.current_version();
+        kept_values.retain(|file| version.blob_files.contains_key(*file));
+        // The files are kept even if this step must wait, since a merge may drop a value file meanwhile.
+        kept::mark(&tree.dir, [&rewrite.incomplete, &kept_values])?;
         for names in [&mut rewrite.corrupt, &mut rewrite.unreachable] {
             names.retain(|name| !is_in_log(name) && guard(|| tree.read().get(name, Wait::Always)).is_err());
             let mut reported = lock(&self.damaged_records);
@@ -193,21 +207,21 @@ impl Tables {
     }
 }
 
-/// Puts the copies in force, and frees the values of the tables of which nothing is left.
-fn replace(tree: &Tree, replacement: &Replacement) -> io::Result<()> {
-    let mut garbage = FragmentationMap::default();
-    for (&table, _) in replacement.tables.iter().filter(|(_, copy)| copy.is_none()) {
-        lock(&tree.links).add_values_of(table, &mut garbage);
+/// The value files to which only wholly lost tables point. Their values in other files don't count as garbage: nothing
+/// verifies the lengths in a list, and with too much garbage `lsm-tree` would delete a file that is in use.
+fn orphaned_values(tree: &Tree, runs: &[Run], replacement: &Replacement) -> io::Result<BTreeSet<u64>> {
+    let tables = runs.iter().flat_map(|run| run.iter()).map(|table| table.id());
+    let (lost, others): (Vec<_>, Vec<_>) =
+        tables.partition(|table| matches!(replacement.tables.get(table), Some(None)));
+    let mut files = BTreeSet::from_iter(lost.into_iter().flat_map(|table| tree.links.files_of(table)));
+    if !files.is_empty() {
+        tree.links.verify()?;
     }
-    tree.replace(replacement)?;
-    if garbage.is_empty() {
-        return Ok(());
-    }
-    tree.write(|tree| tree.register_tables(&[], None, Some(garbage), &[], NEWEST))?;
-    // Any merge, even this one of an empty level, deletes the value files that hold only garbage. If it fails, the next
-    // merge does that.
-    let _ = tree.write(|tree| tree.compact(Arc::new(PullDown(1, 1)), NEWEST));
-    Ok(())
+    files.retain(|&file| {
+        let file = BTreeSet::from([file]);
+        !others.iter().any(|&table| tree.links.may_point_to(table, &file))
+    });
+    Ok(files)
 }
 
 fn value_file_number(tree: &Tree, file: &Path) -> Option<u64> {

@@ -41,6 +41,8 @@ pub(super) struct Rewrite<'a> {
     pub corrupt: Vec<Slice>,
     /// The names whose values may come back with their file.
     pub unreachable: Vec<Slice>,
+    /// The tables whose copies lack blocks.
+    pub incomplete: BTreeSet<TableId>,
 }
 
 impl Rewrite<'_> {
@@ -54,6 +56,7 @@ impl Rewrite<'_> {
                 return Err(ErrorKind::Interrupted.into());
             }
             if let Some(lost) = lost_before {
+                self.incomplete.insert(table.id());
                 let next = entries.first().map(|entry| entry.key.user_key.clone());
                 let neighbours = Vec::from_iter(previous.into_iter().chain(next));
                 self.hide_older(table, &lost, &neighbours, &mut writer)?;

@@ -33,6 +33,7 @@ use crate::tables::folders::numbers_in;
 use crate::tables::footers;
 use crate::tables::foreign;
 use crate::tables::held_files::HeldFiles;
+use crate::tables::kept;
 use crate::tables::lookup::NEWEST;
 use crate::tables::manifest::{self, BEFORE, CURRENT, Replacement};
 use crate::tables::merge_control::MergeControl;
@@ -110,7 +111,7 @@ pub(super) struct Tree {
     pub reclaimed: Mutex<Option<Reclaimed>>,
     pub estimate: Mutex<GarbageEstimate>,
     /// Which value files each table points to.
-    pub links: Mutex<BlobLinks>,
+    pub links: Arc<BlobLinks>,
     errors: Arc<ReadErrors>,
 }
 
@@ -125,6 +126,9 @@ impl Tree {
     ) -> io::Result<Self> {
         let manifest_number = exists(dir)?.then(|| manifest::verify(dir)).transpose()?;
         let _hidden = manifest_number.map(|number| foreign::hide(dir, number)).transpose()?;
+        let unmarked = manifest_number
+            .map(|number| kept::keep_unlisted(dir, number))
+            .transpose()?;
         trash::remove(dir);
         let footers = match manifest_number {
             Some(number) => footers::rebuild(dir, number, BLOCK_BYTES)?,
@@ -134,22 +138,23 @@ impl Tree {
         let control = MergeControl::default();
         let (path, counter) = (dir.to_owned(), numbers.clone());
         let held = Arc::new(Mutex::new(HeldFiles::default()));
-        let filter = Arc::new(SyncingFilter::new(&control, &std::path::absolute(dir)?, &held));
+        let links = Arc::new(BlobLinks::new(&control, errors));
+        let filter = Arc::new(SyncingFilter::new(&control, &std::path::absolute(dir)?, &held, &links));
         let open = move |parts, block_bytes| {
             let config = config(&path, &counter, open_files_max, parts).use_cache(Arc::clone(&cache));
             let config = config.data_block_size_policy(BlockSizePolicy::all(block_bytes));
             guard(|| config.with_compaction_filter_factory(Some(filter.clone())).open())
         };
         let tree = open(1, BLOCK_BYTES).map_err(|error| footers.failure.unwrap_or(error))?;
+        skip_numbers(&tree, unmarked.unwrap_or_default())?;
         for file in footers.rebuilt {
             errors
                 .bad_files
                 .note(&tree.tree_config().path.join(file), Verdict::Damaged);
         }
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
-        let mut links = BlobLinks::default();
-        links.follow(tree.current_version().iter_tables());
         let current = TreeSnapshot::new(tree, None, filter_bytes_max, errors);
+        links.follow(&current);
         *lock(&held) = HeldFiles::of(&current);
         Ok(Self {
             dir: current.tree.tree_config().path.clone(),
@@ -174,7 +179,7 @@ impl Tree {
             filter_bytes_max: AtomicU64::new(filter_bytes_max),
             reclaimed: Mutex::default(),
             estimate: Mutex::default(),
-            links: Mutex::new(links),
+            links,
             errors: Arc::clone(errors),
         })
     }
@@ -234,7 +239,7 @@ impl Tree {
             self.filter_bytes_max.load(Relaxed),
             &self.errors,
         );
-        lock(&self.links).follow(now.tables());
+        self.links.follow(&now);
         lock(&self.held).follow(&now);
         self.control.is_behind.store(now.unmerged >= RUNS_MAX, Relaxed);
         self.control.must_hurry.store(now.unmerged > RESTING_RUNS_MAX, Relaxed);
@@ -352,21 +357,16 @@ impl Tree {
             ));
         }
         let _hidden = foreign::hide(&self.dir, number)?;
+        let [unmarked_table, unmarked_blobs] = kept::keep_unlisted(&self.dir, number)?;
         // The last reader of a replaced file deletes it by its name. So no new file may get an old number.
         let numbers = numbers_in(&self.dir.join("blobs"))?;
         let last_blobs = numbers.into_iter().fold(self.last_blobs.load(Relaxed), u64::max);
         self.last_blobs.store(last_blobs, Relaxed);
         let last_table = self.read().tree.next_table_id();
         let tree = (self.open)(self.move_parts.load(Relaxed), self.block_bytes.load(Relaxed))?;
-        while tree.next_table_id() < last_table {
-            tree.get_next_table_id();
-        }
-        let version = tree.current_version();
-        let known = version.blob_files.list_ids().max();
-        for _ in known.map_or(0, |known| known + 1)..=last_blobs {
-            // An empty flush uses up the next number for a value file, and writes nothing.
-            guard(|| tree.flush_to_tables(std::iter::empty()))?;
-        }
+        let next_table = unmarked_table.max(last_table);
+        let next_blobs = unmarked_blobs.max(last_blobs + 1);
+        skip_numbers(&tree, [next_table, next_blobs])?;
         self.changed(tree);
         Ok(())
     }
@@ -386,6 +386,19 @@ impl Tree {
         // If the link stays, it is used only when the current manifest is broken.
         let _ = std::fs::remove_file(self.dir.join(BEFORE));
     }
+}
+
+/// Makes a tree that was just opened give its new tables and value files at least these numbers.
+fn skip_numbers(tree: &AnyTree, [next_table, next_blobs]: [u64; 2]) -> io::Result<()> {
+    while tree.next_table_id() < next_table {
+        tree.get_next_table_id();
+    }
+    let known = tree.current_version().blob_files.list_ids().max().copied();
+    for _ in known.map_or(0, |known| known + 1)..next_blobs {
+        // An empty flush uses up the next number for a value file, and writes nothing.
+        guard(|| tree.flush_to_tables(std::iter::empty()))?;
+    }
+    Ok(())
 }
 
 /// Waits until no other thread holds the `Arc`, and drops it.

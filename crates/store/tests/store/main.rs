@@ -11,6 +11,7 @@ mod missing_files;
 mod model;
 mod opening;
 mod records;
+mod reserve;
 mod scrub;
 mod space;
 mod start_obstacles;

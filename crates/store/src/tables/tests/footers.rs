@@ -5,6 +5,8 @@ use std::io;
 use tempfile::TempDir;
 
 use super::{CACHE_BYTES, all, mend, new};
+use crate::api::error::OpenError;
+use crate::disk::errors::is_full;
 use crate::tables::checksums::sections_of;
 use crate::tables::trees::Tables;
 
@@ -81,5 +83,33 @@ fn a_footer_is_not_rebuilt_from_a_corrupt_length() -> io::Result<()> {
     std::fs::write(&path, &damaged)?;
     assert!(Tables::open(dir.path(), CACHE_BYTES).is_err());
     assert_eq!(std::fs::read(&path)?, damaged);
+    Ok(())
+}
+
+/// If the lack of room counted as damage, `--rebuild` would set aside a store that has lost nothing.
+#[test]
+#[ignore = "needs Linux: cargo xtask ci slow-tests"]
+fn without_room_for_the_copy_of_a_footer_a_start_asks_for_room_and_changes_nothing() -> io::Result<()> {
+    for file in FILES {
+        let (dir, expected) = filled();
+        let path = dir.path().join("records").join(file);
+        let intact = std::fs::read(&path)?;
+        // A hole at its end takes the file's trailer away, and makes it longer than the disk is large.
+        let disk = rustix::fs::statvfs(dir.path())?;
+        let bytes = disk.f_blocks * disk.f_frsize + 1;
+        let handle = std::fs::File::options().write(true).open(&path)?;
+        handle.set_len(bytes)?;
+        let error = Tables::open(dir.path(), CACHE_BYTES).err().expect("refused");
+        let text = error.to_string();
+        assert!(
+            text.contains(file) && text.contains(&format!("free {bytes} bytes")),
+            "{text}"
+        );
+        assert!(matches!(&error, OpenError::Io(_, error) if !is_full(error)), "{text}");
+        assert_eq!(path.metadata()?.len(), bytes);
+        handle.set_len(intact.len() as u64 + 1)?;
+        assert!(std::fs::read(&path)?.starts_with(&intact));
+        assert_eq!(all(&Tables::open(dir.path(), CACHE_BYTES).expect("opened")), expected);
+    }
     Ok(())
 }

@@ -2,6 +2,8 @@
 
 mod errors;
 mod footers;
+mod kept;
+mod links;
 mod lookup;
 mod missing;
 mod rewrite;
