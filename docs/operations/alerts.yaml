@@ -81,7 +81,7 @@ groups:
         for: 0m
         labels: { severity: ticket, finding: sources_incomplete }
         annotations:
-          summary: "{{ $labels.instance }}: within the last hour a rebuild or a move has found too few complete replicas, so writes may be missing{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          summary: "{{ $labels.instance }}: within the last hour a repair, rebuild or move has found too few complete replicas, so writes may be missing{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "The log names the buckets. Check them, and restore what they lack from a backup. Replace one disk at a time."
           manual: "docs/operations/recovery.md#a-wiped-disk"
       - alert: TorcGroupDiverged

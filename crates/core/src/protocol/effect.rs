@@ -153,6 +153,9 @@ pub enum Notice {
     /// A rebuild or a move has found too few complete replicas of a partition. This node has all that they could read,
     /// but acknowledged writes may be missing.
     SourcesIncomplete { bucket: crate::base::id::BucketId },
+    /// A damaged record is replaced with what other replicas hold, although none of those need have had its last
+    /// acknowledged write.
+    DoubtfulRepair { key: crate::model::key::RecordKey },
     /// This node's replica of a bucket is being rebuilt.
     Rebuilding { bucket: crate::base::id::BucketId },
     /// This node's replica of a bucket is complete again.

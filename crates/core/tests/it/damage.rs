@@ -2,6 +2,7 @@
 //! treated as absent.
 
 mod at_all_replicas;
+mod last_write;
 
 use bytes::Bytes;
 use torc_core::base::id::{ClientRequestId, NodeId};

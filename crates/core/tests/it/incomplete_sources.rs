@@ -16,7 +16,7 @@ const TARGET: NodeId = NodeId(2);
 const KEYS: usize = 10;
 
 /// The last `N` of five nodes have the only partition, with the keys 0, 1 and so on. Anti-entropy repairs nothing.
-fn filled<const N: usize>(w: u8, keys: usize) -> (Cluster, [NodeId; N]) {
+pub fn filled<const N: usize>(w: u8, keys: usize) -> (Cluster, [NodeId; N]) {
     let bucket = Bucket {
         n: N as u8,
         r: QuorumSize::All,
@@ -34,11 +34,11 @@ fn filled<const N: usize>(w: u8, keys: usize) -> (Cluster, [NodeId; N]) {
     (cluster, replicas)
 }
 
-fn disk(cluster: &mut Cluster, node: NodeId) -> &mut Disk {
+pub fn disk(cluster: &mut Cluster, node: NodeId) -> &mut Disk {
     cluster.disks.get_mut(&node).expect("a disk")
 }
 
-fn damage(cluster: &mut Cluster, node: NodeId, key: &str) {
+pub fn damage(cluster: &mut Cluster, node: NodeId, key: &str) {
     let name = cluster.name(DEFAULT, key);
     disk(cluster, node).damaged.insert(name);
 }
@@ -63,7 +63,7 @@ fn held(cluster: &Cluster, node: NodeId) -> usize {
 }
 
 /// The nodes that have said that writes may be missing.
-fn doubters(cluster: &Cluster) -> Vec<NodeId> {
+pub fn doubters(cluster: &Cluster) -> Vec<NodeId> {
     let doubt = Notice::SourcesIncomplete { bucket: DEFAULT };
     let doubts = cluster.notices.iter().filter(|(_, notice)| *notice == doubt);
     doubts.map(|(node, _)| *node).collect()

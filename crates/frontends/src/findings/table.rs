@@ -82,8 +82,9 @@ table! {
          if they are lost.";
     SOURCES_INCOMPLETE = "sources_incomplete", Warning, Node, "operations/recovery.md#a-wiped-disk",
         alert "TorcSourcesIncomplete" after "0m":
-        "within the last hour a rebuild or a move has found too few complete replicas, so writes may be missing",
-        "The log names the buckets. Check them, and restore what they lack from a backup. Replace one disk at a time.";
+        "within the last hour a repair, rebuild or move has found too few complete replicas, so writes may be missing",
+        "The log names the buckets or keys. Check them, and restore what they lack from a backup. Replace one disk at \
+         a time.";
     GROUP_DIVERGED = "group_diverged", Critical, Node, "operations/recovery.md#a-restored-disk",
         alert "TorcGroupDiverged" after "0m":
         "within the last hour a Raft group has lost committed entries, because a disk has gone back in time",

@@ -7,11 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::id::{BucketId, Place};
 use crate::base::time::Time;
 use crate::model::bucket::StorageClass;
+use crate::model::key::RecordKey;
+use crate::model::storage::ReplicaState;
 use crate::protocol::effect::Notice;
 use crate::site::Site;
 
 /// A bucket is reported at most this often, in milliseconds: one loss may touch thousands of its partitions.
 const REPORT_MS: u64 = 60_000;
+/// Most replaced records that are remembered for a place. The log names the others only as damaged.
+const REPLACED_MAX: usize = 100;
 
 /// Why a place is being rebuilt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,6 +32,8 @@ pub(crate) struct Doubts {
     /// Places whose last pull has found too few complete copies.
     unproven: BTreeSet<Place>,
     causes: BTreeMap<Place, Cause>,
+    /// The damaged records that the rebuild of each place has replaced so far.
+    replaced: BTreeMap<Place, BTreeSet<RecordKey>>,
     reported_at: BTreeMap<BucketId, Time>,
 }
 
@@ -38,6 +44,22 @@ impl Doubts {
 
     pub(crate) fn note_loss(&mut self, place: Place) {
         self.causes.insert(place, Cause::Loss);
+    }
+
+    /// A pull replaces a damaged record with the copy of one source.
+    pub(super) fn on_replaced(&mut self, place: Place, key: &RecordKey, site: &mut Site) {
+        match site.replica_states.of(place) {
+            // A replica that stays in a move reads too few sources to learn whether the others are damaged as well.
+            Some(ReplicaState::Complete) => site.notice(Notice::DoubtfulRepair { key: key.clone() }),
+            Some(ReplicaState::Rebuilding) => {
+                let replaced = self.replaced.entry(place).or_default();
+                if replaced.len() < REPLACED_MAX {
+                    replaced.insert(key.clone());
+                }
+            }
+            // The old replicas of a move have acknowledged each write without its target.
+            Some(ReplicaState::Copying | ReplicaState::Clearing) | None => {}
+        }
     }
 
     pub(super) fn on_sources_read(&mut self, place: Place, is_proven: bool) {
@@ -51,6 +73,10 @@ impl Doubts {
     /// All pages of a place are durable. `has_lost_disk` says that a place which looks new may have had records.
     pub(crate) fn on_pulled(&mut self, place: Place, has_lost_disk: bool, site: &mut Site) {
         let is_unproven = self.unproven.remove(&place);
+        let replaced = self.replaced.remove(&place).filter(|_| is_unproven);
+        for key in replaced.into_iter().flatten() {
+            site.notice(Notice::DoubtfulRepair { key });
+        }
         let is_routine = self.causes.remove(&place) == Some(Cause::Routine) && !has_lost_disk;
         let (bucket, now) = (place.1, site.now.time);
         if !is_unproven || is_routine || site.class_of(bucket) == StorageClass::Memory {

@@ -20,6 +20,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::codec;
 use crate::model::hashes::{HashRange, fingerprint};
+use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
 use crate::recovery::rebuild::doubts::Doubts;
@@ -61,6 +62,8 @@ struct Pulling {
     /// The records that this node has in the page's range, and their weight.
     own_records: usize,
     own_bytes: u64,
+    /// This node's damaged records in the page's range.
+    own_damaged: Vec<RecordKey>,
     /// The local read has shown that this node has no record in the range.
     is_empty: bool,
     /// What the page was charged in advance against the two pacers, `Rebuild::share` and `Rebuild::ceiling`, in
@@ -236,6 +239,7 @@ impl Rebuild {
                 deadline: now.plus_ms(PULL_TIMEOUT_MS),
                 own_records: 0,
                 own_bytes: 0,
+                own_damaged: Vec::new(),
                 share_us: self.share.begin(now),
                 ceiling_us: if aim == Aim::CatchUp {
                     0
@@ -284,6 +288,7 @@ impl Rebuild {
         pulling.local_read = None;
         pulling.own_records = own.hashes.len();
         pulling.own_bytes = own.hashed_weight;
+        pulling.own_damaged = own.damaged;
         pulling.range.end = own.next.or(pulling.range.end.take());
         pulling.ask(
             place,
@@ -315,6 +320,11 @@ impl Rebuild {
         }
         take_over(place, reply.generation, site);
         self.charge(&pulling, reply, site);
+        for key in &pulling.own_damaged {
+            if reply.records.iter().any(|(sent, _)| sent == key) {
+                self.doubts.on_replaced(place, key, site);
+            }
+        }
         let partitions = site.routing.partitions();
         let page_end = reply.next.clone().or_else(|| range.end.clone());
         let share = share_between(place.1, &range.start, page_end.as_deref(), partitions);

@@ -40,6 +40,12 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
             "too few complete replicas were left to fill this node's copy: it has all that they could read, but \
              acknowledged writes may be missing; check the bucket, and restore what it lacks from a backup"
         ),
+        Notice::DoubtfulRepair { key } => tracing::error!(
+            bucket = name_of(key.bucket()),
+            key = ?key,
+            "a damaged record is replaced with what other replicas hold, but the damaged copies may have been all \
+             that had its last write: check the key, and write it again or restore it from a backup"
+        ),
         // Every new node begins with a rebuild (it copies its records from the other replicas), so this is no warning.
         // If data were lost, another line says so.
         Notice::Rebuilding { bucket } => tracing::info!(

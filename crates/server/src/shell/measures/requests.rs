@@ -101,7 +101,8 @@ impl RequestMeasures {
 
 /// The name under which [`Notice::Diverged`] is counted. The health checks look its count up.
 pub const DIVERGED: &str = "diverged";
-/// The name under which [`Notice::SourcesIncomplete`] is counted, for the health checks too.
+/// The name under which [`Notice::SourcesIncomplete`] and [`Notice::DoubtfulRepair`] are counted, for the health
+/// checks too.
 pub const SOURCES_INCOMPLETE: &str = "sources_incomplete";
 
 fn notice_name(notice: &Notice) -> &'static str {
@@ -111,7 +112,7 @@ fn notice_name(notice: &Notice) -> &'static str {
         Notice::NewActorEpoch { .. } => "new_life",
         Notice::Regressed => "regressed",
         Notice::Diverged { .. } => DIVERGED,
-        Notice::SourcesIncomplete { .. } => SOURCES_INCOMPLETE,
+        Notice::SourcesIncomplete { .. } | Notice::DoubtfulRepair { .. } => SOURCES_INCOMPLETE,
         Notice::Rebuilding { .. } => "rebuilding",
         Notice::Rebuilt { .. } => "rebuilt",
         Notice::DamagedRecord { .. } => "damaged_record",

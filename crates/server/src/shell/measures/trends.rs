@@ -141,7 +141,8 @@ impl Trends {
         judge_events(&table::DAMAGE_FOUND, HOUR_MS, |it| it.damaged, what);
         let what = "conflicts were found between what members of a Raft group have committed";
         judge_events(&table::GROUP_DIVERGED, HOUR_MS, |it| it.diverged, what);
-        let what = "rebuilds or moves have found too few complete replicas: acknowledged writes may be missing";
+        let what =
+            "repairs, rebuilds or moves have found too few complete replicas: acknowledged writes may be missing";
         judge_events(&table::SOURCES_INCOMPLETE, HOUR_MS, |it| it.sources_incomplete, what);
         let what = "entries were pruned from contexts: overwritten values may come back";
         judge_events(&table::CONTEXT_PRUNED, HOUR_MS, |it| it.context_entries_pruned, what);

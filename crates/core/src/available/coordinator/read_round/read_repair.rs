@@ -1,11 +1,14 @@
 //! Read repair: after a read, each replica that answered gets what the others had and it lacked.
 
+use std::collections::BTreeSet;
+
 use crate::available::coordinator::merged::{Records, empty_record, revived};
 use crate::available::coordinator::read_round::ReadRound;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::model::key::RecordKey;
 use crate::model::storage::Space;
+use crate::protocol::effect::Notice;
 use crate::protocol::message::ReadAnswer;
 use crate::site::Site;
 
@@ -48,6 +51,35 @@ impl ReadRound {
                 site.ask_merge(&[*node], None, lacking, Space::NotNeeded);
             }
         }
+        if self.answers.iter().any(|(_, answer)| !answer.damaged.is_empty()) {
+            self.report_doubtful_repairs(site);
+        }
+    }
+
+    /// Reports each damaged record whose repair may undo a write. A lost record is left out: it has its own report.
+    #[cold]
+    fn report_doubtful_repairs(&self, site: &mut Site) {
+        let damaged = BTreeSet::from_iter(self.answers.iter().flat_map(|(_, answer)| &answer.damaged));
+        for key in damaged {
+            let is_repaired = self.have_all_answered(key, site) && !self.is_lost(key, site);
+            if is_repaired && self.may_lack_write(key, site) {
+                site.notice(Notice::DoubtfulRepair { key: key.clone() });
+            }
+        }
+    }
+
+    /// True if the replicas that could not read a record, or were removed, are enough to have acknowledged a write.
+    fn may_lack_write(&self, key: &RecordKey, site: &Site) -> bool {
+        let Some(bucket) = site.bucket(key.bucket()) else {
+            return false;
+        };
+        let w = bucket.w.need_or_all(&self.replicas, site.routing.own_dc()).count();
+        let has_read = |node: NodeId| {
+            let mut answers = self.answers.iter();
+            answers.any(|(from, answer)| *from == node && !answer.damaged.contains(key))
+        };
+        let unknown = self.replicas.iter().filter(|replica| !has_read(replica.node));
+        unknown.count() >= usize::from(w)
     }
 
     /// True if a damaged record may be overwritten. That takes the answers of all other replicas, since any of them may
