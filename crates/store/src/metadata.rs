@@ -42,7 +42,7 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// m  a clean stop                                       the fields of `CleanMarker`      the Merkle trees
 /// p  a peer's boots         node u32                    the fields of `PeerMemory`
 /// p  the clock's mark       ff ff ff ff                 the mark, six zeros
-/// c  a replica              partition u16, bucket u32   its state
+/// c  a replica              partition u16, bucket u32   its state                        its hole, if it has one
 /// h  a partition's head     its name                    when it was cleared
 /// g  a GC generation        partition u16, bucket u32   the fields of `Generation`
 /// s  the scrub                                          when a pass began, and ended     0, or 1 and its position
@@ -51,6 +51,8 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 ///
 /// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
 /// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
+/// - A hole is the only range that a rebuilding replica lacks: `| length of start u32 LE | start | end, if any |`.
+///   Release 0.4.0 ignores it, and rebuilds the whole partition.
 /// - A partition's head is the record that says when `FLUSHDB` last cleared the partition.
 /// - [`Generation`] says how far tombstone GC has come in the partition.
 /// - The scrub's end is `u64::MAX` until a pass has been completed.
@@ -116,11 +118,13 @@ pub(crate) fn stored(meta: &Meta) -> StoredFact {
         }
         Meta::ReplicaState(partition, bucket, None) => StoredFact::removed(b'c', &of_place(*partition, *bucket)),
         Meta::ReplicaState(partition, bucket, Some(replica_state)) => {
-            let (number, _) = (1..)
-                .zip(REPLICA_STATES)
-                .find(|(_, it)| it == replica_state)
-                .expect("listed");
-            StoredFact::new(b'c', &of_place(*partition, *bucket), &[number], &[])
+            stored_replica(*partition, *bucket, *replica_state, &[])
+        }
+        Meta::Hole(partition, hole) => {
+            let length = (hole.start.len() as u32).to_le_bytes();
+            let end: &[u8] = hole.end.as_deref().unwrap_or_default();
+            let rest = [&length[..], &hole.start[..], end].concat();
+            stored_replica(*partition, hole.bucket, Rebuilding, &rest)
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
@@ -137,6 +141,25 @@ pub(crate) fn stored(meta: &Meta) -> StoredFact {
             StoredFact::new(b's', &[], &words, &position.unwrap_or(vec![0]))
         }
     }
+}
+
+fn stored_replica(partition: PartitionId, bucket: BucketId, replica_state: ReplicaState, rest: &[u8]) -> StoredFact {
+    let (number, _) = (1_u64..)
+        .zip(REPLICA_STATES)
+        .find(|(_, it)| *it == replica_state)
+        .expect("listed");
+    StoredFact::new(b'c', &of_place(partition, bucket), &[number], rest)
+}
+
+/// Decodes the hole that follows a replica's state, if there is one.
+fn hole(bucket: BucketId, rest: &[u8]) -> Option<Range> {
+    let (length, names) = rest.split_first_chunk::<4>()?;
+    let (start, end) = names.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    Some(Range {
+        bucket,
+        start: Bytes::copy_from_slice(start),
+        end: (!end.is_empty()).then(|| Bytes::copy_from_slice(end)),
+    })
 }
 
 /// Encodes a clean-shutdown marker, with the Merkle trees that belong to it.
@@ -233,9 +256,12 @@ impl Facts {
                 };
                 state.peers.push((NodeId(number()?), memory));
             }
-            (b'c', &[at @ (1..)]) => state
-                .replica_states
-                .push((place(of_what)?, *REPLICA_STATES.get(at as usize - 1)?)),
+            (b'c', &[at @ (1..)]) => {
+                let place = place(of_what)?;
+                let replica_state = *REPLICA_STATES.get(at as usize - 1)?;
+                state.replica_states.push((place, replica_state));
+                state.holes.extend(hole(place.1, rest).map(|hole| (place, hole)));
+            }
             (b'h', &[at]) => state.cleared.push((RecordKey::from_bytes(of_what)?, Hlc(at))),
             (b'g', &[pinned, collected, epoch]) => {
                 let (partition, bucket) = place(of_what)?;
@@ -290,6 +316,26 @@ mod tests {
         let mut facts = Facts::default();
         assert_eq!(facts.read(&mark.name, &mark.value), Some(()));
         assert_eq!((facts.state.clock_mark, facts.state.peers.len()), (Hlc(7), 0));
+    }
+
+    #[test]
+    fn a_hole_follows_the_state_of_a_rebuilding_replica() {
+        let place = (PartitionId(1), BucketId(2));
+        let range = Range {
+            bucket: place.1,
+            start: Bytes::from_static(b"ab"),
+            end: Some(Bytes::from_static(b"c")),
+        };
+        let plain = stored(&Meta::ReplicaState(place.0, place.1, Some(Rebuilding)));
+        let fact = stored(&Meta::Hole(place.0, Box::new(range.clone())));
+        assert_eq!(fact.name, plain.name);
+        assert_eq!(opened(&fact.value), Some((vec![2], &b"\x02\0\0\0abc"[..])));
+        for (fact, holes) in [(plain, vec![]), (fact, vec![(place, range)])] {
+            let mut facts = Facts::default();
+            assert_eq!(facts.read(&fact.name, &fact.value), Some(()));
+            assert_eq!(facts.state.replica_states, [(place, Rebuilding)]);
+            assert_eq!(facts.state.holes, holes);
+        }
     }
 
     #[test]

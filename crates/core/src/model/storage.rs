@@ -239,6 +239,9 @@ pub enum Meta {
     Incarnation(u64),
     /// What this node holds of a partition of a bucket; `None`: nothing.
     ReplicaState(PartitionId, BucketId, Option<ReplicaState>),
+    /// The state [`ReplicaState::Rebuilding`] for a replica that lacks only this range of its partition. The replica's
+    /// next state replaces it. A store may forget the range, and then the whole partition is rebuilt.
+    Hole(PartitionId, Box<Range>),
     /// Where the scrub is.
     Scrub(ScrubMemory),
     /// A hint. It replaces an earlier one for the same replica and name.
@@ -491,6 +494,8 @@ pub struct BootState {
     /// What is remembered of each peer's boots.
     pub peers: Vec<(NodeId, PeerMemory)>,
     pub replica_states: Vec<(Place, ReplicaState)>,
+    /// The replicas whose state was stored as a [`Meta::Hole`], each with the range that it lacks.
+    pub holes: Vec<(Place, Range)>,
     /// For each partition that FLUSHDB has cleared: the key of its head record, and the clock up to which its records
     /// are gone.
     pub cleared: Vec<(RecordKey, Hlc)>,

@@ -192,14 +192,14 @@ impl Node {
         self.rebuild.doubts.note_loss(place);
         self.moves.copied.remove(&place);
         self.site.trees.forget(place);
-        let hole = self.hole_with(place, lost);
+        if let Some(hole) = self.hole_with(place, lost) {
+            return self.site.hold_with_hole(place, hole);
+        }
         let state = match self.site.replica_states.of(place) {
             Some(state @ (ReplicaState::Clearing | ReplicaState::Copying)) => state,
             Some(ReplicaState::Complete | ReplicaState::Rebuilding) | None => ReplicaState::Rebuilding,
         };
-        let token = self.site.hold(place, Some(state));
-        self.site.replica_states.set_hole(place, hole);
-        token
+        self.site.hold(place, Some(state))
     }
 
     /// What a replica lacks once it has lost this range too; `None` if it may lack anything.

@@ -99,8 +99,8 @@ impl Node {
 
     /// Rebuilds the local replica of a place that can't be relied on, unless it is the only one.
     pub(super) fn begin_rebuild(&mut self, place: Place) {
-        self.site.replica_states.set_hole(place, None);
-        if self.site.replica_states.is_complete(place) {
+        // A stored hole must be replaced too, or the next start would trust the rest of the place.
+        if self.site.replica_states.is_complete(place) || self.site.replica_states.hole(place).is_some() {
             self.hold(place, Some(ReplicaState::Rebuilding));
         }
         self.take_up(place);
@@ -142,6 +142,12 @@ impl Node {
             } else if replica_state != ReplicaState::Complete {
                 // The replica was incomplete before the restart, so it may lack more than its unsynced writes.
                 self.rebuild.doubts.note_loss(place);
+            }
+        }
+        for (place, hole) in &boot.holes {
+            let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
+            if is_kept && self.site.replica_states.of(*place) == Some(ReplicaState::Rebuilding) {
+                self.site.replica_states.set_hole(*place, hole.clone());
             }
         }
         ring.places().for_each(|place| self.take_up(place));

@@ -51,7 +51,7 @@ use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Replica;
-use crate::model::storage::{Corruption, Generation, Meta, ReplicaState, StoreHealth, StoreOp};
+use crate::model::storage::{Corruption, Generation, Meta, Range, ReplicaState, StoreHealth, StoreOp};
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
@@ -351,7 +351,19 @@ impl Site {
 
     /// Sets the replica state of a place. The store confirms under the returned token that it is durable.
     pub fn hold(&mut self, place: Place, replica_state: Option<ReplicaState>) -> Token {
-        let (partition, bucket) = place;
+        self.set_replica_state(place, replica_state);
+        self.ask_store(StoreOp::PutMeta(Meta::ReplicaState(place.0, place.1, replica_state)))
+    }
+
+    /// As [`Self::hold`], for a place that is to be rebuilt and lacks only this range.
+    pub(crate) fn hold_with_hole(&mut self, place: Place, hole: Range) -> Token {
+        self.set_replica_state(place, Some(ReplicaState::Rebuilding));
+        self.replica_states.set_hole(place, hole.clone());
+        self.ask_store(StoreOp::PutMeta(Meta::Hole(place.0, Box::new(hole))))
+    }
+
+    fn set_replica_state(&mut self, place: Place, replica_state: Option<ReplicaState>) {
+        let bucket = place.1;
         let was_rebuilding = self.replica_states.is_rebuilding(bucket);
         self.replica_states.set(place, replica_state);
         self.recent_writes.start_over(place);
@@ -360,7 +372,6 @@ impl Site {
             (true, false) => self.notice(Notice::Rebuilt { bucket }),
             (true, true) | (false, false) => {}
         }
-        self.ask_store(StoreOp::PutMeta(Meta::ReplicaState(partition, bucket, replica_state)))
     }
 
     /// How far tombstone GC has come in a place.

@@ -17,7 +17,7 @@ pub struct ReplicaStates {
     rebuilding: BTreeMap<BucketId, usize>,
     clearing: BTreeSet<Place>,
     /// For places that are being rebuilt because blocks of a table were damaged: the range outside which they are still
-    /// complete. A restart forgets it, and the whole place is rebuilt.
+    /// complete.
     holes: BTreeMap<Place, Range>,
 }
 
@@ -68,10 +68,9 @@ impl ReplicaStates {
         self.holes.get(&place)
     }
 
-    /// Says that a place which is being rebuilt lacks only this range, or with `None` that it may lack anything.
-    pub(crate) fn set_hole(&mut self, place: Place, hole: Option<Range>) {
-        self.holes.remove(&place);
-        self.holes.extend(hole.map(|hole| (place, hole)));
+    /// Says that a place which is being rebuilt lacks only this range.
+    pub(crate) fn set_hole(&mut self, place: Place, hole: Range) {
+        self.holes.insert(place, hole);
     }
 
     /// True if this node has everything in a range that it has ever acknowledged.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use torc_core::base::id::{GroupId, NodeId};
+use torc_core::base::id::{GroupId, NodeId, Place};
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
@@ -19,6 +19,8 @@ pub struct Disk {
     pub uncached: BTreeSet<RecordKey>,
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
+    /// The range that each replica lacks, if its last stored state names one.
+    pub holes: BTreeMap<Place, Range>,
     pub peers: BTreeMap<NodeId, PeerMemory>,
 }
 

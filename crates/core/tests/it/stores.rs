@@ -67,6 +67,14 @@ impl Cluster {
                 disk.peers.insert(node, memory);
                 StoreReply::Done
             }
+            StoreOp::PutMeta(Meta::Hole(partition, hole)) => {
+                disk.holes.insert((partition, hole.bucket), *hole);
+                StoreReply::Done
+            }
+            StoreOp::PutMeta(Meta::ReplicaState(partition, bucket, _)) => {
+                disk.holes.remove(&(partition, bucket));
+                StoreReply::Done
+            }
             StoreOp::PutMeta(_) => StoreReply::Done,
             StoreOp::Scrub { from, bytes_max } => StoreReply::Scrubbed(disk.scrub(&from, bytes_max)),
             StoreOp::Discard(corrupt) => {

@@ -521,6 +521,7 @@ impl Disk {
                 | Meta::Incarnation(_)
                 | Meta::Scrub(_)
                 | Meta::ReplicaState(..)
+                | Meta::Hole(..)
                 | Meta::Collected(..)
                 | Meta::ClockMark(_),
             )
@@ -572,6 +573,7 @@ impl Disk {
                 | Meta::Incarnation(_)
                 | Meta::Scrub(_)
                 | Meta::ReplicaState(..)
+                | Meta::Hole(..)
                 | Meta::Collected(..)
                 | Meta::ClockMark(_),
             )

@@ -85,6 +85,11 @@ impl Image {
             Entry::Meta(Meta::Collected(partition, bucket, generation)) => {
                 self.generations.insert((*partition, *bucket), *generation);
             }
+            // The simulated disk forgets the range, as release 0.4.0 does.
+            Entry::Meta(Meta::Hole(partition, hole)) => {
+                let place = (*partition, hole.bucket);
+                self.replica_states.insert(place, ReplicaState::Rebuilding);
+            }
             Entry::Meta(Meta::ReplicaState(partition, bucket, replica_state)) => {
                 let place = (*partition, *bucket);
                 match replica_state {

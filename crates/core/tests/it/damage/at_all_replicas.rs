@@ -1,13 +1,16 @@
 //! Damage at several replicas at once: what has a good copy is repaired, and what has none is reported as lost.
 
+use torc_core::base::id::NodeId;
 use torc_core::model::command::Options;
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
-use torc_core::protocol::effect::Input;
+use torc_core::model::storage::{BootState, ReplicaState};
+use torc_core::protocol::effect::{Input, Notice};
 use torc_core::protocol::work::Work;
 
 use super::{R_ALL, corrupt_everything, damage};
 use crate::cluster::{Cluster, DEFAULT, REDIS, RUN, get};
+use crate::incomplete_sources::disk;
 
 impl Cluster {
     pub fn scrub_all(&mut self) {
@@ -98,6 +101,67 @@ fn damaged_blocks_of_one_partition_at_all_replicas_are_a_loss_only_if_they_overl
         let (counted, reported) = cluster.losses();
         assert_eq!((counted > 0, reported > 0), (gone > 0, gone > 0));
     }
+}
+
+/// A node that is cut off gives up a block with these records. Returns what its disk would tell the next start.
+fn discard_block(cluster: &mut Cluster, node: NodeId, names: &[RecordKey]) -> BootState {
+    cluster.cut(node);
+    disk(cluster, node).damage_block(names);
+    cluster.control(node, Work::Scrub, RUN);
+    cluster.run_until(|cluster| cluster.disks[&node].corrupt.is_empty());
+    let holes = cluster.disks[&node].holes.clone();
+    let mut replica_states = cluster.all_complete(node);
+    for (_, state) in replica_states.iter_mut().filter(|(place, _)| holes.contains_key(place)) {
+        *state = ReplicaState::Rebuilding;
+    }
+    BootState {
+        incarnation: 2,
+        lineage: vec![99 + u64::from(node.0), 7],
+        replica_states,
+        holes: holes.into_iter().collect(),
+        ..BootState::default()
+    }
+}
+
+#[test]
+fn blocks_that_all_replicas_give_up_before_a_restart_are_a_loss_only_if_they_overlap() {
+    for (step, gone) in [(1, 3), (6, 0)] {
+        let (mut cluster, names) = written();
+        for (at, node) in cluster.names.clone().into_iter().enumerate() {
+            let boot = discard_block(&mut cluster, node, &names[at * step..][..5]);
+            cluster.restart(node, boot);
+        }
+        cluster.repair();
+        cluster.run_until(|cluster| cluster.nodes.values().all(|node| node.rebuilding().is_empty()));
+        for disk in cluster.disks.values() {
+            assert_eq!((disk.records.len(), disk.holes.len()), (names.len() - gone, 0));
+        }
+        let (counted, reported) = cluster.losses();
+        assert_eq!((counted > 0, reported > 0), (gone > 0, gone > 0));
+        let doubt = Notice::SourcesIncomplete { bucket: REDIS };
+        assert_eq!(cluster.notices.iter().any(|(_, notice)| *notice == doubt), gone > 0);
+    }
+}
+
+#[test]
+fn a_disk_that_has_gone_back_in_time_lacks_more_than_its_stored_hole() {
+    let (mut cluster, names) = written();
+    let [node, other, third] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
+    cluster.loses_comparisons = true;
+    let mut boot = discard_block(&mut cluster, node, &names[..5]);
+    boot.incarnation = 1;
+    boot.lineage = vec![7];
+    disk(&mut cluster, node).records.remove(&names[6]);
+    for source in [other, third] {
+        disk(&mut cluster, source).unreadable.insert(names[0].clone());
+    }
+    cluster.restart(node, boot);
+    cluster.repair();
+    cluster.run_for_ms(3_000);
+    assert!(cluster.disks[&node].holes.is_empty(), "another start would trust it");
+    cluster.disks.values_mut().for_each(|disk| disk.unreadable.clear());
+    cluster.run_until(|cluster| cluster.nodes[&node].rebuilding().is_empty());
+    assert!(cluster.disks_agree());
 }
 
 #[test]
