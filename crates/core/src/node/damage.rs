@@ -42,6 +42,11 @@ impl Node {
         self.site.damage.lost_records()
     }
 
+    /// Changes how many damaged records the node remembers, and how many lost ranges. For tests.
+    pub fn set_damaged_max(&mut self, count: usize) {
+        self.site.damage.scaled_max = Some(count);
+    }
+
     /// Repairs damaged records from the other replicas.
     pub(super) fn repair(&mut self) {
         for key in self.site.damage.take_due(self.site.now.time) {

@@ -77,6 +77,8 @@ pub struct Damage {
     /// A record was found that did not fit into `records`.
     has_overflowed: bool,
     found: u64,
+    /// A test's replacement for `DAMAGED_MAX`.
+    pub(crate) scaled_max: Option<usize>,
 }
 
 impl Site {
@@ -120,13 +122,18 @@ impl Site {
 }
 
 impl Damage {
+    /// Most damaged records remembered, and most lost ranges.
+    fn remembered_max(&self) -> usize {
+        self.scaled_max.unwrap_or(DAMAGED_MAX)
+    }
+
     /// Notes a damaged record; true if it was not known.
     pub fn note(&mut self, key: &RecordKey) -> bool {
         if self.records.contains_key(key) {
             return false;
         }
         self.found += 1;
-        if self.records.len() == DAMAGED_MAX {
+        if self.records.len() >= self.remembered_max() {
             // Lost records must not keep the others from being repaired.
             let open = self.lost.extract_if(.., |_, loss| *loss != Loss::Accepted).next();
             let Some((lost, _)) = open else {
@@ -152,9 +159,13 @@ impl Damage {
         true
     }
 
-    /// Keeps a loss in sight although its records read as absent, or soon will. True if it is new.
+    /// Keeps a loss in sight although its records read as absent, or soon will. True if it is new, even if
+    /// there is no room for it: it must still be counted.
     pub(crate) fn remember_loss(&mut self, start: Bytes) -> bool {
-        self.lost_ranges.len() < DAMAGED_MAX && self.lost_ranges.insert(start)
+        if self.lost_ranges.len() >= self.remembered_max() {
+            return !self.lost_ranges.contains(&start);
+        }
+        self.lost_ranges.insert(start)
     }
 
     /// An operator accepts the losses that are known now, so the lost records are removed.
@@ -229,7 +240,7 @@ impl Damage {
     /// True once after more records were found than fit, when those that did fit are repaired or lost.
     pub(crate) fn take_overflow(&mut self) -> bool {
         // With more losses than can be remembered, every pass would find the same ones again, and call for another.
-        let has_room = self.lost_ranges.len() < DAMAGED_MAX;
+        let has_room = self.lost_ranges.len() < self.remembered_max();
         has_room && self.records.len() == self.lost.len() && std::mem::take(&mut self.has_overflowed)
     }
 

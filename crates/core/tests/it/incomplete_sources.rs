@@ -209,6 +209,31 @@ fn a_move_waits_for_an_unreadable_source_that_may_have_the_only_copy_of_a_write(
 }
 
 #[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_move_whose_sources_all_fail_their_pages_waits_and_deletes_nothing() {
+    for has_first_copy in [false, true] {
+        let (mut cluster, [source, a, b]) = filled(2, KEYS);
+        cluster.control(TARGET, Work::Transfers, PAUSE);
+        cluster.decide(goal(&[TARGET, a, b]));
+        cluster.control(TARGET, Work::Transfers, RESUME);
+        if has_first_copy {
+            cluster.run_until(|cluster| held(cluster, TARGET) == KEYS);
+        }
+        for node in [source, a, b] {
+            make_unreadable(&mut cluster, node);
+        }
+        cluster.run_for_ms(150_000);
+        assert!(!cluster.ring().cluster().is_at_rest());
+        assert_eq!([source, a, b].map(|node| held(&cluster, node)), [KEYS; 3]);
+        assert_eq!(held(&cluster, TARGET) > 0, has_first_copy);
+        cluster.disks.values_mut().for_each(|disk| disk.unreadable.clear());
+        cluster.come_to_rest();
+        assert_eq!([source, TARGET].map(|node| held(&cluster, node)), [0, KEYS]);
+        assert_eq!(doubters(&cluster), []);
+    }
+}
+
+#[test]
 fn a_source_deletes_nothing_until_its_target_has_synced() {
     let (mut cluster, [source]) = filled(1, KEYS);
     cluster.control(TARGET, Work::Transfers, PAUSE);

@@ -6,6 +6,8 @@ use torc_core::model::causality::{Record, Value};
 use torc_core::model::command::{Command, Import, Options, Put, PutAction, PutContext, Ttl, UpdateKey};
 use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
+use torc_core::protocol::message::Message;
+use torc_core::protocol::tombstone_gc::GcMessage;
 use torc_core::protocol::work::Work;
 
 use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, RUN, delete, target};
@@ -237,4 +239,56 @@ fn a_deleted_hash_counts_with_its_fields() {
     (0..20).for_each(|number| remove(&mut cluster, &format!("h{number}")));
     cluster.run_for_ms(60_000);
     assert_eq!(backlog(&cluster), 60);
+}
+
+/// The answers to requests for pins are held back, so that every replica has to drop its oldest pins.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn tombstones_whose_pins_all_replicas_have_dropped_stay_until_a_later_round() {
+    const PINS_MAX: usize = 64;
+    let mut cluster = Cluster::with_partitions(3, 128);
+    for node in cluster.nodes.values_mut() {
+        node.set_gc_grace_ms(GRACE_MS);
+    }
+    for number in 0..300 {
+        write(&mut cluster, REDIS, &format!("dead{number}"), Ttl::Never);
+        remove(&mut cluster, &format!("dead{number}"));
+    }
+    write(&mut cluster, REDIS, "live", Ttl::Never);
+    let run = |cluster: &mut Cluster| {
+        for node in cluster.names.clone() {
+            cluster.control(node, Work::TombstoneGc, RUN);
+        }
+    };
+    run(&mut cluster);
+    cluster.is_slow = true;
+    let is_pinned =
+        |message: &Message| matches!(message, Message::TombstoneGc(GcMessage::Answer { generation: 1.., .. }));
+    let mut answers = Vec::new();
+    let give_up = cluster.now.time.plus_ms(60_000);
+    // Two other replicas answer for each partition.
+    while answers.len() < 2 * (PINS_MAX + 30) {
+        assert!(cluster.now.time < give_up, "only {} answers", answers.len());
+        cluster.run_for_ms(20);
+        let mut wire = Vec::from(std::mem::take(&mut cluster.wire));
+        answers.extend(wire.extract_if(.., |(.., envelope)| is_pinned(&envelope.message)));
+        cluster.wire = wire.into();
+    }
+    cluster.is_slow = false;
+    cluster.wire.extend(answers);
+    cluster.run_for_ms(3_000);
+    for disk in cluster.disks.values() {
+        assert!(
+            (30..300).contains(&disk.records.len()),
+            "{} records",
+            disk.records.len()
+        );
+    }
+    for _ in 0..4 {
+        run(&mut cluster);
+        cluster.run_for_ms(30_000);
+    }
+    assert!(cluster.disks_agree());
+    assert_eq!(held(&cluster), 1);
+    assert_eq!(cluster.get(cluster.names[0], REDIS, "live").siblings.len(), 1);
 }

@@ -177,3 +177,74 @@ fn a_damaged_block_without_another_replica_is_reported_and_goes_only_on_an_order
     assert_eq!((cluster.losses(), cluster.disks[&node].corrupt.len()), ((1, 0), 0));
     assert!(cluster.get(node, DEFAULT, "k").siblings.is_empty());
 }
+
+fn remember_at_most(cluster: &mut Cluster, count: usize) {
+    cluster.nodes.values_mut().for_each(|node| node.set_damaged_max(count));
+}
+
+fn is_repaired(cluster: &Cluster) -> bool {
+    cluster.disks.values().all(|disk| disk.damaged.is_empty())
+}
+
+#[test]
+fn more_damaged_records_than_any_replica_remembers_are_all_repaired() {
+    let (mut cluster, names) = written();
+    remember_at_most(&mut cluster, 20);
+    let before = cluster.disks[&cluster.names[0]].records.clone();
+    for (at, disk) in cluster.disks.values_mut().enumerate() {
+        disk.damaged.extend(names.iter().skip(at).step_by(3).cloned());
+    }
+    cluster.scrub_all();
+    cluster.run_until(is_repaired);
+    assert!(cluster.disks.values().all(|disk| disk.records == before));
+    assert_eq!(cluster.losses(), (0, 0));
+}
+
+#[test]
+fn more_lost_records_than_any_replica_remembers_stay_a_finding_until_all_are_dropped() {
+    let (mut cluster, names) = written();
+    remember_at_most(&mut cluster, 10);
+    let (lost, intact) = names.split_at(35);
+    for disk in cluster.disks.values_mut() {
+        disk.damaged.extend(lost.iter().cloned());
+    }
+    let first = cluster.names[0];
+    disk(&mut cluster, first).damaged.extend(intact[..5].iter().cloned());
+    let before = cluster.disks[&first].records.clone();
+    cluster.scrub_all();
+    for _ in 0..6 {
+        for node in cluster.names.clone() {
+            let has_lost = lost.iter().any(|name| cluster.disks[&node].damaged.contains(name));
+            assert!(!has_lost || cluster.nodes[&node].losses() > 0);
+            cluster.step(node, Input::DropLost);
+        }
+        cluster.run_for_ms(20_000);
+    }
+    assert!(is_repaired(&cluster));
+    assert_eq!(cluster.losses().1, 0);
+    for disk in cluster.disks.values() {
+        assert!(intact.iter().all(|name| disk.records[name] == before[name]));
+    }
+    for name in lost {
+        let report = Notice::LostRecord { key: name.clone() };
+        assert!(cluster.notices.iter().any(|(_, notice)| *notice == report), "{name:?}");
+    }
+}
+
+#[test]
+fn more_lost_ranges_than_any_replica_remembers_are_all_counted() {
+    let counted = [100, 1].map(|remembered| {
+        let (mut cluster, names) = written();
+        remember_at_most(&mut cluster, remembered);
+        for disk in cluster.disks.values_mut() {
+            disk.damage_block(&names[1..names.len() - 1]);
+        }
+        cluster.scrub_all();
+        assert!(cluster.nodes.values().all(|node| node.rebuilding().is_empty()));
+        assert!(cluster.disks.values().all(|disk| disk.records.len() == 2));
+        let (counted, reported) = cluster.losses();
+        assert!(counted >= 4 && reported > 0, "{counted} are counted of four partitions");
+        counted
+    });
+    assert_eq!(counted[0], counted[1]);
+}
