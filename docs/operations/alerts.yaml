@@ -82,7 +82,7 @@ groups:
         labels: { severity: ticket, finding: sources_incomplete }
         annotations:
           summary: "{{ $labels.instance }}: within the last hour a repair, rebuild or move has found too few complete replicas, so writes may be missing{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "The log names the buckets. Check them, and restore what they lack from a backup. Replace one disk at a time."
+          action: "The log names the buckets or keys. Check them, and restore what they lack from a backup. Replace one disk at a time."
           manual: "docs/operations/recovery.md#a-wiped-disk"
       - alert: TorcGroupDiverged
         expr: torc_finding{finding="group_diverged"} > 0

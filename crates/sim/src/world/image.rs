@@ -9,7 +9,7 @@ use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    CleanMarker, Generation, GroupLog, HintMemory, LogChange, Meta, PeerMemory, ReplicaState, ScrubMemory, Write,
+    CleanMarker, Generation, GroupLog, HintMemory, LogChange, Meta, PeerMemory, Range, ReplicaState, ScrubMemory, Write,
 };
 
 /// Records by name.
@@ -35,6 +35,8 @@ pub(crate) struct Image {
     pub peers: BTreeMap<NodeId, PeerMemory>,
     /// The state of each replica that it holds.
     pub replica_states: BTreeMap<Place, ReplicaState>,
+    /// The only range that a rebuilding replica lacks, if it has stored one.
+    pub holes: BTreeMap<Place, Range>,
     /// The progress of the scrub, which verifies the whole disk in the background.
     pub scrub: ScrubMemory,
     /// Merkle trees, as the last clean stop kept them.
@@ -85,13 +87,14 @@ impl Image {
             Entry::Meta(Meta::Collected(partition, bucket, generation)) => {
                 self.generations.insert((*partition, *bucket), *generation);
             }
-            // The simulated disk forgets the range, as release 0.4.0 does.
             Entry::Meta(Meta::Hole(partition, hole)) => {
                 let place = (*partition, hole.bucket);
                 self.replica_states.insert(place, ReplicaState::Rebuilding);
+                self.holes.insert(place, Range::clone(hole));
             }
             Entry::Meta(Meta::ReplicaState(partition, bucket, replica_state)) => {
                 let place = (*partition, *bucket);
+                self.holes.remove(&place);
                 match replica_state {
                     Some(replica_state) => self.replica_states.insert(place, *replica_state),
                     None => self.replica_states.remove(&place),
