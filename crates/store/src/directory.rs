@@ -23,6 +23,7 @@ use crate::disk::files::{create, is_displaced, is_shared, open, sync_parent};
 use crate::disk::missing::Missing;
 use crate::disk::replace::{move_aside, replace};
 use crate::wal::format::Salt;
+use crate::wal::recovery::is_named_as_segment;
 use crate::wal::reserve;
 
 /// The newest version of the on-disk format that this release reads and writes. A start replays the cluster group's
@@ -33,14 +34,22 @@ pub const FORMAT: u32 = 8;
 const FIRST_FORMAT: u32 = 7;
 /// The folder in which format 1 kept its data, with another storage engine.
 const OLD_ENGINE: &str = "engine";
-const IDENTITY: &str = "identity";
+pub(crate) const IDENTITY: &str = "identity";
 const BEGINNING: &str = "torc-store\nformat ";
 /// The identity file's name while a store is being created. A start that finds it creates the store again.
 const UNFINISHED: &str = "identity.new";
 /// The name of a changed identity file until it replaces the old one.
 const RAISED: &str = "identity.raised";
-const LOCK: &str = "lock";
-const STORE: &str = "store";
+pub(crate) const LOCK: &str = "lock";
+pub(crate) const STORE: &str = "store";
+/// The folders of the two LSM trees, within that of the tables.
+pub(crate) const TREES: [&str; 2] = ["records", "facts"];
+/// The folders in which a salvage keeps its copies of the trees, within that of the tables.
+const SALVAGED_TREES: [&str; 3] = [
+    "salvage.complete",
+    "salvage.unfinished/records",
+    "salvage.unfinished/facts",
+];
 
 pub(crate) fn log_dir(dir: &Path) -> PathBuf {
     dir.join(STORE).join("log")
@@ -85,7 +94,10 @@ impl Directory {
         let lock = lock(&dir)?;
         let (salt, is_new) = match salt_if_ours(options)? {
             Some(salt) => (salt, false),
-            None => (create_identity(options).map_err(OpenError::io(&dir))?, true),
+            None => {
+                let leftovers = own_files(&dir)?;
+                (create_identity(options, &leftovers).map_err(OpenError::io(&dir))?, true)
+            }
         };
         Ok(Self {
             dir,
@@ -242,10 +254,10 @@ fn owner_lines(options: &StoreOptions, salt: Salt) -> String {
 }
 
 /// Removes what an interrupted start has left, and writes a new identity file under its temporary name.
-fn create_identity(options: &StoreOptions) -> io::Result<Salt> {
+fn create_identity(options: &StoreOptions, leftovers: &[PathBuf]) -> io::Result<Salt> {
     let dir = &options.dir;
-    for left in [log_dir(dir), tables_dir(dir)].iter().filter(|left| left.exists()) {
-        std::fs::remove_dir_all(left)?;
+    for left in leftovers {
+        std::fs::remove_file(left)?;
         sync_parent(left)?;
     }
     let salt = getrandom::u64()?;
@@ -272,6 +284,13 @@ pub fn check(options: &StoreOptions) -> Result<(), OpenError> {
 pub fn format_of(dir: &Path) -> Option<u32> {
     let identity = std::fs::read_to_string(dir.join(IDENTITY)).ok()?;
     identity.strip_prefix(BEGINNING)?.lines().next()?.parse().ok()
+}
+
+/// The salt of the log, whichever node's it is; `None` if the identity can't be read.
+pub(crate) fn salt_of(dir: &Path) -> Option<Salt> {
+    let identity = std::fs::read_to_string(dir.join(IDENTITY)).ok()?;
+    let (_, salt) = without_sum(&identity)?.rsplit_once('\n')?;
+    Salt::from_str_radix(salt, 16).ok()
 }
 
 /// Moves a data directory's contents into a new subdirectory, `damaged-1` and so on, and deletes nothing. The next
@@ -351,25 +370,77 @@ pub(crate) fn lock(dir: &Path) -> Result<Lock, OpenError> {
 
 /// True if the store in `dir` was never completed, so that it may be deleted. Its unfinished identity was durable
 /// before anything else was written, and it has never flushed a record.
-fn is_unfinished(dir: &Path) -> bool {
+fn is_unfinished(dir: &Path, own_files: &[PathBuf]) -> bool {
     let identity = std::fs::read_to_string(dir.join(UNFINISHED)).unwrap_or_default();
-    let tables = std::fs::read_dir(tables_dir(dir).join("records/tables"));
-    without_sum(&identity).is_some() && tables.into_iter().flatten().next().is_none()
+    let flushed = tables_dir(dir).join("records/tables");
+    without_sum(&identity).is_some() && !own_files.iter().any(|file| file.starts_with(&flushed))
 }
 
 /// The salt if the directory holds this node's data, `None` if it holds none.
 fn salt_if_ours(options: &StoreOptions) -> Result<Option<Salt>, OpenError> {
     let dir = &options.dir;
-    let has_data = [log_dir(dir), tables_dir(dir), dir.join(OLD_ENGINE)]
-        .iter()
-        .any(|part| part.is_dir());
-    let file = options.dir.join(IDENTITY);
+    let file = dir.join(IDENTITY);
     match std::fs::read(&file) {
         Ok(found) => compare(&found, options).map(Some),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(OpenError::io(file)(error)),
-        Err(_) if !has_data || is_unfinished(dir) => Ok(None),
-        Err(_) => Err(OpenError::damaged(file, "there are data, but nothing says whose")),
+        Err(_) if has_data(dir)? => Err(OpenError::damaged(file, "there are data, but nothing says whose")),
+        Err(_) => Ok(None),
     }
+}
+
+/// True if a directory without an identity holds what may be a store's data. Folders alone are none, since an operator
+/// may have prepared them as mount points.
+fn has_data(dir: &Path) -> Result<bool, OpenError> {
+    let is_of_old_engine = |path: &Path| {
+        matches!(name_of(path), "version" | "keyspaces") || path.extension().is_some_and(|it| it == "jnl")
+    };
+    if !paths_in(&dir.join(OLD_ENGINE), is_of_old_engine)?.is_empty() {
+        return Ok(true);
+    }
+    let own_files = own_files(dir)?;
+    Ok(!own_files.is_empty() && !is_unfinished(dir, &own_files))
+}
+
+/// The files that are named and placed as the store's segments, manifests, tables and value files are.
+fn own_files(dir: &Path) -> Result<Vec<PathBuf>, OpenError> {
+    let is_of_manifest =
+        |path: &Path| matches!(name_of(path), "current" | "before" | "next") || is_named_as_manifest(path);
+    let mut files = paths_in(&log_dir(dir), is_named_as_segment)?;
+    for tree in TREES.into_iter().chain(SALVAGED_TREES) {
+        let tree = tables_dir(dir).join(tree);
+        files.extend(paths_in(&tree, is_of_manifest)?);
+        for folder in ["tables", "blobs"] {
+            files.extend(paths_in(&tree.join(folder), |path| is_number(name_of(path)))?);
+        }
+    }
+    files.retain(|file| !file.is_dir());
+    Ok(files)
+}
+
+/// The wanted entries of a folder. A missing folder has none, but one that can't be read may hold anything.
+fn paths_in(folder: &Path, is_wanted: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, OpenError> {
+    let entries = match std::fs::read_dir(folder) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return Ok(Vec::new()),
+        entries => entries.map_err(OpenError::io(folder))?,
+    };
+    let paths: io::Result<Vec<PathBuf>> = entries.map(|entry| Ok(entry?.path())).collect();
+    let mut paths = paths.map_err(OpenError::io(folder))?;
+    paths.retain(|path| is_wanted(path));
+    Ok(paths)
+}
+
+/// True for a name such as `v7`.
+pub(crate) fn is_named_as_manifest(path: &Path) -> bool {
+    name_of(path).strip_prefix('v').is_some_and(is_number)
+}
+
+/// True for a number as the store writes it: `007` is none.
+fn is_number(name: &str) -> bool {
+    name.parse::<u64>().is_ok_and(|number| number.to_string() == name)
+}
+
+fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }
 
 fn with_sum(text: &str) -> String {

@@ -32,6 +32,7 @@ pub use api::options::{Budget, FsyncFault, StoreOptions};
 pub use api::stats::{SYNC_BUCKET_BOUNDS_US, StoreStats};
 pub use base::priority::give_way;
 pub use damage::salvage::salvage;
+pub use damage::start_paths::start_paths;
 pub use directory::{FORMAT, check, format_of, set_aside, spend_reserve};
 pub use disk::replace::unshare;
 pub use store::{Opened, Store};

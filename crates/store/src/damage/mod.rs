@@ -6,3 +6,4 @@ mod reports;
 pub(crate) mod salvage;
 pub(crate) mod scrub;
 mod start_obstacles;
+pub(crate) mod start_paths;

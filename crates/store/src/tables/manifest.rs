@@ -168,7 +168,7 @@ pub(super) fn may_list(dir: &Path, number: u64, file: u64) -> io::Result<bool> {
     Ok(manifest.windows(8).any(|bytes| bytes == file.to_le_bytes()))
 }
 
-fn path(dir: &Path, number: u64) -> PathBuf {
+pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("v{number}"))
 }
 

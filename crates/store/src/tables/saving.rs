@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::base::lock::lock;
+use crate::directory::is_named_as_manifest;
 use crate::disk::errors::is_absent;
 use crate::disk::missing::{Missing, Prospect};
 use crate::tables::checksums;
@@ -26,6 +27,31 @@ impl Tables {
             folders.extend(FOLDERS.map(|folder| tree.dir.join(folder)));
         }
         folders
+    }
+
+    /// The folders and the files that the opening of the tree in `dir` uses, each before those within it. If the
+    /// manifest can't be read, only the files that may hold it are named.
+    pub(crate) fn paths_of_tree(dir: &Path) -> (Vec<PathBuf>, Vec<PathBuf>) {
+        let numbered = FOLDERS.map(|folder| dir.join(folder));
+        let mut files = vec![dir.join(CURRENT)];
+        let listed = manifest::verify_named(dir, CURRENT).and_then(|number| {
+            let numbers = manifest::files(dir, number)?;
+            Ok((number, numbers))
+        });
+        if let Ok((manifest_number, numbers)) = listed {
+            files.push(manifest::path(dir, manifest_number));
+            for (folder, numbers) in numbered.iter().zip(numbers) {
+                files.extend(numbers.iter().map(|number| folder.join(number.to_string())));
+            }
+        } else {
+            let paths = std::fs::read_dir(dir).into_iter().flatten().flatten();
+            files.extend(
+                paths
+                    .map(|entry| entry.path())
+                    .filter(|path| is_named_as_manifest(path)),
+            );
+        }
+        (std::iter::once(dir.to_owned()).chain(numbered).collect(), files)
     }
 
     /// The files that a start would miss.

@@ -7,7 +7,7 @@
 use std::fs::File;
 use std::io::{self, BufRead};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
@@ -41,6 +41,7 @@ pub(crate) struct Recovered {
 /// `Damaged`, with file and offset, or the file system's error.
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
+    remove_spares(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir, salt).map_err(OpenError::io(dir))?;
     let (mut segments, mut raft_items) = (Vec::<IndexedSegment>::new(), RaftItems::new());
     // Where the part of the log that has been read so far ends, and up to where it says that it was durable.
@@ -137,7 +138,28 @@ fn is_on_disk(path: &Path, mut expected: &[u8]) -> io::Result<bool> {
     Ok(true)
 }
 
-/// The numbers of the segments in `dir`, in order. Spare files are deleted, and foreign files left alone.
+fn remove_spares(dir: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        if number_of(&path, ".spare").is_some() {
+            std::fs::remove_file(&path)?;
+        }
+    }
+    Ok(())
+}
+
+/// The files that [`recover`] would open. Nothing is changed.
+pub(crate) fn segments_in(dir: &Path, salt: Salt) -> io::Result<Vec<PathBuf>> {
+    let numbers = numbers_in(dir, salt)?;
+    Ok(numbers.into_iter().map(|number| Segment::path(dir, number)).collect())
+}
+
+/// True if the file has the name of a segment, or of a released one that waits for reuse.
+pub(crate) fn is_named_as_segment(path: &Path) -> bool {
+    number_of(path, ".log").is_some() || number_of(path, ".spare").is_some()
+}
+
+/// The numbers of the segments in `dir`, in order. Foreign files are left out.
 fn numbers_in(dir: &Path, salt: Salt) -> io::Result<Vec<u32>> {
     let (mut numbers, mut begun) = (Vec::new(), Vec::new());
     for entry in std::fs::read_dir(dir)? {
@@ -151,8 +173,6 @@ fn numbers_in(dir: &Path, salt: Salt) -> io::Result<Vec<u32>> {
             {
                 begun.push(number);
             }
-        } else if number_of(&path, ".spare").is_some() {
-            std::fs::remove_file(&path)?;
         }
     }
     numbers.sort_unstable();

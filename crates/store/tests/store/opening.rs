@@ -1,6 +1,6 @@
 //! Tests of opening a store: who owns a directory, and who may open it.
 
-use torc_store::{OpenError, check};
+use torc_store::{OpenError, check, start_paths};
 
 use crate::harness::{Dir, damage, key, put, record};
 use crate::missing_files::{filled, holds_all, shell};
@@ -110,4 +110,66 @@ fn a_start_concludes_a_salvage_wherever_that_was_interrupted() {
         holds_all(&mut dir.open());
         assert_eq!(dir.files("store/tables").len(), 2, "{left}");
     }
+}
+
+const FOREIGN_FILES: &str = "store/log/lost+found/notes store/log/app.log store/tables/notes engine/lost+found/notes \
+                             store/tables/records/values.txt store/tables/records/tables/1.bak";
+
+#[test]
+fn prepared_folders_are_no_data_and_their_foreign_files_outlast_every_creation() {
+    for folder in ["store/log", "store/tables", "store/tables/records/blobs", "engine"] {
+        let dir = Dir::new();
+        shell(&dir, &format!("mkdir -p {folder}"));
+        check(&dir.options).expect("it is new");
+        assert_eq!(dir.open().boot.incarnation, 1, "{folder}");
+    }
+    let dir = Dir::new();
+    let make = format!("for file in {FOREIGN_FILES}; do mkdir -p $(dirname $file); echo kept > $file; done");
+    shell(&dir, &make);
+    dir.open().end();
+    shell(&dir, "mv identity identity.new");
+    let mut tested = dir.open();
+    assert_eq!(tested.boot.incarnation, 1);
+    tested.run([put(key(1), record(b"kept"))]);
+    assert_eq!(tested.stop().open().get(&key(1)), Ok(record(b"kept")));
+    shell(&dir, &format!("cat {FOREIGN_FILES} > /dev/null"));
+}
+
+#[test]
+fn any_one_file_of_a_store_keeps_its_directory_from_passing_for_new() {
+    for file in [
+        "store/log/0000002a.log",
+        "store/tables/facts/current",
+        "store/tables/facts/tables/0",
+        "store/tables/records/v3",
+        "store/tables/records/blobs/7",
+        "store/tables/salvage.complete/tables/7",
+        "engine/0.jnl",
+        "engine/keyspaces/1/current",
+    ] {
+        let dir = Dir::new();
+        shell(&dir, &format!("mkdir -p $(dirname {file}); echo data > {file}"));
+        dir.refuses("nothing says whose");
+        assert!(dir.join(file).exists(), "{file}");
+    }
+}
+
+#[test]
+fn the_paths_of_a_start_are_the_stores_own_and_no_copies_of_them() {
+    let dir = filled().stop();
+    let paths = || Vec::from_iter(start_paths(&dir.options.dir).into_iter().map(|(path, _)| path));
+    let own = paths();
+    for folder in ["store/tables/records/tables", "store/tables/records/blobs"] {
+        assert!(
+            own.iter().any(|path| path.parent() == Some(&dir.join(folder))),
+            "{folder}"
+        );
+    }
+    assert!(dir.segments().iter().all(|segment| own.contains(segment)));
+    shell(
+        &dir,
+        "cd store; mkdir log/lost+found; touch log/20240131.log log/00000001.log.bak tables/records/v999
+         cd tables/records/tables; touch 999 1.bak",
+    );
+    assert_eq!(paths(), own);
 }
