@@ -198,6 +198,12 @@ fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<
         if layout.is_of_this_machine() {
             account::check_directory(&config.dir, account)?;
         }
+        let store = config.dir.join("store");
+        ensure!(
+            !named_folder.as_ref().is_some_and(|folder| folder.starts_with(&store)),
+            "--backup-to names a folder in {}, which a rebuild of the node moves away; name one on another disk",
+            store.display()
+        );
         // A new node takes part in the backups that the machine makes already.
         let held_folder = Some(Path::new(&config.backup.to)).filter(|to| is_new && to.is_absolute());
         let unit = Unit::plan(&layout, config, named_folder.as_deref().or(held_folder))?;

@@ -117,6 +117,7 @@ fn a_mistake_in_the_flags_of_backups_is_named_before_anything_is_made() {
         ("to ftp://ana:hunter2@host --backup-credentials role", "names no target"),
         ("to /b --backup-region here", "the target is a folder"),
         ("to short", "is a file"),
+        ("to /var/lib/torc/store/log/b", "a rebuild of the node moves away"),
         ("to /dev/torc-has-no-such-folder", "the unit hides"),
         ("to /b --backup-key-file key --backup-every-hours 9000", "0 to 8760"),
         ("to /b --backup-key-file short", "fewer than 16"),
