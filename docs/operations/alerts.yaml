@@ -260,6 +260,14 @@ groups:
           summary: "{{ $labels.instance }}: files that the node needs to start are missing from its data directory, or were within the last hour{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Stop whatever deletes or changes files there, such as a job that cleans up `*.log`. Don't stop the node unless the cause says that all of them are saved."
           manual: "docs/operations/recovery.md#deleted-files"
+      - alert: TorcStartBlocked
+        expr: torc_finding{finding="start_blocked"} > 0
+        for: 5m
+        labels: { severity: page, finding: start_blocked }
+        annotations:
+          summary: "{{ $labels.instance }}: the node runs, but could not start again: it can't use its data directory, its configuration or a secret{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "Keep the node running, and do what the cause says. No restart is needed."
+          manual: "docs/operations/monitoring.md#the-next-start"
       - alert: TorcDiskFull
         expr: torc_finding{finding="disk_full"} > 0
         for: 1m

@@ -197,6 +197,10 @@ table! {
         "files that the node needs to start are missing from its data directory, or were within the last hour",
         "Stop whatever deletes or changes files there, such as a job that cleans up `*.log`. Don't stop the node \
          unless the cause says that all of them are saved.";
+    START_BLOCKED = "start_blocked", Critical, Node, "operations/monitoring.md#the-next-start",
+        alert "TorcStartBlocked" after "5m":
+        "the node runs, but could not start again: it can't use its data directory, its configuration or a secret",
+        "Keep the node running, and do what the cause says. No restart is needed.";
     DISK_FULL = "disk_full", Critical, Node, "operations/overload.md#full-disks",
         alert "TorcDiskFull" after "1m":
         "the node refuses values for lack of space",
@@ -357,7 +361,7 @@ table! {
         "Correct it before the next restart.";
     DIRECTORY_UNUSABLE = "directory_unusable", Critical, Doctor, "operations/recovery.md#a-node-that-cant-start":
         "the node's account can't use the data directory, or files in it",
-        "Do what the cause says before the next start. The directory and all in it must belong to the node's account.";
+        "Do what the cause says before the next start. The node's account must be able to use the node's files.";
     SECRET_EXPOSED = "secret_exposed", Warning, Doctor, "operations/security.md#files-that-change":
         "everybody on the machine can read a file of secrets",
         "Take that right away, and change the secret if others have accounts there.";

@@ -6,6 +6,7 @@
 
 pub mod account;
 mod directory;
+pub mod next_start;
 
 use std::net::TcpListener;
 use std::process::{Command, Stdio};

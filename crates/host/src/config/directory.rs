@@ -1,11 +1,15 @@
 //! The data directory: the options that open it, and the problems that prevent that.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
+use rustix::fs::Access;
+use rustix::io::Errno;
 use torc_store::{OpenError, StoreOptions};
 
 use super::problem::Problem;
-use super::{Config, home};
+use super::{Config, LogTarget, home};
+use crate::files::permissions::refusal;
 
 impl Config {
     /// Replaces a leading `~` of `dir`.
@@ -48,8 +52,30 @@ impl Config {
     /// while a node runs on it.
     pub fn directory_problem(&self) -> Option<Problem> {
         let options = self.store_options();
-        torc_store::check(&options).err().map(|error| why_not_opened(&error))
+        let unopened = || torc_store::check(&options).err().map(|error| why_not_opened(&error));
+        read_only_path(&self.start_paths()).or_else(unopened)
     }
+
+    /// What a start uses in the data directory, with the access that it needs, each folder before its contents.
+    pub(crate) fn start_paths(&self) -> Vec<(PathBuf, Access)> {
+        let mut paths = torc_store::start_paths(&self.dir);
+        paths.extend((self.log == LogTarget::File).then(|| (self.dir.join("log"), Access::WRITE_OK)));
+        paths
+    }
+}
+
+/// The first of these paths that must be written, and that no account can write.
+pub(crate) fn read_only_path(paths: &[(PathBuf, Access)]) -> Option<Problem> {
+    let mut written = paths.iter().filter(|(_, access)| access.contains(Access::WRITE_OK));
+    written.find_map(|(path, _)| {
+        let (state, remedy) = match refusal(path, Access::WRITE_OK)? {
+            Errno::ROFS => ("on a read-only file system", "mount that for writing"),
+            Errno::PERM => ("immutable", "clear that flag, on Linux with `chattr -i`"),
+            _ => return None,
+        };
+        let what = format!("{} is {state}", path.display());
+        Some(Problem::new(what, "the node has to write there", remedy))
+    })
 }
 
 /// Why a data directory is not opened, and what to do.

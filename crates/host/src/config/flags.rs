@@ -18,7 +18,7 @@ pub enum Rebuild {
 }
 
 /// Run one node
-#[derive(Clone, Debug, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct ServeArgs {
     /// The configuration file
     #[arg(long, value_name = "FILE", env = "TORC_CONFIG", value_parser = home::parser())]

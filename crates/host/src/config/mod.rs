@@ -47,6 +47,7 @@ pub use alone::PEERS_FILE;
 pub use backup::{BackupConfig, CredentialSource};
 use buckets::BucketConfig;
 pub use cluster::peer_address;
+pub(crate) use directory::read_only_path;
 pub use directory::why_not_opened;
 use dynamodb::DynamoDbConfig;
 pub use etcd::{EtcdConfig, EtcdPort};

@@ -3,20 +3,19 @@
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustix::fs::Access;
 use rustix::process::geteuid;
 
-use crate::config::{Config, LogTarget, PEERS_FILE, Problem};
+use crate::config::{Config, PEERS_FILE, Problem};
 use crate::escaping::shell_word;
-use crate::files::permissions::{Account, FOLDER, WRITTEN, rights_of};
+use crate::files::permissions::{Account, FOLDER, rights_of};
 
 /// The file that says which node and cluster the directory belongs to. Its owner counts as the owner of the data.
 const IDENTITY: &str = "identity";
-const STORE: &str = "store";
 /// The small files that a node reads, and replaces by renaming. Other files of the directory may be the operator's.
-const REPLACED: [&str; 4] = [IDENTITY, PEERS_FILE, "buckets", "removed"];
+const REPLACED: [&str; 3] = [PEERS_FILE, "buckets", "removed"];
 
 /// If root runs this process on the data of another account, makes all files that it creates from now on belong to that
 /// account. The process still reads keys that only root may read. Returns a warning if the system does not allow this.
@@ -99,26 +98,25 @@ pub fn barred_file(config: &Config) -> Option<Problem> {
         true => Account::owning(&top).or_else(|| Account::owning(&fs::metadata(dir.join(IDENTITY)).ok()?))?,
         false => Account::of_process(),
     };
-    // The store's tables are never changed, only read and deleted.
-    let store = dir.join(STORE);
-    let mut files = vec![
-        (dir.join("lock"), WRITTEN),
-        (store.join("log"), WRITTEN),
-        (store, Access::READ_OK),
-    ];
-    files.extend((config.log == LogTarget::File).then(|| (dir.join("log"), Access::WRITE_OK)));
-    for name in REPLACED {
-        files.push((dir.join(name), Access::READ_OK));
-        files.push((dir.join(format!("{name}.new")), Access::WRITE_OK));
+    let mut paths = config.start_paths();
+    paths.extend(REPLACED.map(|name| (dir.join(name), Access::READ_OK)));
+    if geteuid().is_root() {
+        // A barred file widens root's own rights, so the account's links must not lead this search elsewhere.
+        paths.retain(|(path, _)| !path.ancestors().take_while(|part| part != dir).any(Path::is_symlink));
     }
-    let (path, file) = match account.may(FOLDER, dir, &top) {
-        true => (files.iter()).find_map(|(path, access)| account.first_barred(path, *access))?,
-        false => (dir.clone(), top.clone()),
-    };
+    first_barred(account, dir, &paths)
+}
+
+/// The first of these paths of the data directory `dir` to which the account lacks the access, with the remedy.
+pub(crate) fn first_barred(account: Account, dir: &Path, paths: &[(PathBuf, Access)]) -> Option<Problem> {
+    let (path, file) = paths.iter().find_map(|(path, access)| {
+        let file = fs::metadata(path).ok()?;
+        (!account.may(*access, path, &file)).then_some((path, file))
+    })?;
     let remedy = if file.uid() == account.uid {
         format!("run `chmod -R u+rwX {}`", shell_word(&dir.to_string_lossy()))
-    } else if path == *dir && top.uid() != 0 {
-        format!("run the node as uid {}, or name another `dir`", top.uid())
+    } else if path == dir && file.uid() != 0 {
+        format!("run the node as uid {}, or name another `dir`", file.uid())
     } else {
         let command = chown_command(account, dir);
         format!("if the directory is this node's alone, run `sudo {command}`")

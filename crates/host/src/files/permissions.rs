@@ -2,9 +2,10 @@
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use rustix::fs::Access;
+use rustix::fs::{Access, AtFlags, CWD};
+use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
 
 use crate::escaping::shell_word;
@@ -31,7 +32,7 @@ impl Account {
     /// the file's mode decides.
     pub fn may(self, access: Access, path: &Path, file: &Metadata) -> bool {
         if self.uid == geteuid().as_raw() {
-            return rustix::fs::access(path, access) != Err(rustix::io::Errno::ACCESS);
+            return refusal(path, access) != Some(Errno::ACCESS);
         }
         let granted = if file.uid() == self.uid {
             file.mode() >> 6
@@ -44,16 +45,14 @@ impl Account {
         bits.iter()
             .all(|(right, bit)| !access.contains(*right) || granted & bit != 0)
     }
+}
 
-    /// The first file at or below `path` that this account can't use. Plain files need `access`.
-    pub fn first_barred(self, path: &Path, access: Access) -> Option<(PathBuf, Metadata)> {
-        let file = fs::symlink_metadata(path).ok().filter(|file| !file.is_symlink())?;
-        if !self.may(if file.is_dir() { FOLDER } else { access }, path, &file) {
-            return Some((path.to_owned(), file));
-        }
-        let mut entries = fs::read_dir(path).ok()?.flatten();
-        entries.find_map(|entry| self.first_barred(&entry.path(), access))
-    }
+/// Why the system denies this process the access to a path, if it does.
+pub fn refusal(path: &Path, access: Access) -> Option<Errno> {
+    let errno = rustix::fs::access(path, access).err()?;
+    // access(2) ignores the capabilities of an account other than root, which a unit may have granted.
+    let is_capable = rustix::fs::accessat(CWD, path, access, AtFlags::EACCESS).is_ok();
+    (!is_capable).then_some(errno)
 }
 
 /// The access that a node needs to a file that it changes.

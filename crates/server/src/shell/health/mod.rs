@@ -2,8 +2,8 @@
 //! remedy. `/v1/status`, the metrics and `torc doctor` show them. `torc_frontends::findings` has the table of all
 //! kinds.
 //!
-//! Most findings are derived from the node's state when somebody asks. Those about counters, loads and the backup
-//! target come from periodic tasks.
+//! Most findings are derived from the node's state when somebody asks. Those about counters, loads, the next start
+//! and the backup target come from periodic tasks.
 
 mod backups;
 mod buckets;
@@ -14,6 +14,7 @@ mod disk;
 mod etcd_loads;
 mod full_disk;
 pub mod losses;
+pub mod next_start;
 mod publishing;
 pub mod readiness;
 pub mod restarts;
@@ -65,6 +66,7 @@ pub fn start(shell: &Rc<Shell>) {
     tokio::task::spawn_local(publishing::keep_reporting(Rc::clone(shell)));
     tokio::task::spawn_local(etcd_loads::watch(Rc::clone(shell)));
     tokio::task::spawn_local(losses::keep_saving(Rc::clone(shell)));
+    tokio::task::spawn_local(next_start::watch(Rc::clone(shell)));
     tokio::task::spawn_local(counters::watch(Rc::clone(shell)));
     tokio::task::spawn_local(backups::watch_target(Rc::clone(shell)));
 }
@@ -75,6 +77,7 @@ pub fn report(shell: &Shell, rights: &Rights) -> Report {
     let mut report = Report::default();
     cluster::check(shell, &mut report);
     disk::check(shell, rights, &mut report);
+    report.extend(next_start::finding(shell));
     backups::check(shell, &mut report);
     buckets::check(shell, &mut report);
     check_ports(shell, &mut report);

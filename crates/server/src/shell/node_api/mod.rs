@@ -19,13 +19,14 @@ use torc_frontends::http::{
 };
 
 use crate::shell::admin::{self, users};
+use crate::shell::health::next_start;
 use crate::shell::health::readiness::readiness;
 use crate::shell::measures::exposition::TEXT_TYPE;
 use crate::shell::state::Shell;
 use crate::shell::{backups, health, metrics};
 use status::status;
 
-/// How long `may-stop` waits for the check of the store's files. It is less than the timeout of a relayed request.
+/// How long `may-stop` waits for the checks of the node's files. It is less than the timeout of a relayed request.
 const FILES_CHECK_TIME_MAX: Duration = Duration::from_secs(3);
 const FILES_CHECK_POLL: Duration = Duration::from_millis(10);
 
@@ -129,16 +130,20 @@ fn pace(shell: &Shell, work: Work) -> HttpReply {
 /// Refuses a stop after which the node could not start again. The code is one that makes a rollout wait.
 async fn refusal_to_stop(shell: &Shell) -> Option<HttpReply> {
     let requested_at = shell.engine.borrow().store().request_files_check();
+    next_start::request_check(shell);
     let mut is_checked = false;
     while !is_checked && requested_at.elapsed() < FILES_CHECK_TIME_MAX {
         tokio::time::sleep(FILES_CHECK_POLL).await;
-        is_checked = shell.engine.borrow().store().has_checked_files_since(requested_at);
+        let is_store_checked = shell.engine.borrow().store().has_checked_files_since(requested_at);
+        is_checked = is_store_checked && next_start::is_checked_since(shell, requested_at);
     }
     let name = &shell.shared.config.name;
-    let message = match shell.engine.borrow().store().why_no_restart() {
-        Some(why) => format!("{name} must keep running, unless you rebuild it: {why}"),
-        None if is_checked => return None,
-        None => format!("{name} is still checking its files after {FILES_CHECK_TIME_MAX:?}; ask again"),
+    let damage = shell.engine.borrow().store().why_no_restart();
+    let message = match (damage, next_start::why_blocked(shell)) {
+        (Some(why), _) => format!("{name} must keep running, unless you rebuild it: {why}"),
+        (None, Some(why)) => format!("{name} must keep running, since it could not start again: {why}"),
+        (None, None) if is_checked => return None,
+        (None, None) => format!("{name} is still checking its files after {FILES_CHECK_TIME_MAX:?}; ask again"),
     };
     Some(Problem::new(Code::Unavailable, message).reply())
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use torc_core::base::id::BucketId;
 use torc_frontends::http::api::Finding;
 use torc_host::config::flags::ServeArgs;
@@ -32,6 +32,18 @@ pub struct Health {
     pub earlier_losses: Losses,
     /// The etcd buckets whose unfinished load stands still.
     pub half_loaded: BTreeSet<BucketId>,
+    pub next_start: NextStartHealth,
+}
+
+/// What the last check of the node's next start has found.
+#[derive(Debug, Default)]
+pub struct NextStartHealth {
+    /// Each has its remedy.
+    pub obstacles: Vec<String>,
+    /// When that check began.
+    pub checked_at: Option<Instant>,
+    /// Asks for a check out of turn.
+    pub request: Arc<Notify>,
 }
 
 /// How much has no good copy at any replica.

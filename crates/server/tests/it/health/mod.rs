@@ -8,6 +8,7 @@ mod disk;
 mod doctor;
 mod machines;
 mod members;
+mod next_start;
 mod old_disks;
 mod outcomes;
 mod protocols;
@@ -153,6 +154,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("doctor.rs"),
         include_str!("machines.rs"),
         include_str!("members.rs"),
+        include_str!("next_start.rs"),
         include_str!("old_disks.rs"),
         include_str!("protocols.rs"),
         include_str!("security.rs"),
