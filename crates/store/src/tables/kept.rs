@@ -5,9 +5,6 @@
 //! kept/tables/7.given-up   an empty mark, durable before the manifest drops table 7
 //! kept/tables/7            the file; a further one that is put back as table 7 becomes `7.1`, and so on
 //! ```
-//!
-//! `lsm-tree` deletes all files that its manifest lacks when it opens a tree. So each opening first keeps those that
-//! have a mark, and no new file gets a number that has one.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -46,7 +43,8 @@ pub(super) fn mark(dir: &Path, files: [&BTreeSet<u64>; 2]) -> io::Result<()> {
 }
 
 /// Keeps the marked files that the manifest in force lacks. Returns for each of [`FOLDERS`] the first number beyond
-/// all marks.
+/// all marks, from which new files are numbered. Each opening of a tree calls this first, since `lsm-tree` then deletes
+/// all files that its manifest lacks.
 pub(super) fn keep_unlisted(dir: &Path, manifest_number: u64) -> io::Result<[u64; 2]> {
     let mut next_numbers = [0; 2];
     for (at, folder) in FOLDERS.into_iter().enumerate() {

@@ -1,6 +1,9 @@
 //! Snapshot transfers between members that have damage. A source ends its page before the first record that it can't
 //! give. If that leaves nothing, the page says that the source lacks the record too. Once all other voters have said
 //! so, the record is *lost*.
+//!
+//! A member with damage skips a range that no voter gives, and returns to it after all others. So if that range is lost
+//! for good, every member has all the remaining records, whichever of them a rescue chooses.
 
 use bytes::Bytes;
 

@@ -5,9 +5,6 @@
 //! replaces its own records in that range. Then it resumes applying entries, over the page too. It is caught up when it
 //! has all pages and has applied the last entry that any of them may reflect. Meanwhile it votes and acknowledges
 //! entries, since its log is intact.
-//!
-//! A member with damage skips a range that no voter gives, and returns to it after all others. So if that range is lost
-//! for good, every member has all the remaining records, whichever of them a rescue chooses.
 
 mod damage;
 mod digests;
