@@ -14,7 +14,7 @@ use torc_core::model::storage::{StoreError, StoreReply};
 use crate::api::options::FsyncFault;
 use crate::base::lock::lock;
 use crate::commit::stalls;
-use crate::disk::errors::is_out_of_resources;
+use crate::disk::errors::{is_absent, is_out_of_resources};
 use crate::disk::files::has_room;
 use crate::shared::state::Shared;
 use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Item, Position, read_items};
@@ -294,13 +294,17 @@ impl Writer {
     /// after an error.
     fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
         let (mut tries, mut is_reported) = (0, false);
+        let mut first_failed_at = None;
         loop {
             let may_wait = self.may_wait && !self.shared.queue.is_closed();
             let error = match attempt(self) {
                 Err(error) if may_wait => error,
                 result => return result,
             };
-            let may_pass = is_out_of_resources(&error) || self.shared.must_hold_commits();
+            let failed_at = *first_failed_at.get_or_insert_with(Instant::now);
+            // The keeper puts a deleted folder back, but on a busy machine it may take longer than all tries to notice.
+            let awaits_keeper = is_absent(&error) && !self.shared.has_checked_files_since(failed_at);
+            let may_pass = is_out_of_resources(&error) || awaits_keeper || self.shared.must_hold_commits();
             tries += u32::from(!may_pass);
             if tries == TRIES_MAX || self.shared.is_out_of_service() {
                 return Err(error);
@@ -365,6 +369,21 @@ mod tests {
                 io::ErrorKind::TimedOut
             };
             Err(kind.into())
+        });
+        assert_eq!((written.is_err(), attempts), (true, 3 + TRIES_MAX));
+    }
+
+    #[test]
+    fn a_missing_folder_uses_up_no_try_until_the_keeper_has_looked() {
+        let (_dir, shared, mut writer) = new_log();
+        writer.may_wait = true;
+        let mut attempts = 0;
+        let written = writer.retry(|_| -> io::Result<()> {
+            attempts += 1;
+            if attempts == 4 {
+                *lock(&shared.files_checked_at) = Some(Instant::now());
+            }
+            Err(io::ErrorKind::NotFound.into())
         });
         assert_eq!((written.is_err(), attempts), (true, 3 + TRIES_MAX));
     }

@@ -103,6 +103,11 @@ impl Shared {
         !matches!(self.files_state(), FilesState::Saved | FilesState::AwaitingRepair)
     }
 
+    /// True if the keeper has finished a check that began at this time or later.
+    pub(crate) fn has_checked_files_since(&self, time: Instant) -> bool {
+        lock(&self.files_checked_at).is_some_and(|begun| begun >= time)
+    }
+
     pub(crate) fn is_out_of_service(&self) -> bool {
         self.out_of_service.load(Ordering::Acquire)
     }

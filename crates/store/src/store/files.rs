@@ -24,7 +24,7 @@ impl Store {
     /// True once every file that was missing at this time is saved, or known to [`Self::why_no_restart`].
     #[must_use]
     pub fn has_checked_files_since(&self, time: Instant) -> bool {
-        lock(&self.shared.files_checked_at).is_some_and(|begun| begun >= time)
+        self.shared.has_checked_files_since(time)
     }
 
     /// The files that were last found missing, if any were since the store was opened.
