@@ -153,10 +153,14 @@ fn nodes_whose_metadata_are_all_corrupt_refuse_to_stop_and_are_rebuilt_in_turn()
         eventually("the metadata are merged", WAIT, || {
             facts.join("tables/1").exists() && !facts.join("tables/0").exists()
         });
-        shell(
-            &cluster[at],
-            "dd if=/dev/zero of=store/tables/facts/tables/1 bs=100 count=1 conv=notrunc status=none",
-        );
+        // A further merge may replace the table before the harm reaches it. Then its successor is harmed.
+        let harm = "for table in store/tables/facts/tables/*; do
+            dd if=/dev/zero of=$table bs=100 count=1 conv=notrunc,nocreat status=none || true
+        done";
+        eventually("it notices the harm", WAIT, || {
+            shell(&cluster[at], harm);
+            cluster[at].get(MAY_STOP).text().contains("metadata are corrupt")
+        });
     }
     for at in 0..3 {
         cluster.await_settled();
