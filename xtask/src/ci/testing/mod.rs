@@ -22,8 +22,18 @@ use crate::children;
 pub struct Limits {
     /// How many process tests, and so clusters, run at once.
     pub clusters_max: usize,
-    /// A test that takes longer is ended, and fails.
+    /// A process test that takes longer is ended, and fails.
     pub time_max: Duration,
+}
+
+impl Limits {
+    /// A test without nodes computes throughout, and shares the processors with all clusters. So it gets more time.
+    fn time_max_of(&self, test: &Test) -> Duration {
+        match test.program.kind {
+            Kind::ProcessTests => self.time_max,
+            _ => 3 * self.time_max,
+        }
+    }
 }
 
 pub struct Test<'a> {
@@ -94,7 +104,7 @@ pub fn run<'a>(root: &Path, step: &str, tests: &'a [Test<'a>], limits: Limits) -
                 scope.spawn(|| {
                     let next = || queue.lock().expect("no holder panics").next();
                     while let Some(test) = next() {
-                        let ending = one_test::run(test, limits.time_max);
+                        let ending = one_test::run(test, limits.time_max_of(test));
                         endings.lock().expect("no holder panics").push((test, ending));
                     }
                 });
