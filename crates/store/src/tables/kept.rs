@@ -20,6 +20,9 @@ use crate::tables::manifest;
 
 const KEPT: &str = "kept";
 const MARK: &str = "given-up";
+/// File numbers are skipped one by one, so a mark that is further than this beyond the files in use is not skipped to.
+/// If the numbers reach it one day, its file is kept once more.
+const SKIPPED_NUMBERS_MAX: u64 = 100_000;
 
 /// Durably marks files of the tree in `dir`, given by their numbers for each of [`FOLDERS`], and links those that are
 /// there. They stay in use.
@@ -43,18 +46,19 @@ pub(super) fn mark(dir: &Path, files: [&BTreeSet<u64>; 2]) -> io::Result<()> {
 }
 
 /// Keeps the marked files that the manifest in force lacks. Returns for each of [`FOLDERS`] the first number beyond
-/// all marks, from which new files are numbered. Each opening of a tree calls this first, since `lsm-tree` then deletes
+/// the marks, from which new files are numbered. Each opening of a tree calls this first, since `lsm-tree` then deletes
 /// all files that its manifest lacks.
 pub(super) fn keep_unlisted(dir: &Path, manifest_number: u64) -> io::Result<[u64; 2]> {
     let mut next_numbers = [0; 2];
     for (at, folder) in FOLDERS.into_iter().enumerate() {
         let kept = dir.join(KEPT).join(folder);
         let marked = marks_in(&kept)?;
-        let Some(highest) = marked.last() else {
+        if marked.is_empty() {
             continue;
-        };
-        next_numbers[at] = highest.saturating_add(1);
+        }
         let listed = BTreeSet::from_iter(manifest::files(dir, manifest_number)?[at].iter().copied());
+        let reach = listed.last().unwrap_or(&0).saturating_add(SKIPPED_NUMBERS_MAX);
+        next_numbers[at] = marked.range(..reach).next_back().map_or(0, |highest| highest + 1);
         for name in marked.difference(&listed).map(u64::to_string) {
             // A link is better than a move: if the tree does not open, a repair returns to the manifest with the file.
             let link_or_move = |file: &Path, to: &Path| hard_link(file, to).or_else(|_| rename(file, to));

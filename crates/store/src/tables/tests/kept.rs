@@ -79,6 +79,22 @@ fn a_value_file_whose_io_errors_last_is_kept_also_if_a_merge_drops_it() -> io::R
 }
 
 #[test]
+fn marks_far_beyond_the_files_in_use_are_not_counted_up_to() -> io::Result<()> {
+    let (dir, tables) = new(&["a 1"]);
+    drop(tables);
+    for folder in ["tables", "blobs"] {
+        std::fs::create_dir_all(kept(&dir, folder))?;
+        for number in [99_000, 200_000] {
+            std::fs::write(kept(&dir, &format!("{folder}/{number}.given-up")), "")?;
+        }
+    }
+    let tables = open(&dir);
+    assert_eq!(tables.records.read().tree.next_table_id(), 99_001);
+    assert_eq!(all(&tables), "a 1");
+    Ok(())
+}
+
+#[test]
 fn a_file_that_is_put_back_after_it_was_given_up_is_kept_and_its_number_is_not_used_again() -> io::Result<()> {
     for (file, must_restart) in itertools::iproduct!(["tables/1", "blobs/1"], [false, true]) {
         let (dir, mut tables) = unheld();
