@@ -18,8 +18,9 @@ use torc_host::files::durable::replace_file;
 use crate::shell::state::Shell;
 
 const FILE: &str = "buckets";
-/// The retry interval: a proposal may get lost.
-const PROPOSE_EVERY: Duration = Duration::from_millis(250);
+/// The first retry interval: a proposal may get lost. It doubles while the cluster decides nothing.
+const RETRY_AFTER_MIN: Duration = Duration::from_millis(250);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(4);
 
 /// The JSON in the file: the cluster's id, and the fields of [`Remembered`].
 #[derive(Serialize, Deserialize)]
@@ -74,7 +75,7 @@ pub fn begin_bucket_history(dir: &Path, cluster: &Cluster) -> io::Result<()> {
 }
 
 /// Keeps the history up to date and creates the listed buckets that are new, until the node stops.
-pub async fn keep(shell: Rc<Shell>) {
+pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str)) {
     let shared = &shell.shared;
     let mut rings = shared.rings();
     let cluster = Arc::clone(shared.ring().cluster());
@@ -95,6 +96,7 @@ pub async fn keep(shell: Rc<Shell>) {
     shell.engine.borrow_mut().decisions.revision_clock = remembered.clock;
     let mut listed = shared.config.listed_buckets();
     let mut has_told_refusal = BTreeSet::new();
+    let mut retry_after = RETRY_AFTER_MIN;
     loop {
         let cluster = Arc::clone(shared.ring().cluster());
         for (id, name) in shell.engine.borrow_mut().decisions.take_created() {
@@ -123,6 +125,7 @@ pub async fn keep(shell: Rc<Shell>) {
         listed.retain(|bucket| is_to_create(bucket, &remembered.history, &cluster));
         // One at a time: each creation makes the other proposals stale.
         for bucket in &listed {
+            synchronize_clock(&shell, &bucket.name).await;
             match propose(&shell, bucket, &cluster).await {
                 Ok(()) => break,
                 Err(why) if has_told_refusal.insert(Arc::clone(&bucket.name)) => {
@@ -131,10 +134,10 @@ pub async fn keep(shell: Rc<Shell>) {
                 Err(_) => {}
             }
         }
-        tokio::select! {
-            changed = rings.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(PROPOSE_EVERY), if !listed.is_empty() => {}
-        }
+        retry_after = tokio::select! {
+            changed = rings.changed() => if changed.is_ok() { RETRY_AFTER_MIN } else { return },
+            () = tokio::time::sleep(retry_after), if !listed.is_empty() => RETRY_AFTER_MAX.min(retry_after * 2),
+        };
     }
 }
 
@@ -173,7 +176,13 @@ fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> 
 
 /// Proposes to create the bucket, or says why the group would refuse.
 async fn propose(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<(), String> {
-    let (bucket, cluster) = (bucket.clone(), Arc::clone(cluster));
+    let mut bucket = bucket.clone();
+    let cluster = Arc::clone(cluster);
+    // If the history is only assumed, a dropped bucket may have had this name.
+    let names = shell.engine.borrow().decisions.bucket_history.clone();
+    let clock = shell.engine.borrow().decisions.revision_clock;
+    let now = shell.shared.agreed_wall(shell.shared.clock.now());
+    clock.stamp(&mut bucket, &names, &cluster, now);
     let command = tokio::task::spawn_blocking(move || {
         let wanted = Wanted::Copies(bucket.n);
         let command = cluster.to_create(bucket, wanted);

@@ -18,10 +18,11 @@ pub use listed_buckets::begin_bucket_history;
 pub use orders::carry_out;
 use planner::drive_planner;
 
-/// Starts the tasks that run as long as the node.
-pub fn start(shell: &Rc<Shell>) {
+/// Starts the tasks that run as long as the node. `synchronize_clock` reads the other members' revision clocks before
+/// a bucket of the given name is created.
+pub fn start(shell: &Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str) + 'static) {
     tokio::task::spawn_local(usage::measure(Rc::clone(shell)));
-    tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell)));
+    tokio::task::spawn_local(listed_buckets::keep(Rc::clone(shell), synchronize_clock));
     tokio::task::spawn_local(securing::secure_alone(Rc::clone(shell)));
     tokio::task::spawn_local(drive_planner(Rc::clone(shell)));
 }

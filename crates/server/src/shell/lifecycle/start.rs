@@ -42,7 +42,7 @@ use crate::shell::system::huge_pages;
 use crate::shell::system::random::seed;
 use crate::shell::system::signals::{DRAIN_TIME_MAX, Stop, StopRequest};
 use crate::shell::system::{allocator, systemd};
-use crate::shell::{admin, autoscaler, backups, clients, listeners, metrics};
+use crate::shell::{admin, autoscaler, backups, clients, listeners, metrics, node_api};
 
 /// Runs a node until it is told to stop: by SIGTERM or SIGINT, or by the end of its standard input if it is to end with
 /// the process that started it.
@@ -170,7 +170,7 @@ async fn serve_until_stopped(shell: &Rc<Shell>, ports: Ports, mut stop: Stop) ->
     #[cfg(target_os = "linux")]
     tokio::task::spawn_local(huge_pages::avoid_during_moves(shell.shared.rings()));
     tokio::task::spawn_local(metrics::stats::record(Rc::clone(shell)));
-    admin::start(shell);
+    admin::start(shell, node_api::revision_clocks::synchronize_for);
     tokio::task::spawn_local(backups::drive(Rc::clone(shell)));
     tokio::task::spawn_local(autoscaler::drive(Rc::clone(shell)));
     health::start(shell);

@@ -4,7 +4,7 @@
 mod faults;
 pub mod relay;
 mod releases;
-mod revision_clocks;
+pub mod revision_clocks;
 mod status;
 
 use std::time::Duration;

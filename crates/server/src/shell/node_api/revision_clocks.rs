@@ -15,7 +15,7 @@ use crate::shell::state::Shell;
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Synchronizes the clock if a bucket of this name would be created, and may not be the first.
-pub(super) async fn synchronize_for(shell: &Shell, name: &str) {
+pub async fn synchronize_for(shell: &Shell, name: &str) {
     let ring = shell.shared.ring();
     let name_use = shell
         .engine
@@ -32,16 +32,23 @@ pub(super) async fn synchronize_for(shell: &Shell, name: &str) {
 pub(super) async fn synchronize(shell: &Shell) {
     let ring = shell.shared.ring();
     let others = ring.cluster().living().filter(|(id, _)| *id != shell.shared.id);
-    let readings = join_all(others.map(|(_, member)| reading_of(shell, &member.name))).await;
-    for reading in readings.into_iter().flatten() {
-        shell.engine.borrow_mut().decisions.revision_clock.on_reading(reading);
-    }
+    join_all(others.map(|(_, member)| synchronize_with(shell, &member.name))).await;
 }
 
-async fn reading_of(shell: &Shell, member: &str) -> Option<u64> {
+async fn synchronize_with(shell: &Shell, member: &str) {
     // The node asks for itself: the client may lack the grant `monitor`, and does not see the answer.
     let rights = Rights::Granted([Grant::Monitor].into());
     let asked = relay::ask(shell, member, "/v1/stats?samples=1", &rights);
-    let reply = tokio::time::timeout(ANSWER_TIME_MAX, asked).await.ok()?.ok()?;
-    serde_json::from_slice::<StatsView>(&reply.body).ok()?.revision_clock
+    let Ok(Ok(reply)) = tokio::time::timeout(ANSWER_TIME_MAX, asked).await else {
+        tracing::warn!(
+            member,
+            "a member did not answer: a bucket that is created now may repeat revisions that only that member has seen"
+        );
+        return;
+    };
+    // Release 0.4.0 has no revision clock.
+    let stats = serde_json::from_slice::<StatsView>(&reply.body);
+    if let Some(reading) = stats.ok().and_then(|stats| stats.revision_clock) {
+        shell.engine.borrow_mut().decisions.revision_clock.on_reading(reading);
+    }
 }

@@ -96,6 +96,23 @@ fn revisions_rise_at_a_node_that_has_lost_its_list_of_names() {
     revision_above(&cluster, last);
 }
 
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn revisions_rise_where_a_node_without_its_list_of_names_creates_a_listed_bucket_again() {
+    let mut cluster = crate::etcd::of_nodes(1);
+    let last = Gateway::at(&cluster[0], "k8s").put("k", "v");
+    run(&cluster, "bucket drop k8s --yes");
+    cluster[0].stop();
+    std::fs::remove_file(cluster[0].dir.join("buckets")).expect("the node has written it");
+    cluster[0].set("buckets", "[{ name = 'k8s', mode = 'consistent', api = 'etcd' }]");
+    cluster.start_all();
+    eventually("the listed bucket is created", Duration::from_secs(30), || {
+        cluster[0].get("/v1/buckets/k8s").status == 200
+    });
+    run(&cluster, "cluster wait");
+    revision_above(&cluster, last);
+}
+
 /// A restore makes the revisions jump, which only the nodes see that know the restored bucket.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
