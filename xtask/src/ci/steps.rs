@@ -50,7 +50,7 @@ pub const PLAN: &[Round] = &[
                 step("deny", &[], deny),
                 step("package", &[], package),
                 step("sweep", &["build"], sweep),
-                product_step("migrate", &["build", "clients"], super::migrate::check),
+                product_step("migrate-lints", &[], super::migrate::lint),
             ],
         ],
         is_long: false,
@@ -70,7 +70,11 @@ pub const PLAN: &[Round] = &[
             &[step("slow-tests", FOR_PROCESS_TESTS, |root| {
                 test_steps::run(root, "slow-tests")
             })],
-            &[step("docs", &[], docs), product_step("macos", &[], super::macos::check)],
+            &[
+                product_step("migrate", &["build", "clients"], super::migrate::test),
+                step("docs", &[], docs),
+                product_step("macos", &[], super::macos::check),
+            ],
         ],
         is_long: true,
     },
