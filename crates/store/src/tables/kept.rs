@@ -22,7 +22,7 @@ const KEPT: &str = "kept";
 const MARK: &str = "given-up";
 /// File numbers are skipped one by one, so a mark that is further than this beyond the files in use is not skipped to.
 /// If the numbers reach it one day, its file is kept once more.
-const SKIPPED_NUMBERS_MAX: u64 = 100_000;
+const SKIPPED_NUMBERS_MAX: u64 = 1_000;
 
 /// Durably marks files of the tree in `dir`, given by their numbers for each of [`FOLDERS`], and links those that are
 /// there. They stay in use.

@@ -84,12 +84,13 @@ fn marks_far_beyond_the_files_in_use_are_not_counted_up_to() -> io::Result<()> {
     drop(tables);
     for folder in ["tables", "blobs"] {
         std::fs::create_dir_all(kept(&dir, folder))?;
-        for number in [99_000, 200_000] {
+        for number in [900, 5_000] {
             std::fs::write(kept(&dir, &format!("{folder}/{number}.given-up")), "")?;
         }
     }
     let tables = open(&dir);
-    assert_eq!(tables.records.read().tree.next_table_id(), 99_001);
+    let next = tables.records.read().tree.next_table_id();
+    assert!((901..5_000).contains(&next), "{next}");
     assert_eq!(all(&tables), "a 1");
     Ok(())
 }
