@@ -41,13 +41,15 @@ fn check_credentials(data: &[u8]) {
 
 fn check_request(data: &[u8], rights: &Rights) {
     let Some(raw) = parse_raw(data) else { return };
-    let (method, target) = (&raw.method, &raw.target);
+    let method = &raw.method;
+    let target = &raw.target;
     let is_admitted = admit(method, target, rights).is_ok();
     if raw.body.len() > limits_of(method, target, &CATALOG) {
         assert!(too_large(method, target, &CATALOG, None).status.is_client_error());
         return;
     }
-    let (seals, now) = (Seals::public(), Wall(1_700_000_000_000));
+    let seals = Seals::public();
+    let now = Wall(1_700_000_000_000);
     match route(method, target, &raw.headers, raw.body, &CATALOG, &seals, now, rights) {
         Route::Command(planned) => {
             assert!(is_admitted && *rights != Rights::Unauthenticated);

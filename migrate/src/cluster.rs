@@ -91,7 +91,9 @@ impl Derived {
 
 /// All voters have their member ids from the start, so the group needs no particular node: a majority is enough.
 fn first_snapshot(cluster: Cluster) -> Snapshot {
-    let (term, index, number) = (1, cluster.epoch(), VOTER_MEMBER_ID);
+    let term = 1;
+    let index = cluster.epoch();
+    let number = VOTER_MEMBER_ID;
     let voters = cluster.voters(&[], |_| false, |_| false);
     let mut voters: Vec<MemberId> = voters.into_iter().map(|node| MemberId { node, number }).collect();
     voters.sort_by_key(|member_id| member_id.node);

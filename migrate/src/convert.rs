@@ -104,7 +104,8 @@ impl Conversion {
         let key = self.key_of(name)?;
         let bytes = key.as_bytes().len() + record.weight();
         self.written.add(&key, &record);
-        let (record, class) = (Some(Arc::new(record)), StorageClass::Disk);
+        let record = Some(Arc::new(record));
+        let class = StorageClass::Disk;
         self.records.push(Write { key, record, class });
         self.grow(bytes)
     }
@@ -124,8 +125,10 @@ impl Conversion {
             Fact::Hint(hint) => {
                 let replica = self.derived.nodes.get(&hint.replica);
                 let replica = *replica.with_context(|| old::damaged("a hint is for a node that is no member"))?;
-                let (key, bytes) = (self.key_of(&hint.name)?, hint.record.weight());
-                let (record, since) = (Arc::new(hint.record), hint.since);
+                let key = self.key_of(&hint.name)?;
+                let bytes = hint.record.weight();
+                let record = Arc::new(hint.record);
+                let since = hint.since;
                 self.hints += 1;
                 self.put(
                     Meta::Hint(Box::new(HintMemory {

@@ -50,7 +50,8 @@ impl Directory {
 
     /// What its identity says.
     pub fn format(&self) -> anyhow::Result<Format> {
-        let (dir, identity) = (self.0.display(), self.at(IDENTITY));
+        let dir = self.0.display();
+        let identity = self.at(IDENTITY);
         File::open(&identity).with_context(|| {
             format!(
                 "{dir} holds no data of Torc; name the node's directory with --config or --dir. Cannot read its \
@@ -95,7 +96,8 @@ impl Directory {
 
     /// Puts what was built in force.
     pub fn switch(&self, _: &Lock) -> anyhow::Result<()> {
-        let (built, kept) = (self.at(WORK).join(BUILT), self.at(KEPT));
+        let built = self.at(WORK).join(BUILT);
+        let kept = self.at(KEPT);
         // Of an interrupted switch, or of a return by hand. The latter may hold writes.
         if self.at(STORE).exists() {
             self.set_new_files_aside(&self.next_aside())?;
@@ -130,7 +132,7 @@ impl Directory {
         move_those_there(&OLD_FILES, &kept, &self.0)?;
         // An interrupted run may have moved the store already.
         let last_aside = self.asides().take_while(|aside| aside.exists()).last();
-        let aside = last_aside.filter(|_| !self.at(STORE).exists());
+        let aside = if self.at(STORE).exists() { None } else { last_aside };
         let aside = aside.unwrap_or_else(|| self.next_aside());
         self.keep_identity(&aside)?;
         self.set_new_files_aside(&aside)?;

@@ -58,7 +58,8 @@ fn main() -> ExitCode {
 fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.config.as_deref().map_or(Ok(Config::default()), Config::read)?;
     let path = args.dir.as_ref().unwrap_or(&config.dir);
-    let (dir, shown) = (Directory::new(path), path.display());
+    let dir = Directory::new(path);
+    let shown = path.display();
     match dir.format()? {
         Format::Old if args.back => {
             dir.remove_unfinished()?;

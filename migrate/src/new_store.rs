@@ -70,7 +70,8 @@ impl NewStore {
 
     /// Performs operations that share a sync. Gives their answers, in any order.
     pub fn perform(&mut self, ops: Vec<StoreOp>) -> anyhow::Result<Vec<StoreReply>> {
-        let (count, mut replies) = (ops.len(), Vec::new());
+        let count = ops.len();
+        let mut replies = Vec::new();
         let asked = self.last_token + 1..=self.last_token + count as u64;
         for op in ops {
             self.last_token += 1;
@@ -124,13 +125,15 @@ mod tests {
         let open = || NewStore::open(dir.path(), &identity).expect("a store").0;
         open().close(None).expect("closed");
         // Each start writes the log to a table. Its news are put back, before all answers.
-        let (mut store, (relay, news)) = (open(), channel());
+        let mut store = open();
+        let (relay, news) = channel();
         let real = std::mem::replace(&mut store.news, news);
         let flushed = real.recv_timeout(Duration::from_secs(120)).expect("news");
         relay.send(flushed).expect("heard");
         std::thread::spawn(move || real.iter().try_for_each(|news| relay.send(news).ok()));
 
-        let (bucket, end) = (BucketId(1), None);
+        let bucket = BucketId(1);
+        let end = None;
         let start = RecordKey::range_start(bucket, 0);
         let scan = StoreOp::Scan {
             range: Range { bucket, start, end },

@@ -209,10 +209,8 @@ fn living_descendants(ancestor: i32) -> Vec<Survivor> {
             continue;
         };
         let mut fields = rest.split_whitespace();
-        let (state, parent) = (
-            fields.next().unwrap_or("Z"),
-            fields.next().and_then(|field| field.parse().ok()),
-        );
+        let state = fields.next().unwrap_or("Z");
+        let parent = fields.next().and_then(|field| field.parse().ok());
         if let (Some(parent), false) = (parent, matches!(state, "Z" | "X")) {
             processes.push((pid, parent));
         }

@@ -59,9 +59,8 @@ fn all_targets(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut targets = Vec::new();
     for entry in std::fs::read_dir(root.join("fuzz/fuzz_targets"))? {
         let path = entry?.path();
-        if let Some(stem) = path
-            .file_stem()
-            .filter(|_| path.extension().is_some_and(|ending| ending == "rs"))
+        if let Some(stem) = path.file_stem()
+            && path.extension().is_some_and(|ending| ending == "rs")
         {
             targets.push(stem.to_string_lossy().into_owned());
         }

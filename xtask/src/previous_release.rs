@@ -19,7 +19,8 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     if program.exists() {
         return Ok(program);
     }
-    let (source, archive) = (folder.join("source"), folder.join("source.tar"));
+    let source = folder.join("source");
+    let archive = folder.join("source.tar");
     std::fs::create_dir_all(&source)?;
     let mut git = Command::new("git");
     git.current_dir(root)

@@ -184,7 +184,8 @@ impl Server {
 
     /// Replaces a bucket of `torc dev` with a split one, and waits for its groups.
     pub fn split(&self, bucket: &str, groups: u16) -> anyhow::Result<()> {
-        let (client, url) = (Client::new(), format!("http://{}/v1/buckets/{bucket}", self.http[0]));
+        let client = Client::new();
+        let url = format!("http://{}/v1/buckets/{bucket}", self.http[0]);
         let settings = serde_json::json!({"mode": "consistent", "groups": groups});
         // The tables' bucket is split as it is.
         if bucket != "ddb." {
@@ -239,7 +240,8 @@ impl Server {
     /// Starts one more node beside those of `torc dev`, which joins them.
     pub fn add_node(&mut self) -> anyhow::Result<()> {
         let number = self.pids.len() + 1;
-        let (name, base_port) = (format!("n{number}"), self.base_port + 10 * number as u16);
+        let name = format!("n{number}");
+        let base_port = self.base_port + 10 * number as u16;
         let folder = emptied(self.folder.join(&name))?;
         let mut config: toml::Table = std::fs::read_to_string(self.folder.join("n1/torc.toml"))?.parse()?;
         config.extend(torc_config(&folder, base_port, "").parse::<toml::Table>()?);
@@ -298,11 +300,14 @@ impl Server {
     }
 
     fn launch_etcd(&mut self) -> anyhow::Result<()> {
-        let (folder, ports) = (self.folder.clone(), [10, 20, 30].map(|more| self.base_port + more));
+        let folder = self.folder.clone();
+        let ports = [10, 20, 30].map(|more| self.base_port + more);
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let members = ports.map(|port| format!("{port}={}", url(port + 1))).join(",");
         for port in ports {
-            let (name, clients, peers) = (port.to_string(), url(port), url(port + 1));
+            let name = port.to_string();
+            let clients = url(port);
+            let peers = url(port + 1);
             let mut command = Command::new(&self.program);
             command
                 .current_dir(&folder)
@@ -428,7 +433,8 @@ pub fn serve(program: &Path, config: &Path) -> anyhow::Result<Command> {
 
 /// Replaces the bucket `redis` through a node's HTTP address. A bucket's `durability` and `conflict` can't change.
 pub fn make_bucket_anew(address: &str, settings: &serde_json::Value) -> anyhow::Result<()> {
-    let (client, url) = (Client::new(), format!("http://{address}/v1/buckets/redis"));
+    let client = Client::new();
+    let url = format!("http://{address}/v1/buckets/redis");
     client.json("DELETE", &url, None)?;
     client.json("PUT", &url, Some(settings)).map(drop)
 }

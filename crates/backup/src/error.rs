@@ -29,7 +29,8 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn damaged(name: &str, flaw: impl Into<String>) -> Self {
-        let (name, flaw) = (name.into(), flaw.into());
+        let name = name.into();
+        let flaw = flaw.into();
         Self::Damaged { name, flaw }
     }
 }

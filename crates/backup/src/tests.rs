@@ -146,7 +146,8 @@ async fn worker_at(target: &tempfile::TempDir) -> Worker {
 #[tokio::test]
 async fn records_longer_than_a_file_keep_their_order_over_more_files_than_are_uploaded_at_once() {
     let target = tempfile::tempdir().unwrap();
-    let (worker, value) = (worker_at(&target).await, vec![7; 9 << 20]);
+    let worker = worker_at(&target).await;
+    let value = vec![7; 9 << 20];
     let mut writer = RecordWriter::new(&worker, FOLDER, "Z-1");
     for number in 0..4 {
         writer.push(&[number; 8], Some(&value)).await.unwrap();
@@ -246,7 +247,8 @@ async fn a_wrong_checksum_marks_a_backup_as_damaged_so_that_retention_keeps_an_e
         full_backup(&archive, &target, number).await;
     }
     let changed = full_backup(&archive, &target, 3).await;
-    let (folder, file) = (target.path().join(changed.folder()), changed.files().next().unwrap());
+    let folder = target.path().join(changed.folder());
+    let file = changed.files().next().unwrap();
     let read = || archive.clone().file(changed.folder().into(), file.clone());
     read().await.unwrap();
     assert!(!folder.join("Z-3.damaged").exists());

@@ -70,7 +70,8 @@ pub(crate) async fn verify_sampling(
 }
 
 async fn check(mut reader: RecordReader<'_>, bucket: &Bucket, is_valid: Check, worker: &Worker) -> Result<()> {
-    let (mut records, mut bytes) = (0, 0);
+    let mut records = 0;
+    let mut bytes = 0;
     while let Some((name, value)) = reader.next().await? {
         if !is_valid(bucket, &name, value.as_ref()) {
             return Err(reader.unreadable());
@@ -79,13 +80,15 @@ async fn check(mut reader: RecordReader<'_>, bucket: &Bucket, is_valid: Check, w
         if value.len() > RECORD_BYTES_MAX
             && let Some((target, _)) = decode(bucket, &name, &value)
         {
-            let (key, bucket) = (target.key.escape_ascii().to_string(), &bucket.name);
+            let key = target.key.escape_ascii().to_string();
+            let bucket = &bucket.name;
             return Err(Error::Refused(format!(
                 "the siblings of '{key:.200}' in bucket '{bucket}' are too large to be restored; replace them by one \
                  value, and make a new backup"
             )));
         }
-        (records, bytes) = (records + 1, bytes + value.len());
+        records += 1;
+        bytes += value.len();
         if records == 1_000 {
             worker
                 .count(std::mem::take(&mut records), std::mem::take(&mut bytes))

@@ -92,7 +92,10 @@ pub fn run(args: BenchArgs, login: Login<'_>) -> anyhow::Result<ExitCode> {
     let remote = addresses
         .iter()
         .find(|address| !address.ip().to_canonical().is_loopback());
-    if let Some(remote) = remote.filter(|_| login.key.is_some() && tls.is_none()) {
+    if let Some(remote) = remote
+        && login.key.is_some()
+        && tls.is_none()
+    {
         anyhow::bail!(
             "the key was not sent to {remote}: it goes to another machine only by TLS; give the profile a CA"
         );

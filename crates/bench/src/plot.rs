@@ -160,7 +160,8 @@ fn draw_latency(svg: &mut String, recorder: &Recorder) {
         .unwrap_or(1)
         .max(100) as f64;
     let highest = kinds.iter().map(|(_, histogram)| histogram.max()).max().unwrap_or(1) as f64;
-    let (bottom, top) = (step_below(lowest), step_above(highest.max(lowest * 1.01)));
+    let bottom = step_below(lowest);
+    let top = step_above(highest.max(lowest * 1.01));
     let x = |quantile: f64| panel.left + nines(quantile).min(nines_max) / nines_max * panel.width;
     let y = |nanoseconds: f64| {
         let share = (nanoseconds.max(bottom) / bottom).ln() / (top / bottom).ln();

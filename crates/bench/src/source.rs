@@ -155,7 +155,7 @@ mod tests {
         let chooser = KeyChooser::new(Distribution::Uniform, 100);
         let mut source = Source::new(&shared, Work::Mixed(Mix::Get, chooser), Random::new(1));
         assert!((0..1_000).all(|_| source.next(false).is_some()));
-        assert_eq!((0..1_000).filter(|_| source.next(true).is_some()).count(), 10);
+        assert_eq!((0..1_000).filter_map(|_| source.next(true)).count(), 10);
     }
 
     #[test]

@@ -128,7 +128,8 @@ fn values() -> Values {
 
 #[test]
 fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
-    let (resp, values) = (Resp::new(b"key:", None, None, None), values());
+    let resp = Resp::new(b"key:", None, None, None);
+    let values = values();
     // The server stands still for 400 ms before its first answer. Counts the operations that took 200 ms or more.
     let slow_of_200 = |rate| {
         let stall = std::sync::Once::new();
@@ -162,7 +163,8 @@ fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_rate_that_the_server_cannot_take_leaves_a_backlog_that_counts() {
-    let (resp, values) = (Resp::new(b"key:", None, None, None), values());
+    let resp = Resp::new(b"key:", None, None, None);
+    let values = values();
     let address = [serve(
         resp_length,
         Arc::new(|request| {
@@ -188,7 +190,8 @@ fn a_rate_that_the_server_cannot_take_leaves_a_backlog_that_counts() {
 
 #[test]
 fn refusals_are_counted_by_their_prefix_and_end_nothing() {
-    let (resp, values) = (Resp::new(b"key:", None, None, None), values());
+    let resp = Resp::new(b"key:", None, None, None);
+    let values = values();
     let address = [serve(
         resp_length,
         Arc::new(|request| {
@@ -223,7 +226,8 @@ fn refusals_are_counted_by_their_prefix_and_end_nothing() {
 /// A client of a cluster goes on with the nodes that there are.
 #[test]
 fn a_connection_that_a_node_breaks_goes_on_at_the_next() {
-    let (resp, values) = (Resp::new(b"key:", None, None, None), values());
+    let resp = Resp::new(b"key:", None, None, None);
+    let values = values();
     let alive = serve(resp_length, Arc::new(|request| Some(resp_reply(request))));
     let dead = serve(resp_length, Arc::new(|_| None));
     let (_, measured) = run(&Phase {
@@ -237,7 +241,8 @@ fn a_connection_that_a_node_breaks_goes_on_at_the_next() {
 
 #[test]
 fn a_server_that_hangs_up_is_reconnected_and_a_fill_still_writes_every_key() {
-    let (resp, values) = (Resp::new(b"key:", None, None, None), values());
+    let resp = Resp::new(b"key:", None, None, None);
+    let values = values();
     let stored = Arc::new(std::sync::Mutex::new(std::collections::BTreeSet::new()));
     let requests = std::sync::atomic::AtomicU64::new(0);
     let seen = Arc::clone(&stored);
@@ -271,7 +276,8 @@ fn a_server_that_hangs_up_is_reconnected_and_a_fill_still_writes_every_key() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_server_that_never_answers_times_out_and_a_closed_port_is_an_error() {
-    let (resp, values) = (Resp::new(b"key:", None, None, None), values());
+    let resp = Resp::new(b"key:", None, None, None);
+    let values = values();
     let silent = [serve(
         |bytes| (!bytes.is_empty()).then_some(bytes.len()),
         Arc::new(|_| Some(Vec::new())),
@@ -306,7 +312,8 @@ fn a_server_that_never_answers_times_out_and_a_closed_port_is_an_error() {
 
 #[test]
 fn a_refused_greeting_sends_no_operation() {
-    let (resp, values) = (Resp::new(b"key:", Some("nowhere"), None, None), values());
+    let resp = Resp::new(b"key:", Some("nowhere"), None, None);
+    let values = values();
     let address = [serve(
         resp_length,
         Arc::new(|request| {
@@ -331,7 +338,8 @@ fn a_refused_greeting_sends_no_operation() {
 
 #[test]
 fn a_read_modify_write_writes_the_key_it_read_with_the_context_it_got() {
-    let (http, values) = (Http::new(b"key:", "carts", "", "", "localhost"), values());
+    let http = Http::new(b"key:", "carts", "", "", "localhost");
+    let values = values();
     let address = [serve(
         http_length,
         Arc::new(|request| {
@@ -374,10 +382,8 @@ fn a_read_modify_write_writes_the_key_it_read_with_the_context_it_got() {
             "{:?}",
             measured.errors
         );
-        let (reads, both) = (
-            recorder.latencies[Kind::Get as usize].len(),
-            recorder.latencies[Kind::Rmw as usize].len(),
-        );
+        let reads = recorder.latencies[Kind::Get as usize].len();
+        let both = recorder.latencies[Kind::Rmw as usize].len();
         assert_eq!(reads + both, 2_000);
         assert!((850..1_150).contains(&both), "{both}");
     }
@@ -385,7 +391,8 @@ fn a_read_modify_write_writes_the_key_it_read_with_the_context_it_got() {
 
 #[test]
 fn http_errors_are_counted_by_status_and_code_and_a_closing_server_is_reconnected() {
-    let (http, values) = (Http::new(b"key:", "redis", "", "", "localhost"), values());
+    let http = Http::new(b"key:", "redis", "", "", "localhost");
+    let values = values();
     let address = [serve(
         http_length,
         Arc::new(|request| {

@@ -79,7 +79,8 @@ fn pick<'a>(choices: &[&'a str], random: &mut Random) -> &'a str {
 }
 
 fn document(size: usize, random: &mut Random) -> Vec<u8> {
-    let (first, last) = (pick(&FIRST_NAMES, random), pick(&LAST_NAMES, random));
+    let first = pick(&FIRST_NAMES, random);
+    let last = pick(&LAST_NAMES, random);
     let mut text = format!(
         "{{\"id\":\"{:016x}\",\"name\":\"{first} {last}\",\"email\":\"{}.{}{}@example.com\",\
          \"city\":\"{}\",\"created_at\":\"20{:02}-{:02}-{:02}T{:02}:{:02}:{:02}Z\",\"verified\":{},\"items\":[",

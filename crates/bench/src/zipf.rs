@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn the_frequencies_of_all_ranks_pass_a_chi_square_test() {
-        let (population, draws) = (100, 1_000_000);
+        let population = 100;
+        let draws = 1_000_000;
         let zipf = Zipf::new(population, 0.99);
         let mut random = Random::new(3);
         let mut counts = vec![0u64; population as usize];
@@ -122,7 +123,8 @@ mod tests {
         let zipf = Zipf::new(population, 0.99);
         let mut random = Random::new(4);
         let draws = 400_000;
-        let (mut sum, mut sum_of_squares) = (0.0, 0.0);
+        let mut sum = 0.0;
+        let mut sum_of_squares = 0.0;
         for _ in 0..draws {
             let rank = zipf.draw(&mut random) as f64 + 1.0;
             sum += rank;
@@ -152,7 +154,9 @@ mod tests {
         let zipf = Zipf::new(population, 0.99);
         let mut random = Random::new(5);
         let draws = 400_000;
-        let (mut first, mut hot, mut cold) = (0.0, 0.0, 0.0);
+        let mut first = 0.0;
+        let mut hot = 0.0;
+        let mut cold = 0.0;
         for _ in 0..draws {
             let rank = zipf.draw(&mut random);
             assert!(rank < population);

@@ -237,7 +237,8 @@ fn ask_about_fewer_copies(settings: &Settings, session: &mut Session) -> Result<
 
 /// Creates or changes a bucket. `condition` is the header, `if-none-match` or `if-match`, that chooses which.
 fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<(), Failure> {
-    let (target, headers) = (bucket_path(&settings.name), [(condition, "*")]);
+    let target = bucket_path(&settings.name);
+    let headers = [(condition, "*")];
     let bucket = session.send(Intent::Change, Method::PUT, &target, &headers, &json!(settings.body()))?;
     show(&bucket, session)?;
     let BucketView {
@@ -255,15 +256,20 @@ fn put(settings: &Settings, condition: &str, session: &mut Session) -> Result<()
 
 /// Only a terminal gets the column `split`: scripts may take the last word of a line for its storage.
 fn table(all: &BucketsView) -> String {
-    let (mut table, is_for_person) = (Table::new(), std::io::stdout().is_terminal());
+    let mut table = Table::new();
+    let is_for_person = std::io::stdout().is_terminal();
     let columns = ["name", "mode", "conflict", "n", "r", "w", "durability", "storage"];
-    let header = columns
-        .into_iter()
-        .chain(["api", "split"].into_iter().filter(|_| is_for_person));
-    table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
+    let mut header = Vec::from(columns);
+    if is_for_person {
+        header.extend(["api", "split"]);
+    }
+    table.load_style(TableStyle::new()).set_header(header);
     for bucket in all.buckets.iter().chain(&all.pool).chain(all.tables.iter().flatten()) {
-        let (name, mode, n) = (bucket.name.as_str(), bucket.mode.as_str(), bucket.n.to_string());
-        let (durability, storage) = (bucket.durability.as_str(), bucket.storage.as_str());
+        let name = bucket.name.as_str();
+        let mode = bucket.mode.as_str();
+        let n = bucket.n.to_string();
+        let durability = bucket.durability.as_str();
+        let storage = bucket.storage.as_str();
         let cells = [
             name,
             mode,
@@ -275,8 +281,11 @@ fn table(all: &BucketsView) -> String {
             storage,
         ];
         let more = [bucket.api.as_ref().map_or("-", |api| api.as_str()), split(bucket, all)];
-        let cells = cells.into_iter().chain(more.into_iter().filter(|_| is_for_person));
-        table.add_row(Vec::from_iter(cells.map(one_line)));
+        let mut cells = Vec::from(cells);
+        if is_for_person {
+            cells.extend(more);
+        }
+        table.add_row(Vec::from_iter(cells.into_iter().map(one_line)));
     }
     table.trim_fmt()
 }

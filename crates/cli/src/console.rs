@@ -51,7 +51,8 @@ pub fn run(args: &ConsoleArgs, session: &mut Session) -> Result<(), Failure> {
     });
     let port = args.port.unwrap_or(0);
     let serve = async {
-        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
         let gateway = Gateway::bind(port).await?;
         session.tell(&serde_json::json!({ "url": gateway.url }), &gateway.url);
         if !session.json {

@@ -80,7 +80,9 @@ impl Diagnosis {
     /// are not set up yet.
     pub fn after_setup(path: &Path, is_ready: bool) -> Self {
         let mut diagnosis = Self::default();
-        if let Some(own) = diagnosis.check_machine(path, false).filter(|_| is_ready) {
+        if let Some(own) = diagnosis.check_machine(path, false)
+            && is_ready
+        {
             diagnosis.check_cluster(vec![own], &Credentials::default());
         }
         diagnosis
@@ -126,7 +128,8 @@ impl Diagnosis {
             Some(account) => account.run(check),
             None => Ok(check()),
         };
-        let (name, may_ask) = (Some(&*config.name), checked.is_ok());
+        let name = Some(&*config.name);
+        let may_ask = checked.is_ok();
         match checked {
             Ok(mut found) => {
                 // The service may reach S3 by environment variables that this shell lacks. It probes the target itself,

@@ -162,7 +162,10 @@ pub fn retry<T>(
             Err(failure) => failure,
         };
         let is_last = !goes_on(&latest);
-        let failure = unknown.filter(|_| latest.is_inconclusive()).unwrap_or(latest);
+        let failure = match unknown {
+            Some(unknown) if latest.is_inconclusive() => unknown,
+            _ => latest,
+        };
         if is_last {
             return Err(failure);
         }

@@ -54,23 +54,27 @@ impl Gateway {
     pub async fn bind(port: u16) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let key = secrets::draw().map_err(io::Error::other)?;
-        let (address, shown) = (listener.local_addr()?, String::from_utf8_lossy(key.expose()));
+        let address = listener.local_addr()?;
+        let shown = String::from_utf8_lossy(key.expose());
         let url = format!("http://{address}/console/#key={shown}");
         Ok(Self { listener, key, url })
     }
 
     /// Serves until it is dropped.
     pub async fn serve<B: Backend>(self, backend: Arc<B>) {
-        let (seats, key) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Arc::new(self.key));
+        let seats = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let key = Arc::new(self.key);
         while let Ok(seat) = Arc::clone(&seats).acquire_owned().await {
             let Ok((stream, _)) = self.listener.accept().await else {
                 tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
                 continue;
             };
             let _ = stream.set_nodelay(true);
-            let (backend, key) = (Arc::clone(&backend), Arc::clone(&key));
+            let backend = Arc::clone(&backend);
+            let key = Arc::clone(&key);
             let service = service_fn(move |request| {
-                let (backend, key) = (Arc::clone(&backend), Arc::clone(&key));
+                let backend = Arc::clone(&backend);
+                let key = Arc::clone(&key);
                 async move { Ok::<_, Infallible>(respond(answer(&*backend, &key, request).await)) }
             });
             // With a timer, hyper ends a connection that sends no head for half a minute.

@@ -39,7 +39,8 @@ pub struct Call<'a> {
 
 impl<'a> Call<'a> {
     pub fn of(head: &'a Parts, target: &'a str, body: Bytes) -> Self {
-        let (method, headers) = (&head.method, &head.headers);
+        let method = &head.method;
+        let headers = &head.headers;
         Self {
             method,
             target,
@@ -100,7 +101,8 @@ impl Upstream {
         };
         let header = |name: &'static str| Some((name, std::str::from_utf8(call.headers.get(name)?.as_bytes()).ok()?));
         let headers = Vec::from_iter(REQUEST_HEADERS.into_iter().filter_map(header));
-        let (method, body) = (call.method.clone(), call.body.clone());
+        let method = call.method.clone();
+        let body = call.body.clone();
         let sent = connection.send(method, call.target, &headers, body, ANSWER_BYTES_MAX);
         let why = match timeout(ANSWER_TIME_MAX, sent).await {
             Ok(Ok(answer)) if answer.body.len() < ANSWER_BYTES_MAX => {
@@ -155,7 +157,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let paths = ["absent", "frozen"].map(|name| folder.path().join(name));
         let _frozen = std::os::unix::net::UnixListener::bind(&paths[1]).expect("a socket");
-        let (nodes, upstream) = (paths.map(Endpoint::Unix), Upstream::default());
+        let nodes = paths.map(Endpoint::Unix);
+        let upstream = Upstream::default();
         let (head, ()) = http::Request::new(()).into_parts();
         let call = Call::of(&head, "/v1/status", Bytes::new());
         let relayed = timeout(Duration::from_millis(200), upstream.relay(&nodes, &call)).await;

@@ -16,7 +16,8 @@ use crate::protocol::methods::{JsonTexts, Method};
 /// Every request is tried as each method, on one bucket.
 pub fn feed(data: &[u8]) {
     let mut bucket = InMemory::default();
-    let (mut frames, mut texts) = (Frames::default(), JsonTexts::default());
+    let mut frames = Frames::default();
+    let mut texts = JsonTexts::default();
     for piece in data.chunks(7) {
         frames.push(piece);
         while let Ok(Some(request)) = frames.pop() {
@@ -37,7 +38,9 @@ pub fn feed(data: &[u8]) {
     let mut writer = JobWriter::new(LANGUAGE);
     writer.set_may_write();
     writer.out().extend_from_slice(data);
-    if let Some(job) = Etcd.check(writer.finish()).filter(|_| !data.is_empty()) {
+    if let Some(job) = Etcd.check(writer.finish())
+        && !data.is_empty()
+    {
         drop(bucket.run(&job));
     }
     if let Ok(reply) = Reply::of(&Replies(Bytes::copy_from_slice(data))) {

@@ -9,7 +9,9 @@ use crate::requests::Verdict;
 
 #[test]
 fn a_failure_has_the_same_verdict_in_every_protocol() {
-    let (needed, answered, n) = (2, 1, 3);
+    let needed = 2;
+    let answered = 1;
+    let n = 3;
     let causes = [
         Cause::Busy { retry_after_ms: 1 },
         Cause::NoMemory,

@@ -40,7 +40,8 @@ impl Cache {
         if let Some(Cached { chunk, .. }) = self.0.borrow().young.get(&key) {
             return Ok(chunk.clone());
         }
-        let (old, room) = (self.0.borrow_mut().old.remove(&key), meter::room());
+        let old = self.0.borrow_mut().old.remove(&key);
+        let room = meter::room();
         let Cached { chunk, bytes } = match old {
             Some(old) => old,
             None => Cached {
@@ -61,7 +62,8 @@ impl Cache {
 impl Halves {
     fn add(&mut self, key: Key, chunk: Rc<Chunk>, bytes: usize) {
         if self.young_bytes + bytes > CACHE_BYTES_MAX / 2 {
-            (self.old, self.young_bytes) = (std::mem::take(&mut self.young), 0);
+            self.old = std::mem::take(&mut self.young);
+            self.young_bytes = 0;
         }
         self.young_bytes += bytes;
         self.young.insert(key, Cached { chunk, bytes });

@@ -44,7 +44,8 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
 /// The number that these digits spell in a base; `None` if there is no digit, or an invalid one.
 pub(crate) fn in_base(mut digits: impl Iterator<Item = char>, base: u32) -> Option<f64> {
     // The first 120 bits are summed exactly, so the result is rounded only once. Further digits only scale it.
-    let (mut sum, mut scale) = (u128::from(digits.next()?.to_digit(base)?), 1.0);
+    let mut sum = u128::from(digits.next()?.to_digit(base)?);
+    let mut scale = 1.0;
     for digit in digits {
         let digit = digit.to_digit(base)?;
         match sum >> 120 {

@@ -75,7 +75,8 @@ impl Lua {
             .spare_stack
             .take()
             .or_else(|| DefaultStack::new(STACK_BYTES).ok())?;
-        let (mut last_id, cache) = (self.last_id, self.cache.clone());
+        let mut last_id = self.last_id;
+        let cache = self.cache.clone();
         let context = heap::with_ids_after(&mut last_id, || {
             Rc::new(Context::new(self.libraries.clone(), task.seed, task.caller.clone()))
         });
@@ -134,14 +135,16 @@ impl Running {
 
 impl Script for Running {
     fn advance(&mut self, reply: Option<Reply>) -> Slice {
-        let (mut room, garbage) = (self.room, std::mem::take(&mut self.garbage));
+        let mut room = self.room;
+        let garbage = std::mem::take(&mut self.garbage);
         let (garbage, steps) = meter::measure(&mut room, || {
             heap::in_slice(|| match self.stop {
                 Some(_) => heap::free_garbage(garbage),
                 None => self.stop = Some(self.resume(reply)),
             })
         });
-        (self.room, self.garbage) = (room, garbage);
+        self.room = room;
+        self.garbage = garbage;
         let stop = self.stop.take_if(|_| self.garbage.is_empty());
         Slice {
             stop: stop.unwrap_or(Stop::Pause),
@@ -219,7 +222,8 @@ mod tests {
             let mut stop = Stop::Pause;
             while matches!(stop, Stop::Pause) {
                 let (room, work);
-                (room, Slice { stop, work_us: work }) = (running.room, running.advance(None));
+                room = running.room;
+                Slice { stop, work_us: work } = running.advance(None);
                 assert!(work <= 2 * SLICE_STEPS / STEPS_PER_US, "{body}: {work}");
                 assert!(running.room - room < 4 << 20, "{body}: freed at once");
             }

@@ -71,8 +71,10 @@ fn command() -> clap::Command {
 
 /// The version text, which tells which directories this program opens and which nodes it works with.
 fn version() -> &'static str {
-    let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILT_FROM_COMMIT"));
-    let (format, protocol) = (torc_store::FORMAT, torc_core::cluster::handshake::PROTOCOL);
+    let release = env!("CARGO_PKG_VERSION");
+    let commit = env!("BUILT_FROM_COMMIT");
+    let format = torc_store::FORMAT;
+    let protocol = torc_core::cluster::handshake::PROTOCOL;
     format!("{release} (commit {commit}, format {format}, protocol {protocol})").leak()
 }
 

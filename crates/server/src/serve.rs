@@ -46,7 +46,9 @@ pub fn run(args: &ServeArgs, as_json: bool) -> anyhow::Result<ExitCode> {
     let config = config?;
     // A directory in an old format is refused before the log is opened, which may lie in it. Only `--rebuild=always`
     // overrides this: plain `--rebuild` is for damage, and an old format is none.
-    if let Some(problem) = migration(&config).filter(|_| args.rebuild != Some(Rebuild::Always)) {
+    if let Some(problem) = migration(&config)
+        && args.rebuild != Some(Rebuild::Always)
+    {
         anyhow::bail!("{problem}");
     }
     let mut warnings = Vec::from_iter(owners::create_files_as_owner(&config.dir, Some(&config)));

@@ -239,7 +239,7 @@ impl Faults {
         if self.rng.percent(40) {
             others.collect()
         } else {
-            others.filter(|_| self.rng.percent(50)).collect()
+            others.filter(|_other| self.rng.percent(50)).collect()
         }
     }
 
@@ -328,11 +328,10 @@ impl Faults {
         if !has_copies || is_damaged || names.is_empty() {
             return;
         }
-        let (one, other) = (self.rng.index(names.len()), self.rng.index(names.len()));
-        let (first, last) = (
-            names[one].clone().min(names[other].clone()),
-            names[one].clone().max(names[other].clone()),
-        );
+        let one = self.rng.index(names.len());
+        let other = self.rng.index(names.len());
+        let first = names[one].clone().min(names[other].clone());
+        let last = names[one].clone().max(names[other].clone());
         let before: Records = names
             .iter()
             .filter(|name| (&first..=&last).contains(name))

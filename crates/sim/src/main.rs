@@ -71,7 +71,8 @@ fn main() -> ExitCode {
 
 /// Splits the arguments into positional ones, and options with their values. Of a repeated option the first counts.
 fn split(arguments: &[String]) -> (Vec<&str>, BTreeMap<&str, &str>) {
-    let (mut words, mut options) = (Vec::new(), BTreeMap::new());
+    let mut words = Vec::new();
+    let mut options = BTreeMap::new();
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         if argument.starts_with("--") {
@@ -159,12 +160,15 @@ fn sweep_command(first: u64, seeds: u64) -> ExitCode {
 
 fn sweep_and_report(first: u64, seeds: u64, on_failure: impl Fn(u64)) -> ExitCode {
     let started = Instant::now();
-    let (mut done, mut steps) = (0_u64, 0_u64);
+    let mut done = 0_u64;
+    let mut steps = 0_u64;
     let mut failed = Vec::new();
-    let due = Situation::due_in(RunKind::of(first))
-        .into_iter()
-        .filter(|_| seeds >= COVERAGE_SEEDS_MIN);
-    let mut met = BTreeMap::from_iter(due.map(|situation| (situation, 0_usize)));
+    let due = if seeds >= COVERAGE_SEEDS_MIN {
+        Situation::due_in(RunKind::of(first))
+    } else {
+        Vec::new()
+    };
+    let mut met = BTreeMap::from_iter(due.into_iter().map(|situation| (situation, 0_usize)));
     sweep(first, seeds, |report| {
         (met.iter_mut()).for_each(|(situation, count)| *count += usize::from(report.met.contains(situation)));
         done += 1;
@@ -232,7 +236,8 @@ fn cost_command() -> ExitCode {
         let mut cluster = torc_sim::fault_free::FaultFreeCluster::of_size(nodes, 1_024, 1);
         // One key keeps few nodes busy. Their state stays in the cache, as if each had its own processor.
         for keys in [1, 10_000] {
-            let (mut steps, mut seconds) = (0, f64::MAX);
+            let mut steps = 0;
+            let mut seconds = f64::MAX;
             for _ in 0..4 {
                 let before = cpu_seconds();
                 steps = torc_sim::measure::rate::one_by_one(&mut cluster, REQUESTS, keys);
@@ -250,7 +255,8 @@ fn groups_command() -> ExitCode {
     for (nodes, groups) in [(3, 36), (9, 36), (3, 16), (6, 32), (12, 64), (25, 128), (100, 512)] {
         for client in [Client::Plain, Client::Cluster] {
             let steps = steps_for_a_write(nodes, groups, client, 20_000);
-            let (busiest, all) = (steps.at_busiest_node, steps.at_all_nodes);
+            let busiest = steps.at_busiest_node;
+            let all = steps.at_all_nodes;
             println!(
                 "{nodes:>3} nodes, {groups:>3} groups, {client:?} client: {busiest:.3} steps for a write at the \
                  busiest, {all:.1} at all"

@@ -39,7 +39,8 @@ pub(crate) fn boot(
 }
 
 fn facts(shared: &Shared) -> Result<Facts, StoreError> {
-    let (mut facts, mut is_valid) = (Facts::default(), true);
+    let mut facts = Facts::default();
+    let mut is_valid = true;
     Scan::new(metadata::range(), Direction::Forwards, usize::MAX, shared).visit_while(|name, value| {
         is_valid = value.is_none_or(|value| facts.read(name, value).is_some());
         is_valid

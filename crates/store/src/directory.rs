@@ -159,7 +159,8 @@ impl Directory {
         }
         let _no_raising = base::lock::lock(&format.writing);
         if self.lacks_identity(format) {
-            let (path, text) = (self.dir.join(IDENTITY), identity_text(format.number(), &self.owner));
+            let path = self.dir.join(IDENTITY);
+            let text = identity_text(format.number(), &self.owner);
             move_aside(&path)?;
             replace(&path, |file| file.write_all_at(text.as_bytes(), 0))?;
         }

@@ -76,7 +76,8 @@ impl StoredFact {
 
     /// The removal of a fact.
     fn removed(kind: u8, of_what: &[u8]) -> Self {
-        let (name, value) = (Self::new(kind, of_what, &[], &[]).name, Vec::new());
+        let name = Self::new(kind, of_what, &[], &[]).name;
+        let value = Vec::new();
         Self { name, value }
     }
 
@@ -219,7 +220,8 @@ impl Facts {
             .sorted()
             .map(|boot| boot.nonce)
             .tail(LINEAGE_MAX - 1);
-        (self.state.incarnation, self.state.lineage) = (incarnation, earlier.chain([nonce]).collect());
+        self.state.incarnation = incarnation;
+        self.state.lineage = earlier.chain([nonce]).collect();
         let slot = (incarnation % LINEAGE_MAX as u64) as u32;
         let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
         let no_marker = StoredFact::removed(b'm', &[]);
@@ -236,7 +238,8 @@ impl Facts {
             (b'i', &[incarnation]) => state.incarnation = incarnation,
             (b'n', &[incarnation, nonce]) => self.last_boots.push(Boot { incarnation, nonce }),
             (b'm', &[actor_epoch, key_epoch, hlc, incarnation]) => {
-                let (actor_epoch, hlc) = (ActorEpoch(actor_epoch), Hlc(hlc));
+                let actor_epoch = ActorEpoch(actor_epoch);
+                let hlc = Hlc(hlc);
                 state.marker = Some(CleanMarker {
                     actor_epoch,
                     key_epoch,

@@ -56,7 +56,8 @@ impl Wan {
         let wan = Self { base_ports, shared };
         for (at, &base_port) in wan.base_ports.iter().enumerate() {
             let listener = TcpListener::bind(relay_address(base_port))?;
-            let (shared, own) = (Arc::clone(&wan.shared), wan.data_centre(at));
+            let shared = Arc::clone(&wan.shared);
+            let own = wan.data_centre(at);
             std::thread::spawn(move || shared.accept(&listener, own, base_port + PEER_PORT));
         }
         Ok(wan)
@@ -68,7 +69,8 @@ impl Wan {
 
     /// The lines of a node's `torc.toml` that set `dc`, `advertise` and `join`.
     pub fn settings(&self, node: usize) -> String {
-        let (dc, advertised) = (self.data_centre(node), self.base_ports[node] + ADVERTISED_PORT);
+        let dc = self.data_centre(node);
+        let advertised = self.base_ports[node] + ADVERTISED_PORT;
         let join = Vec::from_iter(self.base_ports.iter().copied().map(relay_address));
         format!("dc = {dc:?}\nadvertise = \"127.0.0.1:{advertised}\"\njoin = {join:?}\n")
     }
@@ -189,7 +191,8 @@ impl<'a> Direction<'a> {
 
 /// Reads until the caller has named its data centre. Returns all that was read, and that name.
 fn read_hello(caller: &mut TcpStream) -> Result<(Vec<u8>, &'static str)> {
-    let (mut hello, mut buffer) = (Vec::new(), vec![0; CHUNK_BYTES]);
+    let mut hello = Vec::new();
+    let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         let count = caller.read(&mut buffer)?;
         if count == 0 {

@@ -150,7 +150,8 @@ async fn catch_up(tx: &Tx) -> bool {
     while size_above_limit(tx).is_some() && has_notes(tx) && !has_spent(SWEEP_BUDGET) && follow_notes_now(tx).await {
         tx.settle();
     }
-    let (eviction, bytes_max) = (tx.context().size.eviction, tx.state().bytes_max());
+    let eviction = tx.context().size.eviction;
+    let bytes_max = tx.state().bytes_max();
     while let Some(bytes) = size_above_limit(tx) {
         tx.settle();
         if has_spent(CATCH_UP_BUDGET) {
@@ -201,7 +202,8 @@ fn evict(tx: &Tx, victims: Vec<(Bytes, Head)>, mut bytes_over: u64) {
 
 /// The names of the heads in the job's slots.
 fn own_heads(tx: &Tx) -> NameRange {
-    let (slots, from_slot) = (tx.slots(), |slot| tx.heads_from(names::place_in(slot, 0)));
+    let slots = tx.slots();
+    let from_slot = |slot| tx.heads_from(names::place_in(slot, 0));
     let (start, end) = from_slot(slots.first);
     let end = if slots.end < SLOTS { from_slot(slots.end).0 } else { end };
     NameRange { start, end }
@@ -211,7 +213,8 @@ fn own_heads(tx: &Tx) -> NameRange {
 async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims {
     let NameRange { start, end } = own_heads(tx);
     let mut sample = Vec::new();
-    let (mut seen, mut has_met_lock) = (0, false);
+    let mut seen = 0;
+    let mut has_met_lock = false;
     let from = tx.state().uses.sample_from.clone().clamp(start.clone(), end.clone());
     for (start, end) in [(from.clone(), end), (start, from)] {
         let mut walk = Walk::new(start, end, sample_keys as u32);
@@ -253,12 +256,12 @@ async fn least_wanted(tx: &Tx, eviction: Eviction, sample_keys: u64) -> Victims 
 async fn first_to_expire(tx: &Tx, count: u64) -> Victims {
     let generation = tx.state().root.generation();
     let from = tx.state().sweep.expiries_from.clone();
-    let (start, end) = (
-        names::expiry(generation, from.at_ms, &from.key),
-        names::expiry(generation, u64::MAX, &[]),
-    );
-    let (mut walk, mut victims) = (Walk::new(start, end, count as u32), Victims::default());
-    let (mut taken, mut passed) = (0, 0);
+    let start = names::expiry(generation, from.at_ms, &from.key);
+    let end = names::expiry(generation, u64::MAX, &[]);
+    let mut walk = Walk::new(start, end, count as u32);
+    let mut victims = Victims::default();
+    let mut taken = 0;
+    let mut passed = 0;
     while taken < count
         && passed < PAGE_RECORDS_MAX
         && let Some((name, _)) = walk.next(tx).await

@@ -41,7 +41,8 @@ pub(crate) fn reply_to(job: &Job, group: &mut Memory) -> Option<Reply> {
 /// One request of each kind, in an order that makes sense.
 fn samples(held: LockHandle) -> Vec<Request> {
     let head = Bytes::copy_from_slice(&names::head(1, names::place_in(9_000, 5), b"key"));
-    let (txn, writes) = (held.txn, vec![(head.clone(), Some(Bytes::from_static(b"\0\x07value")))]);
+    let txn = held.txn;
+    let writes = vec![(head.clone(), Some(Bytes::from_static(b"\0\x07value")))];
     let effects = Effects {
         revision: 7,
         feed_kept_ms: 100,
@@ -66,7 +67,8 @@ fn samples(held: LockHandle) -> Vec<Request> {
     let mut of_topics = writes.clone();
     of_topics.push((names::topic_change(Some(9_000), 7, 2), Some("record".into())));
     of_topics.push((names::topic_change(None, 0, 2), None));
-    let (attempt, from) = (1, Bytes::new());
+    let attempt = 1;
+    let from = Bytes::new();
     let Some(Reply::Offer(offer)) = reply_to(&Request::Offer(upper).job(), &mut group(SlotRange::ALL)) else {
         unreachable!("a group with slots makes an offer");
     };
@@ -136,7 +138,8 @@ fn samples(held: LockHandle) -> Vec<Request> {
 pub fn take_untrusted(bytes: &[u8]) {
     drop((Reply::from_bytes(bytes), Redirect::from_bytes(bytes)));
     for slots in [SlotRange::ALL, SlotRange::default()] {
-        let (mut group, mut held) = (group(slots), LockHandle::default());
+        let mut group = group(slots);
+        let mut held = LockHandle::default();
         let mut raw = JobWriter::new(GROUP_LANGUAGE);
         raw.out().extend_from_slice(bytes);
         reply_to(&raw.finish(), &mut group);
@@ -185,7 +188,8 @@ mod tests {
         else {
             panic!("they come first");
         };
-        let (slots, floor) = (wanted.slots, 6);
+        let slots = wanted.slots;
+        let floor = 6;
         let prepared = TxnRecord::Prepared {
             held,
             primary,

@@ -85,7 +85,8 @@ pub async fn flush(tx: &Tx) {
     if !tx.is_coordinated() || !has_cache_per_group(tx) {
         return clear(tx).await;
     }
-    let (start, write_set) = (lasting(NEW, b""), &mut tx.state().write_set);
+    let start = lasting(NEW, b"");
+    let write_set = &mut tx.state().write_set;
     let range = Range::forwards(start.clone(), names::end_of(&start), PAGE_RECORDS_MAX);
     for name in Vec::from_iter(write_set.writes.within(&range).map(|(name, _)| name.clone())) {
         write_set.write(name, None);
@@ -146,7 +147,8 @@ async fn last_flush(tx: &Tx) -> u64 {
 }
 
 async fn shelve(tx: &Tx, shelf: Shelf, sha: &Bytes, text: &[u8]) {
-    let (tag, counter) = (&[shelf as u8][..], lasting(SHELVES, &[shelf as u8]));
+    let tag = &[shelf as u8][..];
+    let counter = lasting(SHELVES, &[shelf as u8]);
     let place_of = |count: u64| lasting(SHELVES, &[tag, &(count % SCRIPTS_KEPT_MAX).to_be_bytes()].concat());
     let mut count = number_in(tx.get(&counter).await);
     // A restore may have set the counter back.

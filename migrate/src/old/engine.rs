@@ -27,7 +27,8 @@ pub struct Engine(Database);
 impl Engine {
     /// Opens that of the data directory `dir`, by way of a new folder `copy`.
     pub fn open(dir: &Path, copy: &Path) -> anyhow::Result<Self> {
-        let (engine, mark) = (dir.join("engine"), dir.join("damage"));
+        let engine = dir.join("engine");
+        let mark = dir.join("damage");
         ensure!(!mark.exists(), damaged(format!("see {}", mark.display())));
         // Without this file the engine would begin anew, empty.
         let version = engine.join("version");
@@ -98,7 +99,8 @@ fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
     let is_immutable = from.ends_with("tables") || from.ends_with("blobs");
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        let from = entry.path();
+        let to = to.join(entry.file_name());
         if from.is_dir() {
             copy_folder(&from, &to)?;
         } else if journal_number(&from).is_some() || sections_of(&from) > Some(SECTIONS_MAX) {
@@ -120,7 +122,8 @@ fn copy_folder(from: &Path, to: &Path) -> std::io::Result<()> {
 /// ```
 fn sections_of(path: &Path) -> Option<u32> {
     let file = fs::File::open(path).ok()?;
-    let (mut trailer, mut count) = ([0_u8; 38], [0_u8; 4]);
+    let mut trailer = [0_u8; 38];
+    let mut count = [0_u8; 4];
     let trailer_at = file.metadata().ok()?.len().checked_sub(trailer.len() as u64)?;
     file.read_exact_at(&mut trailer, trailer_at).ok()?;
     let offset = u64::from_le_bytes(trailer.strip_prefix(b"SFA!")?[18..26].try_into().ok()?);
@@ -137,7 +140,8 @@ fn copy_journals(engine: &Path, copy: &Path) -> anyhow::Result<()> {
     let newest = journals.iter().map(|journal| journal.0).max();
     let newest = newest.with_context(|| damaged(format!("{} has no journal", engine.display())))?;
     for (number, path) in journals {
-        let (shown, to) = (path.display(), copy.join(format!("{number}.jnl")));
+        let shown = path.display();
+        let to = copy.join(format!("{number}.jnl"));
         let bytes = fs::read(&path).with_context(|| format!("cannot read {shown}"))?;
         let whole = journal::whole_batches(&bytes, number == newest);
         let whole = whole.map_err(|offset| anyhow!(damaged(format!("{shown}, at byte {offset}"))))?;

@@ -104,7 +104,8 @@ mod tests {
             body in vec(0_u8..3, 0..40),
             at: Index,
         ) {
-            let (key, mut value) = ([&[kind], &key[..]].concat(), sealed(&body));
+            let key = [&[kind], &key[..]].concat();
+            let mut value = sealed(&body);
             let _ = read(&key, &value);
             *at.get_mut(&mut value) ^= 0x10;
             assert_eq!(read(&key, &value), None);

@@ -45,7 +45,8 @@ impl Identity {
 
 /// The reverse of [`str::escape_default`].
 fn unescaped(text: &str) -> Option<String> {
-    let (mut plain, mut rest) = (String::new(), text.chars());
+    let mut plain = String::new();
+    let mut rest = text.chars();
     while let Some(next) = rest.next() {
         if next != '\\' {
             plain.push(next);
@@ -79,7 +80,8 @@ mod tests {
     proptest! {
         #[test]
         fn any_names_are_read_as_they_were_written(cluster in "(?s).{0,20}", ring in "(?s).{0,40}", ring_hash: u64) {
-            let (escaped, description) = (cluster.escape_default(), ring.escape_default());
+            let escaped = cluster.escape_default();
+            let description = ring.escape_default();
             let text = summed(&format!("cluster {escaped}\nnode n1\nepoch 1 {ring_hash:016x}\nring {description}"));
             let node = "n1".to_owned();
             assert_eq!(Identity::parse(&text), Some(Identity { cluster, node, ring_hash, ring }));

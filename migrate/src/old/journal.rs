@@ -20,7 +20,8 @@ const MAGIC: &[u8] = b"FJL\x03";
 /// The offset of anything else.
 pub fn whole_batches(journal: &[u8], is_newest: bool) -> Result<&[u8], usize> {
     let journal = without_final_zeros(journal);
-    let (mut rest, mut last) = (journal, None);
+    let mut rest = journal;
+    let mut last = None;
     while let Some((sequence, after)) = batch(rest) {
         // The checksum does not cover this number, by which the engine decides what is newer.
         if last.replace(sequence) >= Some(sequence) {
@@ -93,7 +94,8 @@ mod tests {
             cut: Index,
             zeros in 0..9_000_usize,
         ) {
-            let (whole, torn) = (written(1, &value), written(2, &value));
+            let whole = written(1, &value);
+            let torn = written(2, &value);
             let journal = [&whole[..], &torn[..1 + cut.index(torn.len() - 1)], &vec![0; zeros]].concat();
             assert_eq!(whole_batches(&journal, true), Ok(&whole[..]));
             assert_eq!(whole_batches(&journal, false), Err(whole.len()));

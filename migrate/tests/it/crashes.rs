@@ -25,7 +25,9 @@ fn is_old(fixture: &Fixture) -> bool {
 
 #[test]
 fn after_a_crash_at_any_step_one_release_has_all_and_the_next_run_finishes() {
-    let (base_port, mut left_old, mut left_new) = (Fixture::unpack("plain").base_port, 0, 0);
+    let base_port = Fixture::unpack("plain").base_port;
+    let mut left_old = 0;
+    let mut left_new = 0;
     for sync in 1.. {
         let fixture = Fixture::unpack_at("plain", base_port);
         let engine = fixture.files("my data/engine");
@@ -52,7 +54,8 @@ fn after_a_crash_at_any_step_one_release_has_all_and_the_next_run_finishes() {
 #[test]
 fn going_back_can_be_run_again_after_a_crash_at_any_step() {
     let fixture = Fixture::unpack("plain");
-    let (engine, identity) = (fixture.files("my data/engine"), fixture.files("my data/identity"));
+    let engine = fixture.files("my data/engine");
+    let identity = fixture.files("my data/identity");
     for sync in 1.. {
         migrate(&fixture, "");
         if !is_killed(&fixture, "--back", sync) {

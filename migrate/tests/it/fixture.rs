@@ -163,7 +163,8 @@ impl Fixture {
     }
 
     pub fn files(&self, folder: &str) -> Files {
-        let (root, mut files) = (self.at(folder), Files::new());
+        let root = self.at(folder);
+        let mut files = Files::new();
         let mut left = vec![root.clone()];
         while let Some(path) = left.pop() {
             let about = fs::metadata(&path).expect("there");

@@ -48,7 +48,8 @@ fn damage_in_a_journal_a_table_or_a_blob_file_is_refused() {
         let paths = Vec::from_iter(names.map(|name| fixture.at("n1/engine").join(name)));
         let flip = || {
             for path in &paths {
-                let (file, mut byte) = (File::options().read(true).write(true).open(path).expect("there"), [0]);
+                let file = File::options().read(true).write(true).open(path).expect("there");
+                let mut byte = [0];
                 for at in (60..file.metadata().expect("there").len().min(12_000)).step_by(20) {
                     file.read_exact_at(&mut byte, at).expect("readable");
                     file.write_all_at(&[!byte[0]], at).expect("writable");

@@ -20,7 +20,8 @@ fn five_converted() -> Fixture {
 
 /// A put with the context of the first sibling replaces that one alone.
 fn assert_old_context_counts(fixture: &Fixture) {
-    let (client, path) = (fixture.client(1), "/v1/kv/default/siblings");
+    let client = fixture.client(1);
+    let path = "/v1/kv/default/siblings";
     client.write("PUT", path, &[("torc-context", &fixture.expected.context)], "third");
     let body = client.get(path).body;
     let siblings = body["siblings"].as_array().expect("siblings").iter();
@@ -65,7 +66,10 @@ fn a_node_without_a_file_needs_only_its_directory() {
 #[test]
 fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
     let fixture = five_converted();
-    let (mut clusters, mut hinted_heads, mut paid, mut promises) = (Vec::new(), 0, 0, 0);
+    let mut clusters = Vec::new();
+    let mut hinted_heads = 0;
+    let mut paid = 0;
+    let mut promises = 0;
     for node in 1..=5 {
         let (mut store, boot) = fixture.open(node);
         let (own, cluster) = torc_core::metadata::known(&boot).expect("a cluster");
@@ -73,7 +77,8 @@ fn five_nodes_derive_one_cluster_and_keep_hints_request_ids_and_promises() {
         assert_eq!(boot.marker.is_none(), node == 2, "only n2 was killed");
         assert!(boot.replica_states.iter().all(|held| held.1 == ReplicaState::Complete));
 
-        let (ring, away) = (Ring::of(cluster.clone().into()), cluster.named("n5").expect("a member"));
+        let ring = Ring::of(cluster.clone().into());
+        let away = cluster.named("n5").expect("a member");
         assert_eq!(
             boot.hints.len(),
             fixture.expected.hints.get(&node).copied().unwrap_or(0)
@@ -155,10 +160,8 @@ fn the_cluster_decides_without_its_first_node_which_then_comes_without_its_data(
 #[test]
 fn torc_dev_names_the_commands_and_then_runs_the_old_cluster() {
     let fixture = Fixture::unpack("dev");
-    let (before, words) = (
-        fixture.files("."),
-        format!("dev --dir dev --base-port {}", fixture.base_port),
-    );
+    let before = fixture.files(".");
+    let words = format!("dev --dir dev --base-port {}", fixture.base_port);
     let refusal = run(&mut fixture.torc(&words)).expect_err("format 1");
     assert_eq!(fixture.files("."), before);
     assert_eq!(fixture.follow(&refusal), 3, "{refusal}");

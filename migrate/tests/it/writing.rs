@@ -123,16 +123,18 @@ fn write_five() -> String {
 
 fn start(fixture: &Fixture, count: u16) -> Vec<Process> {
     let member = |node: u16| {
-        let (port, rack, capacity) = (fixture.client(node).0, node % 4, 1 + node % 2);
+        let port = fixture.client(node).0;
+        let rack = node % 4;
+        let capacity = 1 + node % 2;
         format!("\n[[members]]\nname = \"n{node}\"\nbase_port = {port}\nrack = \"r{rack}\"\ncapacity = {capacity}\n")
     };
     let start = |node: u16| {
         // Each file lists the members in another order.
-        let members: String = (node..=count)
-            .chain(1..node)
-            .filter(|_| count > 1)
-            .map(member)
-            .collect();
+        let members: String = if count > 1 {
+            (node..=count).chain(1..node).map(member).collect()
+        } else {
+            String::new()
+        };
         let own = format!(
             "name = \"n{node}\"\ndir = \"n{node}\"\nbase_port = {}\n",
             fixture.client(node).0
@@ -152,7 +154,8 @@ fn start(fixture: &Fixture, count: u16) -> Vec<Process> {
 }
 
 fn write_siblings(fixture: &mut Fixture) {
-    let (client, path) = (fixture.client(1), "/v1/kv/default/siblings");
+    let client = fixture.client(1);
+    let path = "/v1/kv/default/siblings";
     fixture.expected.context = client.write("PUT", path, &[("content-type", "text/plain")], "first");
     client.write("PUT", path, &[], "second");
     record(fixture, [path.to_owned()]);

@@ -132,7 +132,8 @@ impl Key {
 
     /// A lock may expire late, but never early. Its ttl counts from the moment at which the client asked.
     fn lock(&mut self, call: &Call, ttl_ms: i64, owner: i64) -> Value {
-        let (token, mut until_us) = (call.answer.as_i64(), call.began_us + ttl_ms * 1_000);
+        let token = call.answer.as_i64();
+        let mut until_us = call.began_us + ttl_ms * 1_000;
         if let Some(other) = self.lock.filter(|lock| lock.owner != owner) {
             if call
                 .ended_us

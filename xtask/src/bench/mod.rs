@@ -35,7 +35,8 @@ const FOLDER: &str = "target/bench";
 /// Builds, measures, prints, and writes `bench.json` and `bench.md` into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     let bench = prepare(root, options)?;
-    let (folder, pace) = (root.join(FOLDER), options.common_pace());
+    let folder = root.join(FOLDER);
+    let pace = options.common_pace();
     let mut results = Results {
         self_check: options.self_check,
         pairs: pace.rounds,
@@ -65,7 +66,8 @@ pub fn counts_step(root: &Path) -> anyhow::Result<String> {
         options: Options,
     }
     let line = Line::try_parse_from("bench --only counts --against --ceilings check".split(' '))?;
-    let (mut result, mut table) = (None, String::new());
+    let mut result = None;
+    let mut table = String::new();
     let checked = counts::measure(&prepare(root, &line.options)?, &mut result);
     if let Some(counts) = result {
         counts.append(&mut table);
@@ -110,7 +112,8 @@ fn prepare(root: &Path, options: &Options) -> anyhow::Result<Bench> {
 }
 
 fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
-    let (root, options) = (&bench.root, &bench.options);
+    let root = &bench.root;
+    let options = &bench.options;
     let disks = &mut results.disks;
     for &part in Part::value_variants().iter().filter(|part| options.wants(**part)) {
         match part {

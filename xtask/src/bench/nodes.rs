@@ -83,7 +83,8 @@ impl Nodes {
 
     /// Creates a bucket, and waits until all nodes know it and the cluster is at rest.
     pub fn make_bucket(&self, name: &str, settings: &Value) -> anyhow::Result<()> {
-        let (client, path) = (Client::new(), format!("/v1/buckets/{name}"));
+        let client = Client::new();
+        let path = format!("/v1/buckets/{name}");
         retry_for(WAIT_TIME_MAX, || {
             client.json("PUT", &self.url(0, &path), Some(settings))
         })?;

@@ -23,7 +23,9 @@ impl Standing {
     /// `runs` are in the order of `roles`, which have a Torc in this mode. Ratios are over the older Torc, or else over
     /// the faster of Valkey and Redis, or else over Kvrocks.
     pub fn of(case: String, pipeline: u64, mode: Mode, roles: &[Role], runs: &[Runs]) -> Self {
-        let (mut torc, mut others, mut ranks) = (None, Vec::new(), Vec::new());
+        let mut torc = None;
+        let mut others = Vec::new();
+        let mut ranks = Vec::new();
         for (&role, runs) in roles.iter().zip(runs) {
             let runs = Runs {
                 server: role.heading(),
@@ -83,7 +85,8 @@ impl Standing {
 
 /// The cases and the lengths of pipelines, each once and in the order in which they were measured.
 fn axes(standings: &[Standing]) -> (Vec<&str>, Vec<u64>) {
-    let (mut cases, mut pipelines) = (Vec::new(), Vec::new());
+    let mut cases = Vec::new();
+    let mut pipelines = Vec::new();
     for standing in standings {
         if !cases.contains(&standing.case.as_str()) {
             cases.push(standing.case.as_str());

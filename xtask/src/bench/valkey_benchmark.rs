@@ -48,7 +48,8 @@ impl ValkeyBenchmark {
             let run = |trips: u64| self.run(&entrants[at], &commands[at], pipeline, trips * pipeline * CONNECTIONS);
             let observe = |trips| Run::observe(&entrants[at].server, || run(trips));
             let trips_in = |seconds: f64, rate: f64| (seconds * rate / (pipeline * CONNECTIONS) as f64).ceil() as u64;
-            let (mut rate, mut trips) = (rates[at], 1);
+            let mut rate = rates[at];
+            let mut trips = 1;
             while rate.is_none() {
                 let probed = observe(trips)?.operations_per_second;
                 rate = (trips >= trips_in(pace.seconds * PROBE_SHARE, probed)).then_some(probed);

@@ -89,7 +89,8 @@ type Element<'a> = dyn Fn(u64, &mut Draw) -> Vec<String> + Sync + 'a;
 
 fn write_all(entrant: &Entrant, command: &[&str], count: u64, element: &Element) -> anyhow::Result<()> {
     let work = |filler: u64| {
-        let (mut connection, mut draw) = (entrant.connect()?, Draw::new(1, filler << 32));
+        let mut connection = entrant.connect()?;
+        let mut draw = Draw::new(1, filler << 32);
         for first in (filler * BATCH_ELEMENTS..count).step_by((FILLERS * BATCH_ELEMENTS) as usize) {
             let mut words = Vec::from_iter(command.iter().map(|&word| word.to_owned()));
             for step in first..count.min(first + BATCH_ELEMENTS) {

@@ -90,7 +90,8 @@ impl History {
         let tree = Tree::read(&self.root)?;
         let compiler = compiler_version(&self.root)?;
         for inputs in Inputs::ALL {
-            let (then, now) = (self.select(inputs, &self.tree), self.select(inputs, &tree));
+            let then = self.select(inputs, &self.tree);
+            let now = self.select(inputs, &tree);
             let change = if compiler == self.compiler {
                 then.difference(&now).cloned()
             } else {

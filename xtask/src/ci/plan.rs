@@ -72,7 +72,11 @@ impl Step {
     /// The `PART` of a name `STEP:PART`, if it is one of this step's.
     pub fn part_in<'a>(&self, name: &'a str) -> Option<&'a str> {
         let part = name.strip_prefix(self.name)?.strip_prefix(':');
-        part.filter(|_| matches!(self.work, Work::InParts(_)))
+        if matches!(self.work, Work::InParts(_)) {
+            part
+        } else {
+            None
+        }
     }
 
     fn is_named_by(&self, name: &str) -> bool {

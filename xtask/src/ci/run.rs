@@ -128,7 +128,9 @@ impl<'a> Run<'a> {
         let started = Instant::now();
         let result = work();
         let record = Record::new(name, result, started.elapsed().as_secs_f32());
-        let (outcome, words, seconds) = (record.outcome, record.outcome_in_words(), record.seconds);
+        let outcome = record.outcome;
+        let words = record.outcome_in_words();
+        let seconds = record.seconds;
         let colon = if record.detail.is_empty() { "" } else { ": " };
         println!("== {name}: {words} in {seconds:.1} s{colon}{}", record.detail);
         self.note(inputs, record);
@@ -252,7 +254,8 @@ mod tests {
     #[test]
     #[ignore = "needs git: cargo xtask ci tests"]
     fn a_failed_step_keeps_only_those_from_running_that_need_it() -> anyhow::Result<()> {
-        let (folder, steps) = (repository()?, [FAILS, NEEDS_IT, PASSES]);
+        let folder = repository()?;
+        let steps = [FAILS, NEEDS_IT, PASSES];
         let run = new_run(folder.path(), &[]);
         steps.iter().for_each(|step| run.step(step));
         assert_eq!(
@@ -297,7 +300,8 @@ mod tests {
 
     /// What a later run remembers of `TESTS` and `SIMULATES`, if they pass and then this file is edited.
     fn remembered_after_an_edit(file: &str) -> anyhow::Result<Vec<String>> {
-        let (folder, steps) = (workspace()?, [TESTS, SIMULATES]);
+        let folder = workspace()?;
+        let steps = [TESTS, SIMULATES];
         let run = new_run(folder.path(), &[]);
         steps.iter().for_each(|step| run.step(step));
         std::fs::write(folder.path().join(file), "edited")?;

@@ -53,7 +53,8 @@ struct SeedKind {
 /// A long sweep of each kind of seeds. The simulator lists the kinds, so none can be forgotten here.
 fn search(root: &Path, tenth: Option<u64>) -> anyhow::Result<Vec<Part>> {
     let part = |line: &str| {
-        let (root, SeedKind { name, seeds }) = (root.to_owned(), parse(line)?);
+        let root = root.to_owned();
+        let SeedKind { name, seeds } = parse(line)?;
         let mut words = vec!["--kind".to_owned(), name.clone()];
         let mut remark = format!("{seeds} seeds");
         if let Some(tenth) = tenth {

@@ -271,7 +271,8 @@ fn judge(root: &Path) -> anyhow::Result<String> {
 
 /// A rolling upgrade from the previous release, and the securing of that cluster, under the checking clients.
 fn upgrade(root: &Path) -> anyhow::Result<String> {
-    let (from, to) = (previous_release::build(root)?, crate::server::build_quickly(root)?);
+    let from = previous_release::build(root)?;
+    let to = crate::server::build_quickly(root)?;
     let programs = [("--torc", from.as_path()), ("--upgrade-to", to.as_path())];
     crate::chaos::check(root, "--secured --keys 5000 --rate 300 --partitions 64", &programs)?;
     Ok(format!("from {:.7}", previous_release::COMMIT))

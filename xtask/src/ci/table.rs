@@ -11,7 +11,9 @@ pub fn format(rows: &[Record]) -> String {
     let width = rows.iter().map(|row| row.step.len()).max().unwrap_or(0).max(4);
     let mut text = format!("{:width$}  {:14}  seconds\n", "step", "outcome");
     for row in rows {
-        let (step, outcome, seconds) = (&row.step, row.outcome_in_words(), row.seconds);
+        let step = &row.step;
+        let outcome = row.outcome_in_words();
+        let seconds = row.seconds;
         let mut details = row.detail.lines();
         let first = details.next().unwrap_or_default();
         let line = format!("{step:width$}  {outcome:14}  {seconds:7.1}  {first}");
@@ -31,7 +33,8 @@ pub fn verdict(rows: &[Record], must_all_run: bool) -> anyhow::Result<String> {
         let rows = rows.iter().filter(move |row| row.outcome == outcome);
         Vec::from_iter(rows.map(|row| row.step.as_str()))
     };
-    let (failed, not_run) = (with(Outcome::Failed), with(Outcome::NotRun));
+    let failed = with(Outcome::Failed);
+    let not_run = with(Outcome::NotRun);
     let mut summary = format!("ci: {} of {} steps passed", with(Outcome::Passed).len(), rows.len());
     for (how, names) in [("failed", &failed), ("not run", &not_run)] {
         if !names.is_empty() {

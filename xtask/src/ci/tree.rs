@@ -48,7 +48,11 @@ impl Tree {
 /// The commit that is checked out, if the working tree equals it.
 pub fn clean_commit(root: &Path) -> Option<String> {
     let changes = git(root, "status --porcelain --untracked-files=normal").ok()?;
-    git(root, "rev-parse HEAD").ok().filter(|_| changes.is_empty())
+    if changes.is_empty() {
+        git(root, "rev-parse HEAD").ok()
+    } else {
+        None
+    }
 }
 
 /// How many commits lead to the one that is checked out.
@@ -100,7 +104,8 @@ mod tests {
     #[ignore = "needs git: cargo xtask ci tests"]
     fn only_content_decides_the_identity_and_the_index_is_left_alone() -> anyhow::Result<()> {
         let folder = repository()?;
-        let (root, file) = (folder.path(), folder.path().join("a"));
+        let root = folder.path();
+        let file = folder.path().join("a");
         let id = || hash_of(&Tree::read(root).expect("it is readable"));
         let empty = id();
         std::fs::write(&file, "1")?;

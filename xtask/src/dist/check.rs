@@ -70,7 +70,9 @@ pub fn names() -> PossibleValuesParser {
 
 /// Checks the artifacts in a folder, and sums up. If none failed and one could not run, the error is [`NotRun`].
 pub fn run(root: &Path, artifacts: &Path, options: &Options) -> anyhow::Result<String> {
-    let (mut passed, mut failed, mut not_run) = (Vec::new(), Vec::new(), Vec::new());
+    let mut passed = Vec::new();
+    let mut failed = Vec::new();
+    let mut not_run = Vec::new();
     let mut reasons = String::new();
     for &(name, tools) in CHECKS {
         if !options.only.is_empty() && !options.only.iter().any(|only| only == name) {

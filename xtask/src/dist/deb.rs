@@ -54,7 +54,8 @@ fn stage_files(release: &Release, usr: &Path) -> anyhow::Result<()> {
 }
 
 fn stage_control(release: &Release, top: &Path) -> anyhow::Result<()> {
-    let (from, to) = (release.root.join("deploy/debian"), top.join("DEBIAN"));
+    let from = release.root.join("deploy/debian");
+    let to = top.join("DEBIAN");
     let mut sums = Command::new("md5sum");
     let mut kibibytes = 0;
     for file in stage::files(top)? {

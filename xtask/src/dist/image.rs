@@ -20,7 +20,8 @@ const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
 /// Makes the image, and returns its file name.
 pub fn make(release: &Release) -> anyhow::Result<String> {
-    let (layout, file) = (release.scratch.join("image"), release.scratch.join("layer.tar"));
+    let layout = release.scratch.join("image");
+    let file = release.scratch.join("layer.tar");
     make_layer(release, &file)?;
     let configuration = configuration(release, &sha256(&file)?)?;
     stage::gzip(&file)?;

@@ -89,7 +89,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
 /// The step of `cargo xtask ci --all`. It packs the builds that other steps use too, apart from real artifacts.
 pub fn step(root: &Path) -> anyhow::Result<String> {
     let output = root.join("target/ci/artifacts");
-    let (torc, migrate) = (server::build(root)?, build_migrate(root, "dev", "debug")?);
+    let torc = server::build(root)?;
+    let migrate = build_migrate(root, "dev", "debug")?;
     pack(root, &torc, &migrate, &output)?;
     check::run(root, &output, &Options::default())
 }
@@ -109,7 +110,8 @@ fn pack(root: &Path, torc: &Path, migrate: &Path, output: &Path) -> anyhow::Resu
         is_mac || packages::is_present("dpkg-deb"),
         "the package and the image are made from Debian's tools and libraries: run this on Debian or Ubuntu"
     );
-    let (command, package) = ("strip", "binutils");
+    let command = "strip";
+    let package = "binutils";
     packages::ensure(&[Program { command, package }])?;
     let scratch = output.with_extension("partial");
     stage::empty(output)?;

@@ -78,7 +78,8 @@ pub fn run(tools: &Tools, programs: Vec<(&str, Command)>, server: &mut Server) -
 
 /// Runs one program, and returns which node it has killed.
 fn take_turn(tools: &Tools, mut command: Command, server: &mut Server) -> anyhow::Result<usize> {
-    let (leader, folder) = (Leader::settled(server, TABLES_BUCKET)?, tools.emptied("program")?);
+    let leader = Leader::settled(server, TABLES_BUCKET)?;
+    let folder = tools.emptied("program")?;
     // Each turn gets a new load balancer: the last one may still take the node that has returned for dead.
     let address = format!("127.0.0.1:{}", server.spare_port());
     let mut configuration = std::fs::read_to_string(tools.sources.join("clients/haproxy.cfg"))?;

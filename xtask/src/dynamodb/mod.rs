@@ -84,7 +84,8 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
             clients::run(&tools, programs, &mut start()?)
         }
         Check::Moto { arguments } => {
-            let (package, server) = (tools.unpack_moto()?, start()?);
+            let package = tools.unpack_moto()?;
+            let server = start()?;
             let mut suite = tools.python("moto_suite.py");
             suite.current_dir(package).args(arguments);
             children::run(tools.aim(&mut suite, &server.dynamodb()[0]), SUITE_TIME_MAX)

@@ -44,7 +44,8 @@ pub struct Tools {
 impl Tools {
     /// Installs the tools that come from PyPI and npm.
     pub fn install(root: &Path) -> anyhow::Result<Self> {
-        let (sources, folder) = (root.join("xtask/dynamodb"), root.join("target/dynamodb"));
+        let sources = root.join("xtask/dynamodb");
+        let folder = root.join("target/dynamodb");
         ensure_all(&[("python3", "python3"), ("node", "nodejs"), ("npm", "npm")])?;
         let list = |name: &str| std::fs::read_to_string(sources.join(name));
         packages::from_pypi(&folder.join("python"), &list("pypi.txt")?)?;
@@ -101,8 +102,10 @@ impl Tools {
     /// Lints and builds a program in Java, and runs it.
     pub fn java(&self, class: &str) -> anyhow::Result<Command> {
         ensure_all(&[("javac", "default-jdk-headless"), ("mvn", "maven")])?;
-        let (sources, built) = (self.sources.join("clients/java"), self.folder.join("java"));
-        let (pom, stamp) = (std::fs::read(sources.join("pom.xml"))?, built.join("pom.xml"));
+        let sources = self.sources.join("clients/java");
+        let built = self.folder.join("java");
+        let pom = std::fs::read(sources.join("pom.xml"))?;
+        let stamp = built.join("pom.xml");
         if std::fs::read(&stamp).ok().as_ref() != Some(&pom) {
             let mut maven = Command::new("mvn");
             maven.args(["--quiet", "--batch-mode", "dependency:copy-dependencies"]);

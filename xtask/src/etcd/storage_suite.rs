@@ -23,7 +23,8 @@ struct Event {
 }
 
 pub fn run(programs: &Programs, only: &str) -> anyhow::Result<()> {
-    let (module, replacement) = (copy_module(programs)?, programs.sources.join("storage"));
+    let module = copy_module(programs)?;
+    let replacement = programs.sources.join("storage");
     go::check_format(&replacement)?;
     let replaced = module.join(PACKAGE).join("testserver/test_server.go");
     std::fs::copy(replacement.join("test_server.go"), replaced)?;

@@ -59,7 +59,8 @@ struct Trial<'a> {
 
 pub fn run(tools: &Tools, torc: &Path) -> anyhow::Result<()> {
     tools.build_for_failover()?;
-    let (folder, logs) = (tools.emptied("failover-cluster")?, tools.emptied("failover")?);
+    let folder = tools.emptied("failover-cluster")?;
+    let logs = tools.emptied("failover")?;
     let server = Server::start(Kind::TorcDevAsRedisCluster, torc, &folder, Durability::Always)?;
     let (_proxy, proxy_address) = start_proxy(&server, &logs)?;
     let start = |&(name, program, argument, work): &(&'static str, &str, &str, Work)| {
@@ -196,7 +197,8 @@ impl Trial<'_> {
     fn begin_event(&self) {
         for subject in &self.subjects {
             let mut record = subject.record();
-            (record.longest_pause, record.done_at) = (Duration::ZERO, Some(Instant::now()));
+            record.longest_pause = Duration::ZERO;
+            record.done_at = Some(Instant::now());
             record.errors.clear();
         }
     }

@@ -61,7 +61,8 @@ impl Subject {
         let mut child = children::start(&mut command, name)?;
         let (input, output) = child.stdin.take().zip(child.stdout.take()).context("it has pipes")?;
         let record = Arc::new(Mutex::new(Record::default()));
-        let (fed, heard) = (Arc::clone(&record), Arc::clone(&record));
+        let fed = Arc::clone(&record);
+        let heard = Arc::clone(&record);
         std::thread::spawn(move || feed(input, &fed));
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {

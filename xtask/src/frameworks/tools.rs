@@ -48,7 +48,8 @@ pub struct Tools {
 impl Tools {
     /// Installs the libraries for Python and JavaScript.
     pub fn install(root: &Path) -> anyhow::Result<Self> {
-        let (sources, folder) = (root.join("xtask/frameworks"), root.join("target/frameworks"));
+        let sources = root.join("xtask/frameworks");
+        let folder = root.join("target/frameworks");
         ensure_all(FOR_ALL)?;
         packages::from_pypi(
             &folder.join("python"),
@@ -95,7 +96,8 @@ impl Tools {
             std::fs::read(self.folder.join("build.txt"))?.is_empty(),
             "run gofmt on the Go programs"
         );
-        let (place, built) = (program.trim_end_matches("main.go"), self.built(program));
+        let place = program.trim_end_matches("main.go");
+        let built = self.built(program);
         self.run_in(place, "go", &["vet", "."])?;
         self.run_in(
             place,
@@ -108,7 +110,8 @@ impl Tools {
     pub fn build_java(&self, program: &str, place: &str) -> anyhow::Result<()> {
         ensure_all(FOR_JAVA)?;
         let built = self.built(program);
-        let (into, libraries) = (format!("-DoutputDirectory={built}"), format!("{built}/*"));
+        let into = format!("-DoutputDirectory={built}");
+        let libraries = format!("{built}/*");
         self.run_in(
             place,
             "mvn",

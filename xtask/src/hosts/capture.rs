@@ -38,7 +38,8 @@ impl Capture {
     pub fn start(network: &Network, name: &str) -> anyhow::Result<Self> {
         let file = network.folder.join(name).with_extension("pcap");
         let words = format!("tcpdump -i {BRIDGE} -n -Z root -B 65536 -U -w {name}.pcap & cat; kill $!; wait");
-        let (mut command, log) = (network.clients.command("sh -c"), file.with_extension("log"));
+        let mut command = network.clients.command("sh -c");
+        let log = file.with_extension("log");
         let tcpdump = children::start(
             server::logged(command.arg(words), &log)?.stdin(Stdio::piped()),
             "tcpdump",
@@ -73,7 +74,8 @@ impl Drop for Capture {
 impl Traffic {
     /// A pcap file of this machine's byte order, with Ethernet frames. Its last packet may be incomplete.
     fn read(file: &[u8]) -> Self {
-        let (mut traffic, mut rest) = (Self::default(), file.get(24..).unwrap_or_default());
+        let mut traffic = Self::default();
+        let mut rest = file.get(24..).unwrap_or_default();
         while let Some(length) = array(rest, 8).map(u32::from_ne_bytes)
             && let Some((packet, after)) = rest.split_at_checked(16 + length as usize)
         {
@@ -85,20 +87,21 @@ impl Traffic {
 
     /// Adds an Ethernet frame; `None` unless it is TCP over IPv4.
     fn add(&mut self, frame: &[u8]) -> Option<()> {
-        let ip = frame
-            .get(14..)
-            .filter(|_| frame[12..14] == [8, 0] && frame.get(23) == Some(&6))?;
+        let ip = frame.get(14..)?;
+        if frame[12..14] != [8, 0] || frame.get(23) != Some(&6) {
+            return None;
+        }
         let tcp = ip.get(usize::from(ip[0] & 15) * 4..usize::from(u16::from_be_bytes(array(ip, 2)?)))?;
         let end = |host, port| {
-            let (host, port) = (
-                Ipv4Addr::from(array::<4>(ip, host)?),
-                u16::from_be_bytes(array(tcp, port)?),
-            );
+            let host = Ipv4Addr::from(array::<4>(ip, host)?);
+            let port = u16::from_be_bytes(array(tcp, port)?);
             Some(SocketAddrV4::new(host, port))
         };
         let ends = (end(12, 0)?, end(16, 2)?);
-        let (sequence, [offset, flags]) = (u32::from_be_bytes(array(tcp, 4)?), array(tcp, 12)?);
-        let (payload, is_syn) = (tcp.get(usize::from(offset >> 4) * 4..)?, flags & 2 != 0);
+        let sequence = u32::from_be_bytes(array(tcp, 4)?);
+        let [offset, flags] = array(tcp, 12)?;
+        let payload = tcp.get(usize::from(offset >> 4) * 4..)?;
+        let is_syn = flags & 2 != 0;
         if is_syn || !payload.is_empty() {
             let sequence = sequence.wrapping_add(is_syn.into());
             let stream = self.0.entry(ends).or_insert(Stream {
@@ -176,7 +179,11 @@ mod tests {
         let mut file = vec![0; 24];
         for (sequence, payload) in segments {
             let mut frame = [vec![0; 54], payload.to_vec()].concat();
-            (frame[12], frame[14], frame[17], frame[23], frame[46]) = (8, 0x45, 40 + payload.len() as u8, 6, 0x50);
+            frame[12] = 8;
+            frame[14] = 0x45;
+            frame[17] = 40 + payload.len() as u8;
+            frame[23] = 6;
+            frame[46] = 0x50;
             frame[36..38].copy_from_slice(&7001_u16.to_be_bytes());
             frame[38..42].copy_from_slice(&sequence.to_be_bytes());
             file.extend([0, 0, frame.len() as u32, 0].into_iter().flat_map(u32::to_ne_bytes));

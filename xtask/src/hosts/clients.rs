@@ -76,7 +76,8 @@ impl Clients<'_> {
 
     /// The status and the body. Flags may follow the path.
     pub fn curl(self, node: &Host, request: &str) -> anyhow::Result<(u16, String)> {
-        let (scheme, ip) = (if self.is_tls { "https" } else { "http" }, &node.ip);
+        let scheme = if self.is_tls { "https" } else { "http" };
+        let ip = &node.ip;
         let words = format!("curl --disable -sS -w %{{http_code}} {scheme}://{ip}:{HTTP_PORT}{request}");
         let mut command = self.network.clients.command(&words);
         if self.is_tls {

@@ -48,7 +48,8 @@ pub fn check(clients: Clients) -> anyhow::Result<()> {
             "the search misses a key that was sent to port {port} in plain text"
         );
     }
-    let (list, client) = (clients.torc(first, "user list")?, &network.clients.ip);
+    let list = clients.torc(first, "user list")?;
+    let client = &network.clients.ip;
     let is_listed = list.contains(&format!("'{USER}' at {client} without TLS"));
     ensure!(
         is_listed,

@@ -113,7 +113,8 @@ fn write_during(
     loss: impl FnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<Acknowledged> {
     // Batches in a row of which every write has succeeded.
-    let (is_over, streak) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let is_over = AtomicBool::new(false);
+    let streak = AtomicUsize::new(0);
     let await_service = || {
         retry_for(WAIT_TIME_MAX, || {
             ensure!(streak.load(Ordering::Relaxed) >= BATCHES, "writes fail");
@@ -122,7 +123,8 @@ fn write_during(
     };
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
-            let (mut acknowledged, mut failed) = (Acknowledged::default(), 0);
+            let mut acknowledged = Acknowledged::default();
+            let mut failed = 0;
             for batch in (0..).take_while(|_| !is_over.load(Ordering::Relaxed)) {
                 let keys = write(clients, host, batch)?;
                 failed += BATCH_KEYS - keys.len();
@@ -155,7 +157,8 @@ fn write_during(
 fn write(clients: Clients<'_>, host: &Host, batch: usize) -> anyhow::Result<Vec<String>> {
     let keys = Vec::from_iter((0..BATCH_KEYS).map(|at| format!("key-{batch}-{at}")));
     let commands = Vec::from_iter(keys.iter().map(|key| format!("SET {key} {key}")));
-    let (bucket, node) = (BUCKETS[batch % BUCKETS.len()], batch / BUCKETS.len() % SERVICES.len());
+    let bucket = BUCKETS[batch % BUCKETS.len()];
+    let node = batch / BUCKETS.len() % SERVICES.len();
     let answers = ask(clients, host, node, bucket, &commands)?;
     let written = keys.into_iter().zip(answers).filter(|(_, answer)| answer == "\"OK\"");
     Ok(written.map(|(key, _)| key).collect())

@@ -49,7 +49,8 @@ impl Network {
         std::fs::write(folder.join("boot.sh"), include_str!("boot.sh"))?;
         std::fs::write(folder.join("systemctl.sh"), include_str!("systemctl.sh"))?;
         let boot = |number| Host::boot(number, folder, program);
-        let (clients, nodes) = (boot(4)?, [boot(1)?, boot(2)?, boot(3)?]);
+        let clients = boot(4)?;
+        let nodes = [boot(1)?, boot(2)?, boot(3)?];
         clients.run(&format!("ip link add name {BRIDGE} type bridge"))?;
         clients.bring_up(BRIDGE)?;
         for node in &nodes {
@@ -87,7 +88,8 @@ impl Host {
         let holder = children::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()), "unshare")?;
         // These addresses are reserved for documentation.
         let ip = format!("192.0.2.{number}");
-        let (mut host, mut line) = (Self { name, ip, holder }, String::new());
+        let mut host = Self { name, ip, holder };
+        let mut line = String::new();
         BufReader::new(host.holder.stdout.take().context("it has a stdout")?).read_line(&mut line)?;
         ensure!(line.trim() == "booted", "{} does not boot", host.name);
         Ok(host)
@@ -100,7 +102,8 @@ impl Host {
 
     /// A command of root at this host, in the shared folder. Spaces separate its words.
     pub fn command(&self, words: &str) -> Command {
-        let (mut command, pid) = (Command::new("nsenter"), self.holder.id());
+        let mut command = Command::new("nsenter");
+        let pid = self.holder.id();
         command.env_clear().env("PATH", PATH).stdin(Stdio::null());
         command.args(["-t", &pid.to_string(), "--net", "--mount", "--uts"]);
         command.arg(format!("--pid=/proc/{pid}/ns/pid_for_children"));

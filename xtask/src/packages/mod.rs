@@ -220,7 +220,8 @@ fn source_archives(etc_apt: &Path) -> anyhow::Result<(String, String)> {
             .map(|e| e.path()),
     );
     files.sort();
-    let (mut lines, mut stanzas) = (String::new(), String::new());
+    let mut lines = String::new();
+    let mut stanzas = String::new();
     for file in files {
         let Ok(text) = std::fs::read_to_string(&file) else {
             continue;

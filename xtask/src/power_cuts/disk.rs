@@ -84,7 +84,8 @@ impl Drop for Disk {
 fn open_within(folder: &Path, image: &Path) -> anyhow::Result<File> {
     let handle = File::open(folder)?;
     let device = rustix::fs::fstat(&handle)?.st_dev;
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let major = rustix::fs::major(device);
+    let minor = rustix::fs::minor(device);
     let backing_file = std::fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/loop/backing_file"));
     let is_of_image = backing_file.is_ok_and(|path| Path::new(path.trim_end()) == image);
     ensure!(

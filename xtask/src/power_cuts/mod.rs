@@ -140,12 +140,14 @@ fn losses_at(
         }
     }
     cluster.start()?;
-    let (mut losses, mut acknowledged) = (Vec::new(), 0);
+    let mut losses = Vec::new();
+    let mut acknowledged = 0;
     for writer in writers {
         losses.extend(writer.losses()?);
         acknowledged += writer.acknowledged;
     }
-    let (nodes, lost) = (cluster.nodes.len(), losses.len());
+    let nodes = cluster.nodes.len();
+    let lost = losses.len();
     println!("power-cuts: cluster of {nodes}, {moment:?}: {acknowledged} writes acknowledged so far, {lost} keys lost");
     Ok(losses)
 }
@@ -156,7 +158,8 @@ fn cut_under_load(
     writers: &mut [Writer],
     draw: &mut Draw,
 ) -> anyhow::Result<()> {
-    let (round, count) = (&Round::default(), writers.len());
+    let round = &Round::default();
+    let count = writers.len();
     let watched = draw.below(cluster.nodes.len() as u64) as usize;
     std::thread::scope(|scope| {
         let threads = Vec::from_iter(

@@ -51,7 +51,8 @@ impl Writer {
     }
 
     pub fn write_during(&mut self, round: &Round) -> anyhow::Result<()> {
-        let (mut client, before) = (self.connect()?, self.acknowledged);
+        let mut client = self.connect()?;
+        let before = self.acknowledged;
         let mut is_served = false;
         while !round.is_over.load(SeqCst) {
             self.write_pipeline(&mut client, round)?;
@@ -66,7 +67,8 @@ impl Writer {
     fn write_pipeline(&mut self, client: &mut Client, round: &Round) -> anyhow::Result<()> {
         let first = self.draw.below(KEYS as u64) as usize;
         let length = self.draw.one_of(&[1, 10, PIPELINE_MAX]);
-        let (mut writes, mut commands) = (Vec::new(), Vec::new());
+        let mut writes = Vec::new();
+        let mut commands = Vec::new();
         for key in (first..KEYS).take(length) {
             let seed = (self.draw.below(20) > 0).then(|| self.draw.below(u64::MAX));
             self.possible[key].push(seed);

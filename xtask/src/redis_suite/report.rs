@@ -41,7 +41,9 @@ impl Line {
     /// Reads a line; none if it is not the driver's (a test may print on its own).
     pub fn parse(line: &str) -> Option<Line> {
         let mut fields = line.strip_prefix("suite ")?.split(' ');
-        let (status, _milliseconds, hex) = (fields.next()?, fields.next()?, fields.next().unwrap_or(""));
+        let status = fields.next()?;
+        let _milliseconds = fields.next()?;
+        let hex = fields.next().unwrap_or("");
         let digits = hex.as_bytes().chunks(2).map(|pair| std::str::from_utf8(pair).ok());
         let bytes: Option<Vec<u8>> = digits.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect();
         Some(Line {

@@ -16,7 +16,8 @@ pub fn check(site: &Path, pages: &[String]) -> anyhow::Result<usize> {
         let html = std::fs::read_to_string(site.join(page));
         texts.insert(page, html.with_context(|| format!("the site lacks {page}"))?);
     }
-    let (mut count, mut dead) = (0, Vec::new());
+    let mut count = 0;
+    let mut dead = Vec::new();
     for (&page, html) in &texts {
         let folder = page.rsplit_once('/').map_or("", |(folder, _)| folder);
         for target in targets(html).filter(|target| !target.contains(':')) {

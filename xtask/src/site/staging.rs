@@ -18,7 +18,8 @@ const SHOWN_AS_THEY_ARE: [&str; 4] = [".png", ".svg", ".jpg", ".json"];
 pub fn stage<'a>(root: &Path, tree: &'a [Source], folder: &Path) -> anyhow::Result<Vec<&'a Source>> {
     let is_manual = |path: &str| path.starts_with("docs/") || ["README.md", "ARCHITECTURE.md"].contains(&path);
     let mut open = Vec::from_iter(tree.iter().filter(|file| file.is_markdown() && is_manual(&file.path)));
-    let (mut pages, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut pages = Vec::new();
+    let mut seen = BTreeSet::new();
     while let Some(page) = open.pop() {
         if !seen.insert(&page.path) {
             continue;
@@ -86,7 +87,8 @@ mod tests {
     #[test]
     fn whatever_a_page_links_to_comes_along() -> anyhow::Result<()> {
         let folder = tempfile::tempdir()?;
-        let (root, staged) = (folder.path(), folder.path().join("staged"));
+        let root = folder.path();
+        let staged = folder.path().join("staged");
         write(&root.join("src/a.rs"), b"code")?;
         let tree = [
             Source::new(

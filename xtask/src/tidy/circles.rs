@@ -108,7 +108,8 @@ fn file_of<'a>(path: &str, module: &[String], modules: &Modules<'a>) -> Option<&
     };
     full.extend(rest.split("::").map(str::to_owned));
     let depth = (depth_min..=full.len()).rfind(|depth| modules.contains_key(&full[..*depth]))?;
-    let (module, file) = (&full[..depth], &modules[&full[..depth]]);
+    let module = &full[..depth];
+    let file = &modules[&full[..depth]];
     let Some(name) = full.get(depth) else {
         return Some(file.source);
     };
@@ -122,7 +123,8 @@ fn file_of<'a>(path: &str, module: &[String], modules: &Modules<'a>) -> Option<&
 }
 
 fn reached_from<'a>(path: &'a str, imports: &Imports<'a>) -> BTreeSet<&'a str> {
-    let (mut reached, mut open) = (BTreeSet::new(), vec![path]);
+    let mut reached = BTreeSet::new();
+    let mut open = vec![path];
     while let Some(next) = open.pop() {
         if reached.insert(next) {
             open.extend(&imports[next]);

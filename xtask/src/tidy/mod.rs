@@ -11,6 +11,7 @@ mod layers;
 mod layout;
 mod markup;
 mod source;
+mod statements;
 mod wording;
 
 use std::fmt;
@@ -55,7 +56,8 @@ impl Violation {
         what: impl Into<String>,
         fix: impl Into<String>,
     ) -> Self {
-        let (what, fix) = (what.into(), fix.into());
+        let what = what.into();
+        let fix = fix.into();
         Violation {
             path: source.path.clone(),
             line,
@@ -108,6 +110,7 @@ pub fn check(tree: &[Source]) -> Vec<Violation> {
         layers::check,
         layout::check,
         markup::check,
+        statements::check,
         wording::check,
         documents::check,
     ];

@@ -89,7 +89,8 @@ enum Region {
 /// Blanks comments, and comments with strings, keeping every line break where it is.
 fn blank(text: &str) -> (String, String) {
     let chars: Vec<char> = text.chars().collect();
-    let (mut without_comments, mut code) = (String::with_capacity(text.len()), String::with_capacity(text.len()));
+    let mut without_comments = String::with_capacity(text.len());
+    let mut code = String::with_capacity(text.len());
     let mut region = Region::Code;
     let mut at = 0;
     while at < chars.len() {

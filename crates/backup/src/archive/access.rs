@@ -55,7 +55,9 @@ impl Archive {
                 Err(why) => return Err(failed(why)),
             }
         }
-        if let Some((folder, why)) = listing.unreadable().next().filter(|_| listing.backups().is_empty()) {
+        if let Some((folder, why)) = listing.unreadable().next()
+            && listing.backups().is_empty()
+        {
             return Err(self.failed("list", folder, &RequestError::Denied(why.into())));
         }
         Ok(listing)
@@ -120,8 +122,10 @@ impl Archive {
         records: u64,
     ) -> Result<SavedFile> {
         let name = format!("{id}-{}.data", hex(&random::<8>()));
-        let (path, unpacked_bytes) = (format!("{folder}/{name}"), content.len() as u64);
-        let (keys, sealed_path) = (Arc::clone(&self.keys), path.clone());
+        let path = format!("{folder}/{name}");
+        let unpacked_bytes = content.len() as u64;
+        let keys = Arc::clone(&self.keys);
+        let sealed_path = path.clone();
         let (sha256, sealed) = run_blocking(move || {
             let sealed = keys.seal(&sealed_path, &content);
             (sha256(&sealed), sealed)
@@ -143,7 +147,8 @@ impl Archive {
         let path = format!("{folder}/{}", file.name);
         let sealed = self.get(&path).await?;
         file.check_size(&path, sealed.len() as u64)?;
-        let (keys, sealed_path) = (Arc::clone(&self.keys), path.clone());
+        let keys = Arc::clone(&self.keys);
+        let sealed_path = path.clone();
         let open = move || (sha256(&sealed) == file.sha256).then(|| keys.open(&sealed_path, &sealed));
         if let Some(opened) = run_blocking(open).await {
             return Ok(opened?.content);

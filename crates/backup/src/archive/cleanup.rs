@@ -78,9 +78,11 @@ impl Archive {
             expired.retain(|path| !unfinished.contains(path));
             let deleted = self.delete_all(BTreeSet::from_iter(expired)).await;
             discarded.and(deleted)?;
-            match listing.unreadable().next().filter(|_| keep_ms > 0) {
-                Some((folder, why)) => Err(Error::Target(format!("can't list {folder} at {}: {why}", self.name))),
-                None => Ok(()),
+            match listing.unreadable().next() {
+                Some((folder, why)) if keep_ms > 0 => {
+                    Err(Error::Target(format!("can't list {folder} at {}: {why}", self.name)))
+                }
+                _ => Ok(()),
             }
         };
         match clean.await {
@@ -240,10 +242,8 @@ mod tests {
         let target = tempfile::tempdir().unwrap();
         let folder = Target::Folder(target.path().into());
         let archive = Archive::open(&folder, Keys::default(), Duration::from_secs(60)).unwrap();
-        let (refused, data) = (
-            "c/Z-2/Z-2.manifest",
-            ["c/Z-1/Z-1-0.data", "c/Z-2/Z-2-0.data", "c/Z-3/Z-3-0.data"],
-        );
+        let refused = "c/Z-2/Z-2.manifest";
+        let data = ["c/Z-1/Z-1-0.data", "c/Z-2/Z-2-0.data", "c/Z-3/Z-3-0.data"];
         // Not even root can delete a directory as a file.
         archive.make_folder(refused).await.unwrap();
         for path in data {

@@ -79,7 +79,11 @@ impl Listing {
     /// # Errors
     /// The target has no such backup, or several clusters have that ID.
     pub fn find_for(&self, id: &str, cluster: &Cluster) -> Result<ListedBackup> {
-        let last_good = cluster.backups().last_good.as_ref().filter(|_| id == "latest");
+        let last_good = if id == "latest" {
+            cluster.backups().last_good.as_ref()
+        } else {
+            None
+        };
         self.find(last_good.map_or(id, |(id, _)| id), Some(&folder_of(cluster)))
     }
 

@@ -53,7 +53,8 @@ impl Archive {
         );
         let content = Bytes::from(content);
         self.put(name, content.clone()).await?;
-        let (read, deleted) = (self.client.get(name).await, self.delete(name).await);
+        let read = self.client.get(name).await;
+        let deleted = self.delete(name).await;
         if read.map_err(|why| self.failed("read back", name, &why))? != content {
             let why = "it differs from what was written; take away any cache or filter before the target";
             return Err(Error::Target(format!("can't read back {name} at {}: {why}", self.name)));

@@ -113,10 +113,8 @@ fn id_of(key: &Secret) -> [u8; 8] {
 }
 
 fn file_key(key: &Secret, head: &[u8], name: &str) -> LessSafeKey {
-    let (secret, info) = (
-        Salt::new(HKDF_SHA256, &head[HEAD_BYTES - 32..]).extract(key.expose()),
-        [name.as_bytes()],
-    );
+    let secret = Salt::new(HKDF_SHA256, &head[HEAD_BYTES - 32..]).extract(key.expose());
+    let info = [name.as_bytes()];
     LessSafeKey::new(UnboundKey::from(
         secret.expand(&info, &AES_256_GCM).expect("a key is short"),
     ))

@@ -52,7 +52,8 @@ pub(super) async fn load(
         change: None,
     };
     loop {
-        let (mut round, mut bytes) = (Vec::new(), 0);
+        let mut round = Vec::new();
+        let mut bytes = 0;
         while round.len() < ROUND_RECORDS
             && bytes < ROUND_BYTES
             && let Some((name, value)) = merged.next().await?

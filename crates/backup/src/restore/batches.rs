@@ -51,7 +51,7 @@ impl<'a> Batches<'a> {
         } = point;
         let saved = source.saved(manifest)?;
         let dated = |mark: &SavedMark| cut.as_ref().map_or_else(|| mark.into(), |cut| cut.dated(mark));
-        let live = source.live().filter(|_| until_ms.is_some());
+        let live = if until_ms.is_some() { source.live() } else { None };
         let mut loader = Loader::new(dated(&saved.first), until_ms);
         loader.is_split = source.is_split;
         Ok(Self {

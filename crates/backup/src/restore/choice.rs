@@ -99,7 +99,8 @@ impl<'a> Backups<'a> {
         if id != LATEST {
             return found.cloned();
         }
-        let (others, command) = (self.others().await, |id: &str| format!("torc backup verify {id}"));
+        let others = self.others().await;
+        let command = |id: &str| format!("torc backup verify {id}");
         let found = found.map_err(|error| self.with_advice(error, &others, &command))?;
         // If the manifest can't be read, the verification itself reports that.
         if (self.archive.manifest(&found.path, takes_plain).await).is_ok_and(|own| records(&own, None) == 0) {
@@ -149,7 +150,8 @@ impl<'a> Backups<'a> {
     /// Finds the backup named by an ID, by `CLUSTER_ID/ID`, or by `latest`. Clusters that began in the same second may
     /// have backups with the same ID.
     fn find(&self, name: &str) -> Result<&ListedBackup> {
-        let (own, last_good) = (folder_of(self.cluster), self.cluster.backups().last_good.as_ref());
+        let own = folder_of(self.cluster);
+        let last_good = self.cluster.backups().last_good.as_ref();
         let (cluster, id) = match name.split_once('/') {
             Some((cluster, id)) => (Some(cluster), id),
             None if name == LATEST => (Some(&*own), last_good.map_or(name, |(id, _)| id)),
@@ -188,7 +190,8 @@ impl<'a> Backups<'a> {
 
     /// The cluster's own latest backup. With `--until`, that is the last one that ended before the moment.
     async fn latest(&self, request: &Request) -> Result<(&ListedBackup, Chosen)> {
-        let (newest, own) = (self.find(LATEST)?, folder_of(self.cluster));
+        let newest = self.find(LATEST)?;
+        let own = folder_of(self.cluster);
         let misdated = self.misdated(&own);
         let is_candidate = |found: &&ListedBackup| found.cluster == own && (found.is_verified || *found == newest);
         let mut candidates = self
@@ -197,7 +200,8 @@ impl<'a> Backups<'a> {
             .filter(is_candidate)
             .skip_while(|found| *found != newest)
             .peekable();
-        let (mut later, until_ms) = (None, request.until_ms.unwrap_or(u64::MAX));
+        let mut later = None;
+        let until_ms = request.until_ms.unwrap_or(u64::MAX);
         while let Some(found) = candidates.next() {
             let manifest = self.archive.manifest(&found.path, request.takes_plain).await?;
             let is_misdated = misdated.contains(&found);
@@ -230,7 +234,9 @@ impl<'a> Backups<'a> {
     fn misdated(&self, cluster: &str) -> Vec<&ListedBackup> {
         let all = Vec::from_iter(self.all.iter().filter(|found| found.cluster == cluster));
         let is_misdated = |at: &usize| {
-            let (newer, own, older) = (&all[..*at], stamp_of(all[*at]), &all[at + 1..]);
+            let newer = &all[..*at];
+            let own = stamp_of(all[*at]);
+            let older = &all[at + 1..];
             let latest_ms = self.now_ms.min(self.stored_ms(all[*at]));
             own > &*self.stamp(latest_ms.saturating_add(CLOCK_AHEAD_MS_MAX))
                 || newer.iter().any(|other| stamp_of(other) < own)

@@ -72,9 +72,8 @@ impl RestorePlan {
         let groups = (0..modes.len())
             .filter(|at| modes[*at] == Mode::Consistent)
             .map(Step::Group);
-        let ranges = (0..RANGES)
-            .filter(|_| modes.contains(&Mode::Available))
-            .map(Step::Range);
+        let range_count = if modes.contains(&Mode::Available) { RANGES } else { 0 };
+        let ranges = (0..range_count).map(Step::Range);
         let loads = groups.chain(self.tables.iter().map(|_| Step::NewTables)).chain(ranges);
         [Step::Hide].into_iter().chain(loads).chain([Step::Publish]).collect()
     }
@@ -118,7 +117,8 @@ impl RestorePlan {
             })
         };
         for (bucket, wanted) in self.settings() {
-            let (name, is_hidden) = (bucket.name.clone(), true);
+            let name = bucket.name.clone();
+            let is_hidden = true;
             let command = trial.to_create(Bucket { is_hidden, ..bucket }, wanted);
             apply(&mut trial, command, &name)?;
         }

@@ -77,7 +77,8 @@ impl Backups<'_> {
     }
 
     fn plan_of(&self, chosen: &Chosen, buckets: &[&SavedBucket], request: &Request) -> Result<PlannedRestore> {
-        let (manifest, cluster) = (&chosen.manifest, self.cluster);
+        let manifest = &chosen.manifest;
+        let cluster = self.cluster;
         let mut planned = PlannedRestore {
             plan: RestorePlan {
                 manifest: manifest.path.clone(),
@@ -139,7 +140,10 @@ fn source<'a>(
     request: &Request,
     date: fn(u64) -> String,
 ) -> Result<(Source, &'a Content)> {
-    let (id, name, manifest, later) = (saved.id, &saved.name, &chosen.manifest, chosen.later.as_ref());
+    let id = saved.id;
+    let name = &saved.name;
+    let manifest = &chosen.manifest;
+    let later = chosen.later.as_ref();
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
     // Compare only these fields of the mark: a node of release 0.3.0 that writes the next manifest drops the newer
     // ones.

@@ -84,7 +84,8 @@ pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<
         _ => true,
     };
     found.filter(is_there).map(|bucket| vec![bucket]).ok_or_else(|| {
-        let (id, why) = (manifest.id(), manifest.missing.get(own).map(|why| format!(" ({why})")));
+        let id = manifest.id();
+        let why = manifest.missing.get(own).map(|why| format!(" ({why})"));
         let why = why.unwrap_or_default();
         Error::Refused(format!(
             "the backup {id} lacks '{name:.300}'{why}; `torc backup list --json` shows what each has"

@@ -32,7 +32,8 @@ pub(super) fn fit_quorums(bucket: &mut Bucket, copies: u8, notes: &mut Vec<Strin
             } else {
                 QuorumSize::All
             };
-            let (name, size) = (&bucket.name, size.as_text());
+            let name = &bucket.name;
+            let size = size.as_text();
             notes.push(format!(
                 "'{name}' gets {setting}={size} instead of {count}, since it will have fewer copies."
             ));
@@ -57,7 +58,8 @@ pub(super) fn tables_replication(
         Some(_) | None => nearest_possible(asked.clone(), cluster),
     };
     if wanted != asked {
-        let (gets, asked) = (describe(&wanted), describe(&asked));
+        let gets = describe(&wanted);
+        let asked = describe(&asked);
         notes.push(format!(
             "The tables will have {gets}, not {asked}; `torc bucket set {TABLES_BUCKET}` changes that."
         ));
@@ -109,7 +111,8 @@ impl RestorePlan {
     #[must_use]
     pub fn to_adjust_tables_bucket(&self, cluster: &Cluster) -> Option<Command> {
         let ((saved, wanted), old) = self.tables_bucket().zip(cluster.bucket_named(TABLES_BUCKET))?;
-        let (groups, wanted) = (saved.groups.max(old.groups), nearest_possible(wanted, cluster));
+        let groups = saved.groups.max(old.groups);
+        let wanted = nearest_possible(wanted, cluster);
         let is_new = groups != old.groups || cluster.wanted_by(TABLES_BUCKET_ID) != Some(&wanted);
         is_new.then(|| cluster.to_adjust(Bucket { groups, ..old.clone() }, wanted))
     }
@@ -119,7 +122,8 @@ impl RestorePlan {
     }
 
     pub(super) fn databases(&self, cluster: &Cluster, manifest: &Manifest) -> ChangedDatabases {
-        let (catalog, restored) = (cluster.catalog(), Vec::from_iter(self.settings()));
+        let catalog = cluster.catalog();
+        let restored = Vec::from_iter(self.settings());
         let differs = |(number, name): &(&u8, &String)| {
             self.is_all && catalog.database((**number).into()).is_none_or(|now| **now != ***name)
         };

@@ -38,7 +38,8 @@ pub(super) async fn load(
     for (former, name) in tables.names.clone().unwrap_or_else(all) {
         let absent = || Error::Refused(format!("the backup has no table '{former}' as of that time"));
         prefixes.extend(schemas.prefixes(&former).ok_or_else(absent)?);
-        let (schema, replaces) = (schemas.0[&former].to_vec(), plan.replaces);
+        let schema = schemas.0[&former].to_vec();
+        let replaces = plan.replaces;
         run(worker, number, RestoreStep::Stage { schema, name, replaces }).await?;
     }
     let load = async |stage, batch: Bytes| {

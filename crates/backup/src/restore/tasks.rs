@@ -24,7 +24,8 @@ impl RestorePlan {
         let manifest = async |source: &Source| worker.archive.manifest(&source.manifest, self.takes_plain).await;
         match (step, &self.tables) {
             (Step::Group(at), _) => {
-                let (new, bucket) = (&self.buckets[at], hidden(&self.buckets[at])?);
+                let new = &self.buckets[at];
+                let bucket = hidden(&self.buckets[at])?;
                 let manifest = manifest(&new.source).await?;
                 let point = RestorePoint {
                     manifest: &manifest,

@@ -12,7 +12,8 @@ use crate::restore::request::Request;
 
 pub(super) fn missing(manifest: &Manifest, cluster: &Cluster) -> Result<Vec<String>> {
     let unsecured = || Error::Refused("this cluster is not secured, so it can have no users; leave --users out".into());
-    let (access, saved) = (cluster.access().ok_or_else(unsecured)?, manifest.saved_users()?);
+    let access = cluster.access().ok_or_else(unsecured)?;
+    let saved = manifest.saved_users()?;
     let names = saved.keys().filter(|name| !access.users().contains_key(*name));
     let names = Vec::from_iter(names.map(|name| name.to_string()));
     // Users are added last, when the buckets have been replaced, so the limit must not be met only then.
@@ -46,7 +47,8 @@ pub(super) fn note_on_omitted(manifest: &Manifest, cluster: &Cluster, request: &
 
 /// The note for a restore with `--users`, if users of the cluster differ from their namesakes in the backup.
 pub(super) fn note_on_kept(manifest: &Manifest, cluster: &Cluster) -> Option<String> {
-    let (current, mut saved) = (cluster.access()?.users(), manifest.saved_users().ok()?);
+    let current = cluster.access()?.users();
+    let mut saved = manifest.saved_users().ok()?;
     saved.retain(|name, user| current.get(name).is_some_and(|current| current != user));
     let names = Vec::from_iter(saved.into_keys()).join(", ");
     (!names.is_empty()).then(|| format!("Users that exist keep their keys and grants, not the backup's: {names}."))

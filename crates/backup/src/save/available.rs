@@ -87,7 +87,8 @@ fn hash(record: &[u8]) -> [u8; 16] {
 impl Walk<'_> {
     /// The next names and records of the range, each once.
     async fn page(&mut self) -> Result<Option<Vec<(Vec<u8>, Vec<u8>)>>> {
-        let (bucket, range) = (self.bucket, self.range);
+        let bucket = self.bucket;
+        let range = self.range;
         let is_inside = |hash: u64| hash >> RANGE_SHIFT == range;
         let Some(start) = self.next.take() else { return Ok(None) };
         let keys = Keys {
@@ -114,7 +115,10 @@ impl Walk<'_> {
             );
             let name = &key.as_bytes()[size_of::<u32>()..];
             // The main record of a Redis hash is repeated on each page that has some of its fields. Save it once.
-            if let Some(record) = item.record.filter(|_| is_inside(key.hash64()) && *name > *self.last) {
+            if let Some(record) = item.record
+                && is_inside(key.hash64())
+                && *name > *self.last
+            {
                 name.clone_into(&mut self.last);
                 records.push((name.to_vec(), codec::encode(&record)));
             }

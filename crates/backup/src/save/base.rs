@@ -29,10 +29,14 @@ pub(super) async fn choose(
     listing: &Listing,
     now_ms: u64,
 ) -> Result<Option<String>> {
-    let (archive, backups) = (&worker.archive, cluster.backups());
-    let Some((id, _)) = backups.last_good.as_ref().filter(|_| !plan.is_full) else {
+    let archive = &worker.archive;
+    let backups = cluster.backups();
+    let Some((id, _)) = backups.last_good.as_ref() else {
         return Ok(None);
     };
+    if plan.is_full {
+        return Ok(None);
+    }
     let base = async {
         if backups.needs_full {
             return Err(Error::Refused("a file of the last one is damaged".into()));
@@ -142,7 +146,8 @@ mod tests {
     #[test]
     fn a_chain_ends_once_its_changes_are_neither_small_nor_within_half_of_the_full_backup() {
         let ends = |full_bytes, changed_bytes| {
-            let (mut listing, mut files) = (Listing::default(), Vec::new());
+            let mut listing = Listing::default();
+            let mut files = Vec::new();
             for (name, bytes) in [("Z-1-0.data", full_bytes), ("Z-2-0.data", changed_bytes)] {
                 listing
                     .files

@@ -65,7 +65,8 @@ impl BackupPlan {
 
     pub(super) fn steps(&self) -> Vec<Step> {
         let groups = self.consistent.iter().copied().map(Step::Group);
-        let ranges = (0..RANGES).map(Step::Range).filter(|_| !self.available.is_empty());
+        let range_count = if self.available.is_empty() { 0 } else { RANGES };
+        let ranges = (0..range_count).map(Step::Range);
         let copies = [Step::Choose].into_iter().chain(groups).chain(ranges);
         copies.chain([Step::Manifest, Step::Verify]).collect()
     }

@@ -71,7 +71,8 @@ impl BackupPlan {
 
     /// Deletes unfinished backups, chooses the backup to build on, and creates the folder.
     async fn prepare(&self, worker: &Worker, cluster: &Cluster, job: &Job, now_ms: u64) -> Result<Bytes> {
-        let (archive, own) = (&worker.archive, folder_of(cluster));
+        let archive = &worker.archive;
+        let own = folder_of(cluster);
         let listing = archive.list_cluster(&own).await?;
         archive.discard_before(&listing, &own, number_in(&job.backup)).await;
         let base = base::choose(worker, self, cluster, &listing, now_ms).await?;
@@ -89,7 +90,8 @@ impl BackupPlan {
             to.worker.archive.make_folder(to.folder).await?;
         }
         let done = job.tasks.iter().filter_map(|task| result::<CopyResult>(task).ok());
-        let (missing, mut index) = (Vec::from_iter(done.flat_map(|done| done.missing)), Index::default());
+        let missing = Vec::from_iter(done.flat_map(|done| done.missing));
+        let mut index = Index::default();
         let is_own = |id: &u32| match step {
             Step::Group(own) => *id == own,
             _ => self.available.contains(id) && !missing.contains(id),
@@ -118,7 +120,9 @@ impl BackupPlan {
     }
 
     async fn write_manifest(&self, to: &Destination<'_>, cluster: &Cluster, job: &Job, now_ms: u64) -> Result<()> {
-        let (archive, mut all, mut ranges) = (&to.worker.archive, Index::default(), BTreeMap::<u32, Vec<_>>::new());
+        let archive = &to.worker.archive;
+        let mut all = Index::default();
+        let mut ranges = BTreeMap::<u32, Vec<_>>::new();
         for task in job.tasks.iter().filter(|task| task.stage == 1) {
             let file = archive
                 .clone()
@@ -129,11 +133,13 @@ impl BackupPlan {
             all.missing.extend(index.missing);
             (index.ranges.into_iter()).for_each(|(id, range)| ranges.entry(id).or_default().push(range));
         }
-        let (catalog, key) = (cluster.catalog(), archive.keys.id());
+        let catalog = cluster.catalog();
+        let key = archive.keys.id();
         let databases = catalog
             .databases()
             .iter()
             .map(|(number, name)| (*number, name.to_string()));
+        let access = if key.is_some() { cluster.access() } else { None };
         let mut manifest = Manifest {
             version: Manifest::version_for(cluster.features()),
             path: format!("{}/{}.manifest", to.folder, to.id),
@@ -141,7 +147,7 @@ impl BackupPlan {
             began_ms: job.began_ms,
             ended_ms: now_ms,
             full_began_ms: to.base.map_or(job.began_ms, |base| base.full_began_ms),
-            users: (cluster.access().filter(|_| key.is_some())).map(|access| Binary(access.saved_users())),
+            users: access.map(|access| Binary(access.saved_users())),
             key,
             buckets: Vec::new(),
             missing: BTreeMap::new(),
@@ -159,7 +165,8 @@ impl BackupPlan {
             // node may have room for the whole bucket.
             let mut saved = (**bucket).clone();
             saved.groups = saved.groups.max(cluster.groups_of(saved.id).count() as u16);
-            let (name, settings) = (bucket.name.to_string(), Binary(saved.to_saved(wanted)));
+            let name = bucket.name.to_string();
+            let settings = Binary(saved.to_saved(wanted));
             match content {
                 Some(content) => manifest.buckets.push(SavedBucket {
                     name,
@@ -179,7 +186,8 @@ impl BackupPlan {
 
     /// Reads the backup back, marks it as verified unless it lacks a bucket, and deletes expired backups.
     async fn conclude(&self, to: &Destination<'_>, cluster: &Cluster, now_ms: u64) -> Result<()> {
-        let (archive, stem) = (&to.worker.archive, format!("{}/{}", to.folder, to.id));
+        let archive = &to.worker.archive;
+        let stem = format!("{}/{}", to.folder, to.id);
         let manifest = archive.manifest(&format!("{stem}.manifest"), false).await?;
         verify(to.worker, &manifest, true).await?;
         if !manifest.missing.is_empty() {

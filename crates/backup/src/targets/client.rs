@@ -133,7 +133,8 @@ impl TargetClient {
         path: &str,
         work: impl FnOnce(&Folder, &str) -> RequestResult<T> + Send + 'static,
     ) -> RequestResult<T> {
-        let (folder, path) = (Arc::clone(folder), path.to_owned());
+        let folder = Arc::clone(folder);
+        let path = path.to_owned();
         let done = tokio::task::spawn_blocking(move || work(&folder, &path));
         let done = within(self.time_max, done).await?;
         done.unwrap_or_else(|error| Err(RequestError::Other(error.to_string())))

@@ -233,7 +233,9 @@ impl Folder {
         let groups = Vec::from_iter(groups.iter().map(|group| group.as_raw().to_string())).join(", ");
         let owner = path.ancestors().find_map(|path| {
             let found = fs::metadata(path).ok()?;
-            let (uid, gid, mode) = (found.uid(), found.gid(), found.mode() & 0o7777);
+            let uid = found.uid();
+            let gid = found.gid();
+            let mode = found.mode() & 0o7777;
             Some(format!(
                 ", and {} has uid {uid}, gid {gid} and mode {mode:o}",
                 path.display()

@@ -66,7 +66,8 @@ impl<'a> RecordWriter<'a> {
     /// Starts uploading the buffered records, and waits until at most `uploads_max` uploads are running.
     async fn upload(&mut self, uploads_max: usize) -> Result<()> {
         if self.records > 0 {
-            let (content, records) = (std::mem::take(&mut self.content), std::mem::take(&mut self.records));
+            let content = std::mem::take(&mut self.content);
+            let records = std::mem::take(&mut self.records);
             let put = (self.worker.archive.clone()).put_file(self.folder.into(), self.id.into(), content, records);
             self.uploads.push_back(tokio::spawn(put));
         }
@@ -101,10 +102,12 @@ impl<'a> RecordReader<'a> {
         while self.records.is_empty()
             && let Some((file, rest)) = self.files.split_first()
         {
-            let (archive, folder) = (&self.worker.archive, self.folder);
+            let archive = &self.worker.archive;
+            let folder = self.folder;
             let fetch = |file: &SavedFile| tokio::spawn(archive.clone().file(folder.into(), file.clone()));
             let download = self.download.take().unwrap_or_else(|| fetch(file));
-            (self.download, self.files) = (rest.first().map(fetch), rest);
+            self.download = rest.first().map(fetch);
+            self.files = rest;
             let content = download.await.expect("it does not panic")?;
             let mut reader = torc_txn::codec::Reader::new(&content);
             let records = (0..file.records.min(RECORDS_MAX))
@@ -119,7 +122,8 @@ impl<'a> RecordReader<'a> {
     }
 
     pub(crate) fn skip_rest(&mut self) {
-        (self.files, self.records) = (&[], VecDeque::new());
+        self.files = &[];
+        self.records = VecDeque::new();
     }
 
     /// The error for a record that can't be decoded.

@@ -85,10 +85,8 @@ fn read_job(session: &mut Session, number: u64) -> Result<BackupJob, Failure> {
 
 /// The job's state and progress, on one line.
 pub(super) fn words(job: &BackupJob) -> String {
-    let (what, amount) = (
-        format!("{} {}", job.kind, job.backup),
-        format!("{} records, {}", HumanCount(job.records), HumanBytes(job.bytes)),
-    );
+    let what = format!("{} {}", job.kind, job.backup);
+    let amount = format!("{} records, {}", HumanCount(job.records), HumanBytes(job.bytes));
     one_line(match (&job.state, &job.error) {
         (_, Some(why)) => format!("The {what} has failed: {why}"),
         (BackupJobState::Done, _) => format!("The {what} is done: {amount} in {:.1} s.", job.seconds),

@@ -33,10 +33,8 @@ pub(super) fn verify(config: &Path, request: &Verification, session: &Session) -
             .list()
             .await?
             .find(request.backup.as_deref().unwrap_or("latest"), None)?;
-        let (manifest, counted) = (
-            archive.manifest(&found.path, request.unencrypted).await?,
-            Arc::<Mutex<_>>::default(),
-        );
+        let manifest = archive.manifest(&found.path, request.unencrypted).await?;
+        let counted = Arc::<Mutex<_>>::default();
         let rate = request.bytes_per_second.unwrap_or(0);
         let worker = Worker::new(archive, rate, Arc::clone(&counted), mpsc::unbounded_channel().0);
         let mut progress = ProgressMeter::new("verified", Some(manifest.records()));
@@ -68,10 +66,8 @@ fn at_target<T>(config: &Path, work: impl AsyncFnOnce(Archive) -> torc_backup::R
 }
 
 pub(super) fn new_key(file: &Path, session: &Session) -> Result<(), Failure> {
-    let (key, path) = (
-        secrets::draw().map_err(|error| Failure::local("failed", error.to_string()))?,
-        file.display(),
-    );
+    let key = secrets::draw().map_err(|error| Failure::local("failed", error.to_string()))?;
+    let path = file.display();
     secrets::create(file, Secret::new([key.expose(), b"\n"].concat()).expose()).map_err(|error| {
         let text = match error.kind() {
             ErrorKind::AlreadyExists => {

@@ -156,7 +156,9 @@ impl Pace {
 fn status(session: &mut Session, waits: bool) -> Result<(), Failure> {
     let mut answer = session.json_of(STATUS)?;
     let status: BackupStatus = typed(&answer)?;
-    if let Some(job) = status.jobs.first().filter(|_| waits) {
+    if let Some(job) = status.jobs.first()
+        && waits
+    {
         return following::to_end(session, job.number, &[]);
     }
     let or_else = |number: u64, words: String, other: &str| if number > 0 { words } else { other.into() };
@@ -211,10 +213,8 @@ fn table(all: &BackupsView) -> String {
 }
 
 fn row(backup: &BackupView) -> [String; 6] {
-    let (id, cluster) = (
-        backup.id.clone(),
-        if backup.own { "this one" } else { &backup.cluster_id },
-    );
+    let id = backup.id.clone();
+    let cluster = if backup.own { "this one" } else { &backup.cluster_id };
     let Some(content) = &backup.content else {
         return [
             id,

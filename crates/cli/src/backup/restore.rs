@@ -92,7 +92,8 @@ pub fn run(args: RestoreArgs, session: &mut Session) -> Result<(), Failure> {
 }
 
 fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {
-    let (content, id) = (&plan.content, &plan.backup);
+    let content = &plan.content;
+    let id = &plan.backup;
     let mut lines = vec![format!(
         "The backup {id} of cluster '{}' began at {}.",
         content.cluster, content.began_at
@@ -125,14 +126,19 @@ fn describe(plan: &RestorePlan, request: &Restore) -> Vec<String> {
     if request.is_users_only() {
         return lines;
     }
-    let (bytes, free) = (HumanBytes(plan.bytes), HumanBytes(plan.free_bytes));
+    let bytes = HumanBytes(plan.bytes);
+    let free = HumanBytes(plan.free_bytes);
     lines.push(format!("The copies take up to {bytes}; the nodes have {free} free."));
     lines
 }
 
 /// What the restore leaves out, or makes other than the backup has it.
 fn notes(plan: &RestorePlan, request: &Restore) -> Vec<String> {
-    let missing = plan.content.missing.iter().filter(|_| request.all);
+    let missing = if request.all {
+        plan.content.missing.iter()
+    } else {
+        Default::default()
+    };
     let missing = missing.map(|(name, why)| format!("{name} is NOT in the backup: {why}"));
     missing.chain(plan.notes.iter().cloned()).collect()
 }

@@ -226,7 +226,8 @@ fn wants_key() -> bool {
 /// Where the node of these environment variables, and of the file that they name, serves HTTP. Only `host` and
 /// `base_port` are validated: the rest may be completed by the flags of `torc serve`.
 fn configured(variables: &BTreeMap<String, String>) -> Result<Local, String> {
-    let (mut layers, mut file) = (Layers::default(), toml::Table::new());
+    let mut layers = Layers::default();
+    let mut file = toml::Table::new();
     if let Some(path) = variables.get("TORC_CONFIG") {
         let unusable = |why: &str| format!("cannot read {path}, which TORC_CONFIG names: {why}");
         let text = config::read_file(&home::expand(path)).map_err(|error| unusable(&error.to_string()))?;

@@ -89,8 +89,10 @@ impl Nodes {
         body: &Bytes,
         expected: &[u16],
     ) -> Result<Answer, Failure> {
-        let (count, first) = (self.list.addresses.len(), self.list.current.load(Ordering::Relaxed));
-        let (mut refusal, mut silences) = (None, Vec::new());
+        let count = self.list.addresses.len();
+        let first = self.list.current.load(Ordering::Relaxed);
+        let mut refusal = None;
+        let mut silences = Vec::new();
         for at in (first..count).chain(0..first) {
             self.client.turn_to(&self.list.addresses[at], count > 1);
             let answer = self.client.call(method.clone(), target, headers, body.clone());
@@ -165,7 +167,8 @@ fn none_answered(silences: &[Failure], last: &Endpoint) -> Failure {
     let is_closed = silences
         .last()
         .is_some_and(|why| why.message().starts_with("cannot connect"));
-    match last.address().filter(|_| is_closed).and_then(wrong_port::of_refusal) {
+    let address = if is_closed { last.address() } else { None };
+    match address.and_then(wrong_port::of_refusal) {
         Some(advice) => failure.with_advice(&advice),
         None => failure,
     }

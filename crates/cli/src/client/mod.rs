@@ -64,7 +64,8 @@ impl Client {
     /// The next requests go to this node.
     pub fn turn_to(&mut self, endpoint: &Endpoint, has_others: bool) {
         if self.endpoint != *endpoint {
-            (self.endpoint, self.connection) = (endpoint.clone(), None);
+            self.endpoint = endpoint.clone();
+            self.connection = None;
         }
         self.has_others = has_others;
     }

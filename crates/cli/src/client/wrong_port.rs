@@ -34,7 +34,8 @@ enum Speaks {
 /// Sends a request, and tells the protocol by the answer. `None` if the port is closed or silent.
 async fn listen_to(address: &str, request: &str) -> Option<Speaks> {
     let first_bytes = async {
-        let (mut stream, mut start) = (TcpStream::connect(address).await.ok()?, Vec::new());
+        let mut stream = TcpStream::connect(address).await.ok()?;
+        let mut start = Vec::new();
         stream.write_all(request.as_bytes()).await.ok()?;
         // A reset ends the answer as a close does.
         let _ = stream.take(4).read_to_end(&mut start).await;
@@ -64,7 +65,10 @@ pub async fn of_handshake(address: &str) -> Option<CallError> {
 pub fn of_refusal(address: &str) -> Option<String> {
     // Base ports are usually round, so a port that ends in 2 was meant as an HTTP port.
     let is_usual = address.ends_with('2');
-    let http = other_port(address, 0, HTTP_PORT).filter(|_| !is_usual)?;
+    let http = other_port(address, 0, HTTP_PORT)?;
+    if is_usual {
+        return None;
+    }
     Some(format!("if that is a node's base port, use --addr {http}"))
 }
 

@@ -111,7 +111,8 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
             epoch,
             consent,
         } => {
-            let (epoch, body) = (*epoch, change_request.body(session)?);
+            let epoch = *epoch;
+            let body = change_request.body(session)?;
             change::begin(ChangeBody { epoch, ..body }, consent, session)
         }
         ClusterCommand::Abort(consent) => change::abort(consent, session),

@@ -26,7 +26,8 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     if session.json {
         let mut answer = session.json_of("/v1/cluster")?;
         let findings = Findings::of_cluster(&typed(&answer)?, &Members::of(session)).without_consequences();
-        (answer["health"], answer["findings"]) = (json!(findings.health()), json!(findings));
+        answer["health"] = json!(findings.health());
+        answer["findings"] = json!(findings);
         print_line(&answer.to_string());
         return Ok(());
     }
@@ -95,7 +96,8 @@ fn group_lines(groups: &[BucketGroupView]) -> Vec<String> {
 
 /// One line for groups that have the same bucket and state.
 fn summary(alike: &[&BucketGroupView], total: usize) -> Option<String> {
-    let (BucketGroupView { bucket, state, .. }, count) = (alike.first()?, alike.len());
+    let BucketGroupView { bucket, state, .. } = alike.first()?;
+    let count = alike.len();
     let mut led = BTreeMap::<&str, usize>::new();
     for leader in alike.iter().filter_map(|group| group.leader.as_deref()) {
         *led.entry(leader).or_default() += 1;
@@ -213,7 +215,9 @@ fn progress(node: &NodeRow, is_paused: bool) -> Option<String> {
     if node.moves.bytes_per_second > 0 && !is_paused {
         parts.push(format!("{}/s", HumanBytes(node.moves.bytes_per_second)));
     }
-    if let Some(seconds) = node.moves.eta_seconds.filter(|_| !is_paused) {
+    if let Some(seconds) = node.moves.eta_seconds
+        && !is_paused
+    {
         parts.push(format!("about {} left", HumanDuration(Duration::from_secs(seconds))));
     }
     if to_give > 0 {

@@ -87,7 +87,9 @@ impl Watch {
 }
 
 pub(super) fn run(args: &WaitArgs, session: &mut Session) -> Result<(), Failure> {
-    let (started, mut progress, mut watch) = (Instant::now(), WaitProgress::new(), Watch(None));
+    let started = Instant::now();
+    let mut progress = WaitProgress::new();
+    let mut watch = Watch(None);
     let is_late = || started.elapsed() >= args.timeout;
     loop {
         let cluster = &watch.look_until(started, args.timeout, &mut progress, session)?;
@@ -201,7 +203,8 @@ pub(super) enum Stopping<'a> {
 }
 
 pub(super) fn may_stop(stopping: Stopping<'_>, timeout: Duration, session: &mut Session) -> Result<(), Failure> {
-    let (started, mut progress) = (Instant::now(), WaitProgress::new());
+    let started = Instant::now();
+    let mut progress = WaitProgress::new();
     let cluster = Watch(None).look_until(started, timeout, &mut progress, session)?;
     let (name, path, mut nodes) = match stopping {
         Stopping::Node(name) => {
@@ -251,7 +254,8 @@ pub(super) fn may_stop(stopping: Stopping<'_>, timeout: Duration, session: &mut 
 fn ask_to_stop(node: &NodeRow, path: &str, session: &Session) -> Result<Value, Failure> {
     match Members::of(session).ask(node, path) {
         Err(why) if why.error["error"] == "unreachable" => {
-            let (name, why) = (&node.name, why.message());
+            let name = &node.name;
+            let why = why.message();
             let message =
                 format!("{name} is down, or out of reach from here ({why}); start it before you stop another node");
             Err(Failure::local("unreachable", message))
@@ -295,7 +299,8 @@ fn copies_left(cluster: &ClusterView) -> u64 {
 
 /// Asks each member what keeps the cluster from being settled: its readiness, its Raft groups and its hints.
 fn left_at_nodes(cluster: &ClusterView, members: &Members, args: &WaitArgs) -> Left {
-    let (mut left, mut unheard) = (Left::default(), None);
+    let mut left = Left::default();
+    let mut unheard = None;
     for node in listed(cluster) {
         let name = &node.name;
         let status: StatusView = match members

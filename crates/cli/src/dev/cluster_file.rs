@@ -99,7 +99,8 @@ pub fn print(nodes: &[Entry]) {
     let header = titles.into_iter().chain(has_dcs.then_some("dc"));
     table.load_style(TableStyle::new()).set_header(Vec::from_iter(header));
     for node in nodes {
-        let (pid, dynamodb) = (node.pid.to_string(), node.dynamodb.as_deref().unwrap_or("-"));
+        let pid = node.pid.to_string();
+        let dynamodb = node.dynamodb.as_deref().unwrap_or("-");
         let memcached = node.memcached.as_deref().unwrap_or("-");
         let cells = [
             &*node.name,

@@ -74,7 +74,9 @@ pub async fn print_modes(node: &Entry) {
     let Ok(cluster) = serde_json::from_slice::<ClusterView>(&body) else {
         return;
     };
-    let (mut available, mut merging, mut consistent) = (Vec::new(), Vec::new(), Vec::new());
+    let mut available = Vec::new();
+    let mut merging = Vec::new();
+    let mut consistent = Vec::new();
     for (number, name) in &cluster.databases {
         // The list of all buckets lacks those that are not used yet, and may wait for DynamoDB's tables.
         let body = ready::ask(node, &bucket_path(name)).await.unwrap_or_default();

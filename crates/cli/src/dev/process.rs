@@ -74,7 +74,9 @@ impl Process {
         if let Some(child) = &mut self.child {
             child.kill().await?;
         }
-        (self.child, self.restart_at, self.is_paused) = (None, None, false);
+        self.child = None;
+        self.restart_at = None;
+        self.is_paused = false;
         Ok(())
     }
 

@@ -104,13 +104,17 @@ impl Supervisor {
         }
         self.write_cluster_file()?;
         let entries = self.entries();
-        if let Some(first) = entries.first().filter(|_| !databases.is_empty()) {
+        if let Some(first) = entries.first()
+            && !databases.is_empty()
+        {
             databases::set(databases, first).await?;
         }
         etcd::wait_for_bucket(&entries).await?;
-        let login = match entries.first().filter(|_| self.plan.token_file.is_some()) {
-            Some(first) => Some(secure::Login::make(&self.plan.dir, first, &entries).await?),
-            None => None,
+        let login = match entries.first() {
+            Some(first) if self.plan.token_file.is_some() => {
+                Some(secure::Login::make(&self.plan.dir, first, &entries).await?)
+            }
+            _ => None,
         };
         let lab = self.lab.as_ref().map(|(lab, _)| &lab.url);
         if as_json {
@@ -295,7 +299,8 @@ impl Supervisor {
 
     fn on_death(&mut self, at: usize, status: std::io::Result<ExitStatus>) {
         let process = &mut self.processes[at];
-        (process.child, process.is_paused) = (None, false);
+        process.child = None;
+        process.is_paused = false;
         let how = status.map_or_else(|error| format!("was lost ({error})"), ended);
         let name = &process.plan.name;
         self.crashed = true;

@@ -97,10 +97,13 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
     let named = args.output.iter().chain(&args.table);
     let mut warnings = Vec::from_iter(named.filter_map(|path| misleading_name(path)));
     warnings.extend(args.all.as_deref().and_then(misleading_directory));
-    for warning in warnings.iter().filter(|_| !session.json) {
-        note(&format!("warning: {warning}"));
+    if !session.json {
+        for warning in warnings.iter() {
+            note(&format!("warning: {warning}"));
+        }
     }
-    let (mut progress, mut missing) = (ProgressMeter::new("exported", None), Vec::new());
+    let mut progress = ProgressMeter::new("exported", None);
+    let mut missing = Vec::new();
     let mut formatters = WorkerPool::start(session, |_, part| Ok(lines(&part)))?;
     let has_files = args.output.is_some() || args.all.is_some();
     let mut directory = args
@@ -136,7 +139,7 @@ pub fn run(args: &ExportArgs, session: &mut Session) -> Result<(), Failure> {
         };
         let written = match table {
             Some(table) => {
-                let beside = path.filter(|_| output.path().is_some());
+                let beside = if output.path().is_some() { path } else { None };
                 let schema = args.table.clone().or(beside.as_deref().map(tables::schema_beside));
                 tables::export::write(table, output, schema, session, |items| {
                     progress.add(items, 0);
@@ -193,7 +196,8 @@ fn write_bucket(
 ) -> Result<Sum, Failure> {
     let mut prover = Prover::default();
     copy(bucket, &args.r, session, formatters, |lines| {
-        let (lines, mut text) = (lines?, Vec::new());
+        let lines = lines?;
+        let mut text = Vec::new();
         for (line, digest) in &lines {
             prover.push(line, *digest, &mut text);
         }
@@ -229,10 +233,12 @@ impl<'a> Directory<'a> {
             );
         }
         let left_out = settings.remove_etcd_buckets();
-        for bucket in left_out.iter().filter(|_| !session.json) {
-            note(&format!(
-                "note: bucket '{bucket}' serves etcd's API, and is no part of this backup; `torc backup` saves it"
-            ));
+        if !session.json {
+            for bucket in left_out.iter() {
+                note(&format!(
+                    "note: bucket '{bucket}' serves etcd's API, and is no part of this backup; `torc backup` saves it"
+                ));
+            }
         }
         let mut unlisted = None;
         if settings.may_have_tables {
@@ -248,14 +254,17 @@ impl<'a> Directory<'a> {
             Some(_) => unlisted.is_none() && !settings.tables.contains_key(bucket),
             None => settings.kind_of(bucket).is_none(),
         });
-        for bucket in left_over.iter().filter(|_| !session.json) {
-            let file = file_of(path, bucket);
-            note(&format!(
-                "note: {} is of no bucket of this cluster: it stays, and is no part of this backup",
-                file.display()
-            ));
+        if !session.json {
+            for bucket in left_over.iter() {
+                let file = file_of(path, bucket);
+                note(&format!(
+                    "note: {} is of no bucket of this cluster: it stays, and is no part of this backup",
+                    file.display()
+                ));
+            }
         }
-        (settings.files, settings.left_over) = (Some(BTreeMap::new()), left_over);
+        settings.files = Some(BTreeMap::new());
+        settings.left_over = left_over;
         let directory = Self {
             path,
             settings,
@@ -293,7 +302,8 @@ fn copy(
     mut write: impl FnMut(Result<Lines, Failure>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let is_consistent = session.read::<BucketView>(&bucket_path(bucket))?.mode == BucketMode::Consistent;
-    let (mut last_key, mut pieces) = (String::new(), Pieces::default());
+    let mut last_key = String::new();
+    let mut pieces = Pieces::default();
     each_page(
         bucket,
         if is_consistent { "quorum" } else { r },
@@ -372,7 +382,8 @@ fn each_page(
     session: &mut Session,
     mut take: impl FnMut(Vec<Item>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let (bucket, mut start) = (percent::encode(bucket.as_bytes()), None);
+    let bucket = percent::encode(bucket.as_bytes());
+    let mut start = None;
     loop {
         // Read strictly, so that the export shows no state that a later read could miss. With fewer answers, that would
         // need more replicas.

@@ -130,8 +130,10 @@ struct Import {
 
 /// Sends lines over several connections; the first that is not merged ends it and is named.
 pub fn run(args: &ImportArgs, session: &mut Session) -> Result<(), Failure> {
-    let (mut doubts, bucket) = (Doubts::new(args.partial), args.bucket.as_deref().unwrap_or_default());
-    let (file, schema) = (args.file.as_deref(), args.table.as_deref());
+    let mut doubts = Doubts::new(args.partial);
+    let bucket = args.bucket.as_deref().unwrap_or_default();
+    let file = args.file.as_deref();
+    let schema = args.table.as_deref();
     let Sources {
         buckets: sources,
         tables: of_tables,
@@ -197,7 +199,8 @@ impl Import {
         let mut order = SlotOrder::new(is_available || view.is_some_and(|view| view.groups.is_some()));
         // `existing` is a large key whose first piece the node has skipped, as it does if the key exists. Its further
         // pieces are not sent.
-        let (mut pieces, mut existing) = (Pieces::default(), None);
+        let mut pieces = Pieces::default();
+        let mut existing = None;
         while let Some(entry) = reader.next().map_err(|flaw| self.broken_off(flaw))? {
             pieces.note(&entry.key, entry.piece.as_ref().is_none_or(|piece| piece.is_last));
             if self.unfinished.len() + pieces.abandoned() > UNFINISHED_MAX {

@@ -110,7 +110,9 @@ impl<'a> Line<'a> {
                 Vec::from_iter(piece.value().map(|value| STANDARD.encode(value)))
             }
         });
-        (line.key, line.sort, line.record) = (Some(key.into()), Some(sort.into()), Some(record.into()));
+        line.key = Some(key.into());
+        line.sort = Some(sort.into());
+        line.record = Some(record.into());
         line
     }
 
@@ -242,10 +244,8 @@ impl<R: Read> Reader<R> {
         if line.line == Some(0) && line.key.is_none() && line.record.is_none() {
             return self.verify(&line, None).map(|()| None);
         }
-        let (key, sort) = (
-            self.name("key", line.key.as_deref())?,
-            self.name("sort", line.sort.as_deref())?,
-        );
+        let key = self.name("key", line.key.as_deref())?;
+        let sort = self.name("sort", line.sort.as_deref())?;
         let encoded = line.record.as_deref().unwrap_or_default();
         let record = STANDARD.decode(encoded).ok().filter(|record| !record.is_empty());
         let record = Bytes::from(record.ok_or_else(|| self.bad("it has no `record` in base64"))?);
@@ -282,7 +282,8 @@ impl<R: Read> Reader<R> {
     }
 
     fn content(&self, record: &Bytes) -> Result<Content, Failure> {
-        let (wanted, is_consistent) = (&self.bucket_kind, self.bucket_kind == "consistent");
+        let wanted = &self.bucket_kind;
+        let is_consistent = self.bucket_kind == "consistent";
         let why = match Content::decode(record, is_consistent).or_else(|| Content::decode(record, !is_consistent)) {
             Some(content) if takes_all(wanted, content.bucket_kind()) => return Ok(content),
             Some(content) if content.bucket_kind() == "merge" => format!(
@@ -385,7 +386,8 @@ mod tests {
     use crate::export_import::proof::{NO_RECORDS, Prover};
 
     fn export(keys: &[&str]) -> String {
-        let (mut prover, mut out) = (Prover::default(), Vec::new());
+        let mut prover = Prover::default();
+        let mut out = Vec::new();
         for key in keys {
             let record = Record::Lww(LwwRecord {
                 payload: Payload::Value(causality::Value::plain(Bytes::from_static(b"12.5"))),
@@ -485,7 +487,8 @@ mod tests {
     /// Backups written with these checksums must still verify.
     #[test]
     fn the_checks_stay_as_they_are() {
-        let (mut prover, mut out) = (Prover::default(), Vec::new());
+        let mut prover = Prover::default();
+        let mut out = Vec::new();
         prover.push(b"{\"key\":\"a\"}", proof::digest("a", "s", "AAAA"), &mut out);
         prover.push(b"{\"key\":\"b\"}", proof::digest("b", "", "AQID"), &mut out);
         let text = String::from_utf8([out, prover.finish().0].concat()).expect("text");

@@ -130,7 +130,8 @@ impl Settings {
 
     /// Creates a bucket as it is described here.
     pub fn create(&self, name: &str, session: &mut Session) -> Result<(), Failure> {
-        let (bucket, headers) = (self.bucket(name).unwrap_or(&Value::Null), [("if-none-match", "*")]);
+        let bucket = self.bucket(name).unwrap_or(&Value::Null);
+        let headers = [("if-none-match", "*")];
         let made = session.send(Intent::Change, Method::PUT, &bucket_path(name), &headers, bucket);
         made.map(drop).map_err(|mut failure| {
             let why = shown(&failure.error["message"]);

@@ -111,7 +111,8 @@ impl Source {
 
     /// Validates what a reader has read to its end.
     pub fn judge(&self, reader: Reader<impl Read>, doubts: &mut Doubts) -> Result<(), Failure> {
-        let (verifier, origin) = (reader.verifier, &self.origin);
+        let verifier = reader.verifier;
+        let origin = &self.origin;
         let records = verifier.sum.records;
         match (reader.gap, self.listed) {
             (Some(gap), _) => doubts.found_gap(gap),
@@ -142,7 +143,8 @@ impl Source {
         let start = (&self.file).stream_position().map_err(failed)?;
         let mut reader = self.reader(doubts);
         while reader.next()?.is_some() {}
-        let (records, has_proof) = (reader.verifier.sum.records, reader.verifier.has_proof);
+        let records = reader.verifier.sum.records;
+        let has_proof = reader.verifier.has_proof;
         self.judge(reader, doubts)?;
         (&self.file).seek(io::SeekFrom::Start(start)).map_err(failed)?;
         self.records = Some(records);
@@ -180,7 +182,7 @@ pub fn of_file(
         ))
     };
     let is_empty = source.file.metadata().is_ok_and(|about| about.len() == 0);
-    if let Some((settings, name)) = path.filter(|_| is_empty).and_then(beside) {
+    if is_empty && let Some((settings, name)) = path.and_then(beside) {
         source.listed = settings.files.as_ref().and_then(|files| files.get(&name).copied());
         source.may_be_empty = settings.files.is_none() && settings.kind_of(&name).is_some();
     }
@@ -190,7 +192,8 @@ pub fn of_file(
 
 /// The files of a directory. Once they are found good, the buckets that are missing are created.
 pub fn of_directory(dir: &Path, doubts: &mut Doubts, session: &mut Session) -> Result<Sources, Failure> {
-    let (then, now) = (Settings::read(dir)?, Settings::of_cluster(session)?);
+    let then = Settings::read(dir)?;
+    let now = Settings::of_cluster(session)?;
     let sources = checked(dir, then.as_ref(), &now, doubts, session).map_err(before_anything)?;
     let Some(then) = then else { return Ok(sources) };
     for Source { bucket, .. } in sources
@@ -257,7 +260,8 @@ fn checked(
             session,
         )?);
     }
-    let (mut sources, mut has_proof) = (Vec::new(), !tables.is_empty());
+    let mut sources = Vec::new();
+    let mut has_proof = !tables.is_empty();
     for (bucket, kind) in buckets.iter().zip(kinds(&buckets, dir, then, now)?) {
         let mut source = Source::open(bucket, kind, Some(&gzip::found(file_of(dir, bucket))))?;
         source.listed = then.and_then(|then| then.files.as_ref()?.get(bucket).copied());
@@ -315,7 +319,9 @@ pub fn buckets_in(dir: &Path) -> io::Result<Vec<String>> {
 
 /// The kind of each bucket, if every file has a bucket of its kind, or the settings for one.
 fn kinds(buckets: &[String], dir: &Path, then: Option<&Settings>, now: &Settings) -> Result<Vec<String>, Failure> {
-    let (mut kinds, mut unknown, mut unlike) = (Vec::new(), Vec::new(), Vec::new());
+    let mut kinds = Vec::new();
+    let mut unknown = Vec::new();
+    let mut unlike = Vec::new();
     for bucket in buckets {
         match (then.and_then(|then| then.kind_of(bucket)), now.kind_of(bucket)) {
             (None, None) => unknown.push(format!("no bucket '{bucket}' for {}", file_of(dir, bucket).display())),

@@ -14,7 +14,8 @@ pub fn unpacked<'a>(mut source: impl Read + 'a) -> Box<dyn Read + 'a> {
     let mut start = Vec::new();
     // An error comes again when the content is read, and is reported there.
     let read = source.by_ref().take(MAGIC.len() as u64).read_to_end(&mut start);
-    let (is_packed, has_ended) = (start == MAGIC, read.is_ok_and(|length| length < MAGIC.len()));
+    let is_packed = start == MAGIC;
+    let has_ended = read.is_ok_and(|length| length < MAGIC.len());
     // After the end of input nothing more is read, because a terminal would wait for more.
     let rest = source.take(if has_ended { 0 } else { u64::MAX });
     let whole = Cursor::new(start).chain(rest);
@@ -79,7 +80,8 @@ mod tests {
 
     #[test]
     fn all_members_are_read_and_a_cut_within_one_is_an_error() {
-        let (first, second) = (member("key,value\na,1\n"), member("b,2\n"));
+        let first = member("key,value\na,1\n");
+        let second = member("b,2\n");
         let mut both = [&first[..], &second].concat();
         assert_eq!(read(&both).as_deref(), Ok("key,value\na,1\nb,2\n"));
         for length in (MAGIC.len()..both.len()).filter(|length| *length != first.len()) {

@@ -27,7 +27,8 @@ impl Bounds {
         if text.len() > self.bytes {
             return Err(format!("it is longer than {} bytes", self.bytes));
         }
-        let (mut values, mut objects) = (0, 0);
+        let mut values = 0;
+        let mut objects = 0;
         while let Some(&byte) = text.split_off_first() {
             values += usize::from(matches!(byte, b',' | b'[' | b'{'));
             objects += usize::from(byte == b'{');

@@ -37,7 +37,8 @@ impl Rereadable {
         } else {
             (0, tempfile::tempfile().map_err(no_space)?, Some(source))
         };
-        let (pipe, unwritable) = (Cell::new(pipe), OnceCell::new());
+        let pipe = Cell::new(pipe);
+        let unwritable = OnceCell::new();
         Ok(Self {
             name,
             file,

@@ -67,7 +67,8 @@ mod tests {
 
     /// Record `number` has the key `number % 5_000`.
     fn sorted(may_be_split: bool, count: usize, bytes: usize) -> Vec<usize> {
-        let (mut order, mut all) = (SlotOrder::new(may_be_split), Vec::new());
+        let mut order = SlotOrder::new(may_be_split);
+        let mut all = Vec::new();
         for number in 0..count {
             order.push(slot_of(key(number).as_bytes()), bytes, number);
             all.extend(std::iter::from_fn(|| order.overflow()));

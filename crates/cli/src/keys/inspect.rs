@@ -33,7 +33,8 @@ pub fn run(args: &InspectArgs, session: &mut Session) -> Result<(), Failure> {
             session.json_of(&format!("/v1/inspect{query}"))?
         }
         (None, Some(bucket), Some(key)) => {
-            let (bucket, key) = (percent::encode(bucket.as_bytes()), percent::encode(key.as_bytes()));
+            let bucket = percent::encode(bucket.as_bytes());
+            let key = percent::encode(key.as_bytes());
             let query = percent::query(&[("sort", args.sort_key.clone())]);
             session.json_of(&format!("/v1/inspect/{bucket}/{key}{query}"))?
         }

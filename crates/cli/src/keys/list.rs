@@ -56,7 +56,8 @@ pub fn run(args: &ListArgs, session: &mut Session) -> Result<(), Failure> {
     let mut left = args.limit.unwrap_or(u64::MAX);
     // `start` is kept percent-encoded, as a page's `next` is.
     let mut start = args.start.as_ref().map(|start| percent::encode(start.as_bytes()));
-    let (mut gathered, mut revision) = (Vec::new(), None);
+    let mut gathered = Vec::new();
+    let mut revision = None;
     // A search reads whole pages however few keys are wanted, since few of a page may match.
     let mut page_items = PAGE_ITEMS;
     let progress = progress_of(args);

@@ -113,7 +113,8 @@ pub fn run(args: PutArgs, session: &mut Session) -> Result<(), Failure> {
 
 /// Reads no more than any bucket would take.
 fn standard_input() -> Result<Bytes, Failure> {
-    let ((name, input), mut bytes) = (input::open(None)?, Vec::new());
+    let (name, input) = input::open(None)?;
+    let mut bytes = Vec::new();
     let read = input.take(u64::from(VALUE_BYTES_MAX_MAX) + 1).read_to_end(&mut bytes);
     read.map_err(|error| Failure::local("bad_input", format!("cannot read {name}: {error}")))?;
     if bytes.len() > VALUE_BYTES_MAX_MAX as usize {

@@ -61,7 +61,8 @@ pub fn run(args: &WatchArgs, session: &mut Session) -> Result<(), Failure> {
             return Err(failure);
         }
         if progress.lost_at.is_none() && !session.json {
-            let (why, seconds) = (failure.message(), OUTAGE_MAX.as_secs());
+            let why = failure.message();
+            let seconds = OUTAGE_MAX.as_secs();
             note(&format!(
                 "torc: the watch is interrupted, trying again for {seconds} s: {why}"
             ));
@@ -116,7 +117,9 @@ fn follow(args: &WatchArgs, session: &mut Session, progress: &mut WatchPosition)
 
 /// Reads the next event's name and data. `last_id` changes only once the event is whole.
 fn next_event(session: &mut Session, last_id: &mut String) -> Result<(String, Value), Failure> {
-    let (mut name, mut id, mut data) = (String::new(), last_id.clone(), Value::Null);
+    let mut name = String::new();
+    let mut id = last_id.clone();
+    let mut data = Value::Null;
     loop {
         match session.nodes.next_line()?.split_once(": ") {
             Some(("event", text)) => name = text.into(),

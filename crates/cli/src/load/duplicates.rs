@@ -85,7 +85,8 @@ impl Duplicates {
             entries.rewind()?;
             chosen.clear();
             for row in 0..self.rows {
-                let (mut key, mut content) = ([0; 16], [0; 8]);
+                let mut key = [0; 16];
+                let mut content = [0; 8];
                 entries.read_exact(&mut key)?;
                 entries.read_exact(&mut content)?;
                 if u128::from_le_bytes(key) as u64 % passes != pass {
@@ -124,7 +125,8 @@ mod tests {
         ] {
             let mut duplicates = Duplicates::new();
             for line in 0..250 {
-                let (key, value) = ((line % 100).to_string(), Value::Text((line >= 130).to_string()));
+                let key = (line % 100).to_string();
+                let value = Value::Text((line >= 130).to_string());
                 duplicates
                     .add(&Row {
                         line,

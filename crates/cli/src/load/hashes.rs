@@ -146,7 +146,8 @@ fn push(commands: &mut Vec<u8>, words: &[&str]) {
 
 /// Reads this many one-line replies.
 fn first_error(connection: &mut impl BufRead, replies: usize) -> io::Result<Option<String>> {
-    let (mut line, mut error) = (String::new(), None);
+    let mut line = String::new();
+    let mut error = None;
     for _ in 0..replies {
         line.clear();
         connection.take(REPLY_BYTES_MAX).read_line(&mut line)?;

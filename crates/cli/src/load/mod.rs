@@ -237,7 +237,8 @@ fn before_anything(failure: Failure) -> Failure {
 
 /// Checks the file, and then writes its rows over several connections.
 fn load_rows(bucket: &str, input: &Input, session: &mut Session) -> Result<(), Failure> {
-    let (args, bucket) = (input.args, Bucket::find(bucket, input.args, session)?);
+    let args = input.args;
+    let bucket = Bucket::find(bucket, input.args, session)?;
     let CheckedRows {
         count,
         duplicates: found,
@@ -250,8 +251,10 @@ fn load_rows(bucket: &str, input: &Input, session: &mut Session) -> Result<(), F
             .into_iter()
             .flatten(),
     );
-    for text in notes.iter().filter(|_| !session.json) {
-        note(&format!("note: {text}"));
+    if !session.json {
+        for text in notes.iter() {
+            note(&format!("note: {text}"));
+        }
     }
     let mut summary = json!({ "records": count });
     if !notes.is_empty() {
@@ -353,7 +356,8 @@ impl<'a> Opened<'a> {
         if let Some(manifest) = redis::manifest_at(path)? {
             return redis::Saved::of_manifest(&manifest).map(Self::Redis);
         }
-        let (file, mut start) = (Rereadable::open(Some(path))?, Vec::new());
+        let file = Rereadable::open(Some(path))?;
+        let mut start = Vec::new();
         let read = file.content().take(text::MAGIC_BYTES).read_to_end(&mut start);
         read.map_err(|error| file.explain(unreadable(&file.name, &error)))?;
         if let Some(form) = text::other_form(&start) {
@@ -383,7 +387,8 @@ impl Input<'_> {
 
     /// Reads all rows once without writing any.
     fn check(&self, bucket: &Bucket) -> Result<CheckedRows, Failure> {
-        let (mut duplicates, mut progress) = (Duplicates::new(), ProgressMeter::new("checked", None));
+        let mut duplicates = Duplicates::new();
+        let mut progress = ProgressMeter::new("checked", None);
         let read = self.read(|number, row| {
             if number % BATCH_ROWS as u64 == 0 && number > 0 {
                 progress.add(BATCH_ROWS as u64, 0);
@@ -396,7 +401,9 @@ impl Input<'_> {
         let found = duplicates
             .find(self.args.duplicates.unwrap_or(Choice::First))
             .map_err(no_space)?;
-        if let Some((later, earlier)) = found.conflict.filter(|_| self.args.duplicates.is_none()) {
+        if let Some((later, earlier)) = found.conflict
+            && self.args.duplicates.is_none()
+        {
             self.name_conflict(earlier, later)?;
         }
         Ok(CheckedRows {
@@ -434,10 +441,8 @@ impl Input<'_> {
         session: &Session,
     ) -> Result<(), Failure> {
         let mut order = SlotOrder::new(bucket.is_split);
-        let (bucket, write) = (
-            bucket.clone(),
-            if self.args.hash { hashes::write } else { values::write },
-        );
+        let bucket = bucket.clone();
+        let write = if self.args.hash { hashes::write } else { values::write };
         let mut pool = WorkerPool::start(session, move |session, mut rows: Vec<Row>| {
             let count = rows.len() as u64;
             session.with_retries(|session| match write(&mut rows, &bucket, session) {
@@ -454,7 +459,8 @@ impl Input<'_> {
             })??;
             Ok(count)
         })?;
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         let mut add = |row: Row| -> Result<(), Failure> {
             bytes += weight(&row);
             batch.push(row);

@@ -140,10 +140,8 @@ fn write_one(row: &Row, bucket: &Bucket, session: &mut Session) -> Result<(), Fa
     let mut headers = vec![("content-type", content_type)];
     headers.extend(context.as_deref().map(|context| ("torc-context", context)));
     let query = percent::query(&[("w", bucket.w.clone()), ("ttl", row.ttl.map(|ttl| ttl.to_string()))]);
-    let (target, body) = (
-        record_path(&bucket.name, &row.key) + &query,
-        Bytes::copy_from_slice(text.as_bytes()),
-    );
+    let target = record_path(&bucket.name, &row.key) + &query;
+    let body = Bytes::copy_from_slice(text.as_bytes());
     let answer = session.call(Intent::Write, Method::PUT, &target, &headers, body, &[204]);
     answer.map(drop).map_err(|failure| at_row(failure, row))
 }

@@ -30,7 +30,8 @@ pub enum TokenCommand {
 /// The token's file exists already, or can't be created.
 pub fn run(command: &TokenCommand, as_json: bool) -> anyhow::Result<ExitCode> {
     let TokenCommand::New { file, if_missing } = command;
-    let (drawn, path) = (Token::draw()?, file.display().to_string());
+    let drawn = Token::draw()?;
+    let path = file.display().to_string();
     let (token, is_new) = match secrets::create(file, drawn.line().expose()) {
         Ok(()) => (drawn, true),
         Err(error) if error.kind() != ErrorKind::AlreadyExists => bail!("cannot make {path}: {error}"),
@@ -40,7 +41,10 @@ pub fn run(command: &TokenCommand, as_json: bool) -> anyhow::Result<ExitCode> {
         }
         Err(_) => bail!("{path} exists, and was left as it is: a cluster may depend on it; name another file"),
     };
-    if let Some(advice) = permissions::advice_for_secret(file).filter(|_| is_new && !as_json) {
+    if let Some(advice) = permissions::advice_for_secret(file)
+        && is_new
+        && !as_json
+    {
         note(&format!("note: {advice}"));
     }
     let fingerprint = token.fingerprint();

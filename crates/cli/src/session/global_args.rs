@@ -66,7 +66,9 @@ impl GlobalArgs {
         };
         let profile = Profile::read(path).map_err(unusable)?;
         let warning = profile.key_file.as_deref().and_then(secrets::exposure_warning);
-        if let Some(warning) = warning.filter(|_| !self.json) {
+        if let Some(warning) = warning
+            && !self.json
+        {
             note(&format!("torc: warning: {warning}"));
         }
         Ok(profile)

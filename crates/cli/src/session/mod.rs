@@ -64,7 +64,11 @@ impl Session {
         let wants_key = answer
             .as_ref()
             .is_err_and(|why| why.error["error"] == "unauthenticated");
-        self.search = self.search.filter(|_| wants_key || !self.nodes.has_answered());
+        self.search = if wants_key || !self.nodes.has_answered() {
+            self.search
+        } else {
+            None
+        };
         answer
     }
 

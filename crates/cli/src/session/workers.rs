@@ -46,10 +46,13 @@ impl<J: Send + 'static, R: Send + 'static> WorkerPool<J, R> {
         let jobs_max = 2 * workers;
         let (jobs, waiting) = channel::<Weighed<J>>();
         let (sender, results) = sync_channel(jobs_max);
-        let (waiting, work) = (Arc::new(Mutex::new(waiting)), Arc::new(work));
+        let waiting = Arc::new(Mutex::new(waiting));
+        let work = Arc::new(work);
         for _ in 0..workers {
             let mut session = session.another()?;
-            let (waiting, work, sender) = (Arc::clone(&waiting), Arc::clone(&work), sender.clone());
+            let waiting = Arc::clone(&waiting);
+            let work = Arc::clone(&work);
+            let sender = sender.clone();
             std::thread::spawn(move || {
                 loop {
                     let job = waiting.lock().unwrap_or_else(PoisonError::into_inner).recv();

@@ -155,7 +155,8 @@ pub fn create(path: &Path, content: &[u8], mode: u32, made: &mut Vec<String>) ->
 pub fn replace(path: &Path, content: &[u8], changed: &mut Vec<String>) -> anyhow::Result<()> {
     let write = || {
         let path = fs::canonicalize(path)?;
-        let (folder, old) = (path.parent().unwrap_or(&path), fs::metadata(&path)?);
+        let folder = path.parent().unwrap_or(&path);
+        let old = fs::metadata(&path)?;
         let mut file = tempfile::NamedTempFile::new_in(folder)?;
         file.write_all(content)?;
         fchown(file.as_file(), Some(old.uid()), Some(old.gid()))?;

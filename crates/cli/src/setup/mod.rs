@@ -118,9 +118,11 @@ pub fn run(args: &SetupArgs, matches: &ArgMatches, as_json: bool) -> anyhow::Res
     let layout = Layout::new(args.root.as_deref())?;
     let will_start = layout.has_systemd() && !args.no_start;
     let (nodes, secrets) = check(args, &layout, will_start).context("nothing was changed")?;
-    let (settings, config) = (&nodes[0].settings, &nodes[0].settings.config);
+    let settings = &nodes[0].settings;
+    let config = &nodes[0].settings.config;
 
-    let (mut made, mut changed) = (Vec::new(), Vec::new());
+    let mut made = Vec::new();
+    let mut changed = Vec::new();
     let applied = apply(&nodes, &secrets, &mut made, &mut changed);
     if !as_json {
         made.iter().for_each(|what| print_line(&format!("Made {what}.")));
@@ -194,7 +196,8 @@ fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<
         .map(Path::to_owned);
     let mut nodes = Vec::new();
     for (layout, settings) in [(layout.clone(), first)].into_iter().chain(further) {
-        let (config, is_new) = (&settings.config, settings.file == ConfigFile::New);
+        let config = &settings.config;
+        let is_new = settings.file == ConfigFile::New;
         if layout.is_of_this_machine() {
             account::check_directory(&config.dir, account)?;
         }
@@ -238,7 +241,8 @@ fn apply(
     for Planned { layout, settings, unit } in nodes {
         account::make_directory(&settings.config.dir, account, made)?;
         // systemd would create the state directory, but the node may be started by hand.
-        let (state, socket) = (layout.state(), settings.config.admin_socket());
+        let state = layout.state();
+        let socket = settings.config.admin_socket();
         if socket.is_some_and(|socket| socket.parent() == Some(&state)) {
             account::make_directory(&state, account, made)?;
         }
@@ -269,9 +273,11 @@ fn start(nodes: &[Planned], has_backup_flags: bool) -> anyhow::Result<Vec<State>
     for node in nodes.iter().filter(|node| !may_restart(node)) {
         service::start(&node.layout)?;
     }
-    let (started, mut states) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut states = Vec::new();
     for (node, is_stale) in nodes.iter().zip(stale) {
-        let (layout, config) = (&node.layout, &node.settings.config);
+        let layout = &node.layout;
+        let config = &node.settings.config;
         states.push(if may_restart(node) {
             service::start_with_backups(layout, config, node.has_changed(true))?
         } else if is_stale {
@@ -286,7 +292,8 @@ fn start(nodes: &[Planned], has_backup_flags: bool) -> anyhow::Result<Vec<State>
 /// Lets the service read a file of secrets that root has made, if this machine has its account. It gives a sentence
 /// for the operator, or nothing.
 pub fn give_to_service(file: &Path) -> Option<String> {
-    let (layout, account) = (Layout::new(None).ok()?, Account::find().ok()??);
+    let layout = Layout::new(None).ok()?;
+    let account = Account::find().ok()??;
     let is_in_reach = std::fs::canonicalize(file).is_ok_and(|file| unit::can_reach(&layout, &file));
     Some(match account.let_read(file) {
         Ok(()) if is_in_reach => format!("It belongs to the account {}.", account::NAME),

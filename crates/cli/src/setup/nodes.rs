@@ -70,7 +70,8 @@ fn keep(first: &Settings, share: Option<Share>, layout: &Layout) -> anyhow::Resu
 
 /// A new node has all settings of the first one, also those that an operator has added, except where they must differ.
 fn derive(first: &Settings, layout: &Layout) -> anyhow::Result<Settings> {
-    let (config, offset) = (&first.config, (layout.number() - 1) * PORTS_APART);
+    let config = &first.config;
+    let offset = (layout.number() - 1) * PORTS_APART;
     // The parser's errors show lines, which may hold a secret.
     let mut settings: Table = first
         .text

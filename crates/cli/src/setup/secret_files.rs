@@ -37,8 +37,10 @@ impl SecretFiles {
     /// # Errors
     /// A secret is missing or invalid, or differs from the one that is there.
     pub fn plan(settings: &Settings, is_new_token: bool, layout: &Layout) -> anyhow::Result<Self> {
-        let (config, mut plan) = (&settings.config, Self::default());
-        let (password_file, token_file) = (layout.path(PASSWORD), layout.path(TOKEN));
+        let config = &settings.config;
+        let mut plan = Self::default();
+        let password_file = layout.path(PASSWORD);
+        let token_file = layout.path(TOKEN);
         let ca_file = layout.path(ETCD_CLIENT_CA);
         if config.etcd.client_ca_file == ca_file {
             let (held, given) = find(&ca_file, settings.etcd_ca_source.as_deref(), read_authorities)?;
@@ -117,7 +119,8 @@ impl SecretFiles {
     /// Prints the token's fingerprint, and at the node that has made it, how the others get it.
     pub fn tell_token(&self, config: &Config, is_terminal: bool) {
         let Some(token) = &self.token else { return };
-        let (path, fingerprint) = (config.token_file.display(), token.fingerprint());
+        let path = config.token_file.display();
+        let fingerprint = token.fingerprint();
         print_line(&format!(
             "The token in {path} has the fingerprint {fingerprint}, which all nodes must share."
         ));
@@ -138,10 +141,8 @@ fn find<T: PartialEq>(
     read: fn(&Path) -> anyhow::Result<Vec<T>>,
 ) -> anyhow::Result<(Option<Vec<T>>, Option<Vec<T>>)> {
     let read = |path: &Path| read(path).with_context(|| secrets::shown(path));
-    let (held, given) = (
-        place.exists().then(|| read(place)).transpose()?,
-        source.map(read).transpose()?,
-    );
+    let held = place.exists().then(|| read(place)).transpose()?;
+    let given = source.map(read).transpose()?;
     if let (Some(held), Some(given), Some(source)) = (&held, &given, source) {
         ensure!(
             given.iter().all(|secret| held.contains(secret)),

@@ -76,7 +76,8 @@ pub fn start_with_backups(layout: &Layout, config: &Config, has_changed: bool) -
         let document: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         Some((answer.status == 200, document))
     };
-    let (backup, running) = (&config.backup, ask("/v1/backup"));
+    let backup = &config.backup;
+    let running = ask("/v1/backup");
     let wanted = json!([
         backup.to,
         given(&backup.key_file).is_some(),
@@ -119,7 +120,9 @@ fn endpoint(config: &Config) -> Endpoint {
 /// # Errors
 /// The node has ended again.
 pub fn await_ready(layout: &Layout, config: &Config, started: Instant) -> anyhow::Result<State> {
-    let (endpoint, give_up, see_log) = (endpoint(config), started + WAIT_TIME_MAX, see_log(layout));
+    let endpoint = endpoint(config);
+    let give_up = started + WAIT_TIME_MAX;
+    let see_log = see_log(layout);
     loop {
         match Client::probe(&endpoint, &Credentials::default(), "/readyz") {
             Ok(answer) if answer.status == 200 => return Ok(State::Ready),

@@ -149,7 +149,8 @@ fn redirect(flags: &mut Table, name: &str, copy: &Path) -> anyhow::Result<Option
     let Some(given) = flags.get_mut(name) else {
         return Ok(None);
     };
-    let (given, flag) = (std::mem::replace(given, text(copy)), name.replace('_', "-"));
+    let given = std::mem::replace(given, text(copy));
+    let flag = name.replace('_', "-");
     let given = given.as_str().unwrap_or_default();
     ensure!(
         Token::parse(given.as_bytes()).is_err() || Path::new(given).exists(),
@@ -188,7 +189,8 @@ fn can_service_read(file: &Path, layout: &Layout) -> anyhow::Result<bool> {
 
 /// Parses the configuration text `held`, and fails if one of `flags` asks for another value than it has.
 fn agreeing(path: &Path, held: &str, flags: &Table) -> anyhow::Result<Config> {
-    let (mut layers, shown) = (Layers::default(), path.display().to_string());
+    let mut layers = Layers::default();
+    let shown = path.display().to_string();
     layers.file(&shown, held);
     let config = Config::from_layers(layers)?;
     let settings = Table::try_from(&config)?;

@@ -148,7 +148,8 @@ fn runnable_program(layout: &Layout, files: &mut Vec<(PathBuf, Vec<u8>, u32)>) -
 }
 
 fn unit_text(layout: &Layout, program: &str) -> anyhow::Result<String> {
-    let (mut text, mut config) = (TEXT.to_owned(), word(&layout.path(CONFIG))?);
+    let mut text = TEXT.to_owned();
+    let mut config = word(&layout.path(CONFIG))?;
     if !layout.is_first() {
         let stem_end = config.rfind(".toml").unwrap_or(config.len());
         config.insert_str(stem_end, "-%i");
@@ -219,10 +220,8 @@ fn is_open(path: &Path) -> bool {
 
 /// The program that runs the node where systemd does not: one that the node's account may run.
 pub fn program(layout: &Layout) -> PathBuf {
-    let (own, copy) = (
-        std::env::current_exe().unwrap_or_else(|_| "torc".into()),
-        layout.path(COPIED_PROGRAM),
-    );
+    let own = std::env::current_exe().unwrap_or_else(|_| "torc".into());
+    let copy = layout.path(COPIED_PROGRAM);
     if !unit_can_run(&own) && copy.exists() {
         copy
     } else {

@@ -71,7 +71,9 @@ impl Keyring {
     /// user's.
     #[must_use]
     pub fn new(access: Option<&Access>, passwords: &[KeyHash]) -> Self {
-        let (mut keys, mut signers, mut users) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let mut keys = BTreeMap::new();
+        let mut signers = BTreeMap::new();
+        let mut users = BTreeMap::new();
         let default = Rights::Granted(DEFAULT_GRANTS.iter().filter_map(|grant| grant.parse().ok()).collect());
         for &hash in passwords {
             let identity = Identity {

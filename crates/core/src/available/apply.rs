@@ -352,7 +352,8 @@ fn check_growth(
     limit: u32,
     bytes_max: u64,
 ) -> Result<(), Cause> {
-    let (mut actual, mut bytes) = (1, payload.value_bytes());
+    let mut actual = 1;
+    let mut bytes = payload.value_bytes();
     for version in record.left_by(context) {
         actual += 1;
         bytes += version.payload.value_bytes();

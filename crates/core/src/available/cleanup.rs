@@ -76,7 +76,9 @@ impl Cleanup {
         let known = self.left.entry(place).or_insert(extent);
         *known = extent.max(*known);
         if self.left.keys().next() == Some(&place) {
-            (self.next, self.reading, self.scanned) = (None, None, 0.0);
+            self.next = None;
+            self.reading = None;
+            self.scanned = 0.0;
         }
     }
 
@@ -167,7 +169,11 @@ impl Cleanup {
         let is_old = |key: &RecordKey| extent == Extent::Everything || !key.is_partition_head();
         let records = page.hashes.into_iter().filter(|entry| is_old(&entry.0));
         // A damaged record has no hash, and is removed only with `Extent::Everything`.
-        let damaged = page.damaged.iter().filter(|_| extent == Extent::Everything);
+        let damaged = if extent == Extent::Everything {
+            page.damaged.iter()
+        } else {
+            [].iter()
+        };
         let old = Vec::from_iter(records.chain(damaged.map(|key| (key.clone(), 0))));
         if !old.is_empty() && !active(Mutant::NoQuarantine) {
             self.has_found_some = true;
@@ -196,7 +202,8 @@ impl Cleanup {
     fn charge(&mut self, place: Place, page: &ScanPage, site: &Site) {
         let partitions = site.routing.partitions();
         let whole = partitions.range(place);
-        let (start, end) = (self.next.as_ref(), page.next.as_deref().or(whole.end.as_deref()));
+        let start = self.next.as_ref();
+        let end = page.next.as_deref().or(whole.end.as_deref());
         let share = share_between(place.1, start.unwrap_or(&whole.start), end, partitions);
         if !page.hashes.is_empty() {
             self.density.note(place.1, page.hashes.len(), share);

@@ -42,7 +42,8 @@ pub(crate) fn drawback_of(node: NodeId, site: &Site) -> Drawback {
 /// times: to get there, to read and to write. Other updates of a key meet at one replica, whichever node received them.
 #[must_use]
 pub(crate) fn rank(command: &Command, replica: &Replica, site: &Site) -> impl Ord + use<> {
-    let (drawback, is_remote) = (drawback_of(replica.node, site), replica.dc != site.routing.own_dc());
+    let drawback = drawback_of(replica.node, site);
+    let is_remote = replica.dc != site.routing.own_dc();
     let Command::Update(update) = command else {
         return (false, drawback, is_remote);
     };
@@ -103,9 +104,12 @@ pub(crate) fn is_unreadable_here(command: &Command, site: &Site) -> bool {
         return false;
     }
     let is_clear = matches!(command, Command::Put(put) if put.action == PutAction::ClearPartition);
-    let Some((target, _)) = command.write().filter(|_| !is_clear) else {
+    let Some((target, _)) = command.write() else {
         return false;
     };
+    if is_clear {
+        return false;
+    }
     let Some(bucket) = site.catalog.bucket(target.bucket) else {
         return false;
     };

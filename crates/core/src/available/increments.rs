@@ -34,10 +34,8 @@ pub(crate) fn add(key: &RecordKey, record: &mut LwwRecord, mut steps: Share, sit
     if steps.began <= record.timestamp {
         return;
     }
-    let (owner, floor) = (
-        site.stamper.share_owner(site.routing.place_of(key)),
-        record.outlived_up_to(),
-    );
+    let owner = site.stamper.share_owner(site.routing.place_of(key));
+    let floor = record.outlived_up_to();
     if let Some(own) = record.shares.open_to(owner, floor, site.share_limits) {
         return own.add(&steps);
     }

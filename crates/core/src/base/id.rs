@@ -40,10 +40,10 @@ impl GroupId {
     /// bucket has. `None` for the cluster group, and for a number that is too high.
     #[must_use]
     pub fn bucket(self) -> Option<BucketId> {
-        u32::try_from(self.0)
-            .ok()
-            .filter(|_| self != CLUSTER_GROUP)
-            .map(BucketId)
+        if self == CLUSTER_GROUP {
+            return None;
+        }
+        u32::try_from(self.0).ok().map(BucketId)
     }
 }
 

@@ -15,7 +15,8 @@ impl Numbers {
         if self.contains(number) {
             return false;
         }
-        let (mut first, mut last) = (number, number);
+        let mut first = number;
+        let mut last = number;
         if let Some(&end) = number.checked_add(1).and_then(|next| self.ranges.get(&next)) {
             self.ranges.remove(&(number + 1));
             last = end;
@@ -68,7 +69,8 @@ mod tests {
     proptest! {
         #[test]
         fn it_holds_what_a_set_would_hold_in_as_few_ranges(drawn in prop::collection::vec(0_u64..40, 0..60)) {
-            let (mut numbers, mut model) = (Numbers::default(), BTreeSet::new());
+            let mut numbers = Numbers::default();
+            let mut model = BTreeSet::new();
             for number in drawn {
                 prop_assert_eq!(numbers.insert(number), model.insert(number));
             }

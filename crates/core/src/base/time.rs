@@ -126,7 +126,8 @@ impl HlcClock {
     /// The clock of a node that starts. Its disk holds `mark` and, after a clean stop, the exact reading `stopped`.
     #[must_use]
     pub fn resume(stopped: Option<Hlc>, mark: Hlc, wall: Wall) -> Self {
-        let (mut clock, last) = (Self::default(), stopped.unwrap_or(mark));
+        let mut clock = Self::default();
+        let last = stopped.unwrap_or(mark);
         clock.observe(wall, last);
         if last.wall().0 <= wall.0.saturating_add(RESUMED_AHEAD_MS_MAX) && !active(Mutant::StoppedClockForgotten) {
             clock.stopped_at = last;
@@ -252,7 +253,8 @@ mod tests {
 
     #[test]
     fn a_clock_follows_a_majority_that_is_ahead_until_the_wall_clock_has_caught_up() {
-        let (mut clock, ahead) = (HlcClock::default(), Hlc::at(Wall(3_600_000)));
+        let mut clock = HlcClock::default();
+        let ahead = Hlc::at(Wall(3_600_000));
         clock.follow_majority(Wall(0), ahead);
         clock.observe(Wall(0), ahead.next());
         clock.observe(Wall(0), Hlc::at(Wall(3_700_000)));
@@ -287,7 +289,8 @@ mod tests {
 
     #[test]
     fn a_mark_that_is_far_ahead_is_followed_only_near_a_majority() {
-        let (wall, mark) = (Wall(1_000), Hlc::at(Wall(69_000)));
+        let wall = Wall(1_000);
+        let mark = Hlc::at(Wall(69_000));
         let mut clock = HlcClock::resume(None, mark, wall);
         clock.follow_majority(wall, Hlc::at(wall));
         assert_eq!(clock.last(), Hlc::at(wall));

@@ -99,7 +99,8 @@ mod tests {
 
     #[test]
     fn entries_have_these_bytes_for_ever_and_a_peer_follows_them() {
-        let (mut own, mut copy) = (Led::default(), Led::default());
+        let mut own = Led::default();
+        let mut copy = Led::default();
         let first = own.replace([(GroupId(7), (2, 5))].into());
         assert_eq!(first, [(b"\xff\x07"[..].into(), Some(b"\x01\x02\x05"[..].into()))]);
         assert_eq!(own.replace([(GroupId(7), (2, 5))].into()), []);
@@ -128,10 +129,8 @@ mod tests {
                 .pop()
                 .map(|it| it.1)
         };
-        let (none, [deposed, latest]) = (
-            Led::default(),
-            [(1, 9), (2, 1)].map(|term| Led([(STRONG, term)].into())),
-        );
+        let none = Led::default();
+        let [deposed, latest] = [(1, 9), (2, 1)].map(|term| Led([(STRONG, term)].into()));
         let ready = [
             (other, &none),
             (replicas[1], &deposed),

@@ -109,7 +109,8 @@ impl RegistryReplication {
 
     /// Applies the driver's changes to this node's table, and sends them to the peers.
     pub(crate) fn change(&mut self, changes: Vec<Change>, site: &mut Site) {
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for (key, value) in changes {
             let before = match &value {
                 Some(value) => self.table.insert(key.clone(), value.clone()),
@@ -167,7 +168,8 @@ impl RegistryReplication {
             }
             (_, None) | (RegistryMessage::AskRoom | RegistryMessage::Room(_), Some(_)) => {}
             (RegistryMessage::Changes(version, status, changes), Some(peer)) if peer.is_next(version) => {
-                (peer.version, peer.status) = (Some(version), Some(status));
+                peer.version = Some(version);
+                peer.status = Some(status);
                 peer.led.follow(&changes);
                 tell(from, false, changes, site);
             }
@@ -183,7 +185,8 @@ impl RegistryReplication {
     fn page(&self, after: Option<Bytes>) -> Page {
         let start = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.table.range::<Bytes, _>((start, Bound::Unbounded));
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         while bytes < MESSAGE_BYTES
             && let Some((key, value)) = rest.next()
         {
@@ -240,8 +243,12 @@ impl Peer {
         if self.version.is_some_and(|known| known != page.version) {
             return;
         }
-        (self.version, self.status, self.asking) = (Some(page.version), Some(page.status), None);
-        if let Some((last, _)) = page.entries.last().filter(|_| !page.is_last) {
+        self.version = Some(page.version);
+        self.status = Some(page.status);
+        self.asking = None;
+        if let Some((last, _)) = page.entries.last()
+            && !page.is_last
+        {
             self.ask(from, Some(last.clone()), ASK_AGAIN_MS, site);
         }
         if page.after.is_none() {

@@ -28,7 +28,8 @@ impl Primary {
         // A node with little data closes its ports within a second of the order to leave.
         let must_go = self.named.is_some_and(&leaves) && best.is_some_and(|best| !leaves(best));
         let is_ready = |named: NodeId| ready.contains(&named) || active(Mutant::DeadPrimaryNamed);
-        self.successor = best.filter(|_| best != self.named).map(|best| match self.successor {
+        let other = if best == self.named { None } else { best };
+        self.successor = other.map(|best| match self.successor {
             Some(known) if known.0 == best => known,
             Some(_) | None => (best, now),
         });
@@ -36,7 +37,8 @@ impl Primary {
         self.first_at = self.first_at.or(best.map(|_| now));
         let is_early = self.first_at.is_none_or(|at| now < at.plus_ms(STEADY_MS));
         if is_steady || is_early || must_go || !self.named.is_some_and(is_ready) {
-            (self.named, self.successor) = (best, None);
+            self.named = best;
+            self.successor = None;
         }
         self.named
     }

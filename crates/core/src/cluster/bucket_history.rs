@@ -147,12 +147,16 @@ mod tests {
             let mut cluster = founded();
             let first = (BucketHistory::of_joiner(&cluster), cluster.clone());
             let mut nodes = vec![first.clone(); 3];
-            let (mut proposals, mut created) = (Vec::new(), BTreeSet::from(["b0".into()]));
+            let mut proposals = Vec::new();
+            let mut created = BTreeSet::from(["b0".into()]);
             for index in 2..150 {
                 let (history, known) = &mut nodes[random.below(3) as usize];
                 let name = format!("b{}", random.below(6));
                 match random.below(20) {
-                    0 => (*history, *known) = (BucketHistory::of_joiner(&cluster), cluster.clone()),
+                    0 => {
+                        *history = BucketHistory::of_joiner(&cluster);
+                        *known = cluster.clone();
+                    }
                     1 => *history = first.0.clone(),
                     2..6 => {
                         *known = cluster.clone();

@@ -433,7 +433,8 @@ impl Cluster {
             None => {}
         }
         let (bucket, _) = self.buckets.get_mut(&id).ok_or(Refusal::Unknown)?;
-        (bucket.value_bytes_max, bucket.siblings_max) = (limits.value_bytes_max, limits.siblings_max);
+        bucket.value_bytes_max = limits.value_bytes_max;
+        bucket.siblings_max = limits.siblings_max;
         bucket.is_hidden = false;
         Ok(self.check_counts()?)
     }

@@ -234,7 +234,8 @@ impl ChangeRequest {
         // If an earlier request has replaced the same node, its successor may be awaited already, and must not be
         // awaited twice.
         let repeated = resolved.vacant.iter().filter(|id| !cluster.members[id].may_hold());
-        let (repeated, awaited) = (repeated.count(), cluster.nodes_awaited() as usize);
+        let repeated = repeated.count();
+        let awaited = cluster.nodes_awaited() as usize;
         let joined = cluster.members.keys().filter(is_spare).count();
         let spare = joined
             .saturating_sub(going)
@@ -248,7 +249,11 @@ impl Cluster {
     /// The member of this name that was removed and is still listed, unless another one has the name now.
     fn removed_named(&self, name: &str) -> Option<NodeId> {
         let found = self.members().find(|(_, member)| *member.name == *name);
-        found.map(|(id, _)| id).filter(|_| self.named(name).is_none())
+        if self.named(name).is_none() {
+            found.map(|(id, _)| id)
+        } else {
+            None
+        }
     }
 
     /// A member's capacity. If it is leaving already, the one that it had when the cluster was last settled.

@@ -305,12 +305,14 @@ mod tests {
         let bytes = command.to_bytes();
         assert_eq!(bytes[..], [1, 9, 1, 1, 0xac, 2, 7, 1, 0, 1, 5]);
         assert_eq!(Command::from_bytes(&bytes), Some(command));
-        let (child, avoided) = (GroupId(6), vec![NodeId(5)]);
+        let child = GroupId(6);
+        let avoided = vec![NodeId(5)];
         assert_eq!(
             Command::ReassignSplit { child, avoided }.to_bytes()[..],
             [1, 21, 6, 1, 5]
         );
-        let (after, state) = (7, Bytes::from_static(b"s"));
+        let after = 7;
+        let state = Bytes::from_static(b"s");
         assert_eq!(Command::Reconcile { after, state }.to_bytes()[..], [1, 22, 7, 1, b's']);
     }
 

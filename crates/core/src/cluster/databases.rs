@@ -131,7 +131,8 @@ mod tests {
     #[test]
     fn a_mapping_stays_and_may_name_an_unused_bucket() {
         let mut cluster = founded(features::ALL, Bucket::initial());
-        let (expected, databases) = (1, [(0, "db.7".into()), (2, "default".into())].into());
+        let expected = 1;
+        let databases = [(0, "db.7".into()), (2, "default".into())].into();
         cluster
             .apply(2, Command::SetDatabases { expected, databases })
             .expect("both can be");

@@ -74,7 +74,11 @@ impl Cluster {
         after: u64,
         voters: Vec<MemberId>,
     ) -> Result<Answer, Refusal> {
-        let before = self.descriptor(group).filter(|_| !active(Mutant::FoundedTwice));
+        let before = if active(Mutant::FoundedTwice) {
+            None
+        } else {
+            self.descriptor(group)
+        };
         if before.map_or(0, |descriptor| descriptor.era) != after {
             return Err(Refusal::Stale);
         }
@@ -156,7 +160,8 @@ mod tests {
             cluster = cluster.rescued(node, &[]);
         }
         let group = GroupId::of(cluster.bucket_named("locks").unwrap().id);
-        let (after, voters) = (0, vec![MemberId { node, number: 1 }]);
+        let after = 0;
+        let voters = vec![MemberId { node, number: 1 }];
         let found = Command::Found { group, after, voters };
         cluster.apply(cluster.epoch() + 1, found).unwrap();
         cluster.descriptor(group).unwrap().revision_min()

@@ -31,7 +31,8 @@ impl Cluster {
             let only = these.iter().filter(|node| !those.contains(node));
             only.copied().collect()
         };
-        let (mut going, mut coming) = (only_in(before, after), only_in(after, before));
+        let mut going = only_in(before, after);
+        let mut coming = only_in(after, before);
         let mut moves = Vec::new();
         while !going.is_empty() && !coming.is_empty() {
             let all = (0..going.len()).flat_map(|source| (0..coming.len()).map(move |target| (source, target)));

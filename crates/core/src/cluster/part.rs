@@ -298,7 +298,9 @@ impl Part {
         // Without a living replica, the other future replicas have the last copies, so the goal is not called off.
         let has_heir = is_orphan && self.incoming().iter().any(|target| *target != node);
         if has_heir && !active(Mutant::HeirsGoTogether) {
-            if let Some(goal) = self.goal.as_mut().filter(|_| is_new) {
+            if let Some(goal) = self.goal.as_mut()
+                && is_new
+            {
                 goal.retain(|replica| *replica != node);
             }
             return;

@@ -116,7 +116,8 @@ impl Cluster {
 
     pub(super) fn plan(&mut self, index: u64, expected: u64, goals: Vec<(PartId, Copies)>) -> Result<Answer, Refusal> {
         self.expect(expected)?;
-        let (mut is_overtaken, mut has_changed) = (false, false);
+        let mut is_overtaken = false;
+        let mut has_changed = false;
         for (place, copies) in goals {
             self.check_copies(&copies)?;
             let part = self.part_mut(place)?;

@@ -162,7 +162,8 @@ impl Cluster {
     /// slots form a class, and so do those with none. Otherwise it would be chance how much of a split bucket a node
     /// gets.
     fn place_apart(&self, id: PlacementId, before: &[Before], wanted: &Wanted) -> Vec<Copies> {
-        let (mut classes, mut next) = (BTreeMap::<_, Vec<_>>::new(), vec![Copies::default(); before.len()]);
+        let mut classes = BTreeMap::<_, Vec<_>>::new();
+        let mut next = vec![Copies::default(); before.len()];
         for (at, slots) in self.slots_by_partition(id).into_iter().enumerate() {
             classes.entry((slots + slots / 2).checked_ilog2()).or_default().push(at);
         }
@@ -195,7 +196,8 @@ impl Cluster {
         let is_there = |node: &&NodeId| self.members.get(node).is_some_and(|member| !member.is_gone);
         let living = |part: &Part| part.next_replicas().iter().filter(is_there).count();
         let now = placement.parts.iter().map(living).max().unwrap_or(0) as u8;
-        let (wanted, left) = (placement.wanted.copies(), placement.wanted.placed(&self.holders()));
+        let wanted = placement.wanted.copies();
+        let left = placement.wanted.placed(&self.holders());
         if left == 0 || left < wanted.min(now) {
             return Err(Obstacle::TooFewNodes { wanted, left });
         }

@@ -112,22 +112,32 @@ impl Cluster {
     /// taken.
     fn wait_of(&self, place: PartId, part: &Part, liveness: &LivenessView) -> Option<(NodeId, Duty)> {
         let is_away = |node: &NodeId| liveness.away.contains(node);
-        if let Some(first) = part.outgoing_first().filter(|_| part.change.is_none()) {
+        if let Some(first) = part.outgoing_first()
+            && part.change.is_none()
+        {
             return part.replicas.iter().all(is_away).then_some((first, Duty::Stay));
         }
         let changing = part.change.map(|change| (change.source, change.target));
         let next = changing.or_else(|| self.moves(place).first().map(|next| (next.source, next.target)));
         let Some((source, target)) = next else {
-            let first = part.former.first().filter(|_| part.former.iter().all(is_away));
+            let first = if part.former.iter().all(is_away) {
+                part.former.first()
+            } else {
+                None
+            };
             return first.map(|node| (*node, Duty::Clear));
         };
-        let copies = target.filter(|_| part.change.is_none_or(|change| change.stage == Stage::Joining));
+        let copies = if part.change.is_none_or(|change| change.stage == Stage::Joining) {
+            target
+        } else {
+            None
+        };
         let is_handed_over = target.is_some() && source.is_some_and(|node| !self.was_removed(node));
-        let stays = part
-            .next_replicas()
-            .into_iter()
-            .find(is_away)
-            .filter(|_| !is_handed_over);
+        let stays = if is_handed_over {
+            None
+        } else {
+            part.next_replicas().into_iter().find(is_away)
+        };
         let duties = [
             (copies.filter(is_away), Duty::Take),
             (source.filter(is_away), Duty::Give),

@@ -62,7 +62,8 @@ impl Cluster {
         self.change_parts(index, |part| part.epoch = index);
         self.last_node += IDS_SKIPPED;
         self.last_bucket += IDS_SKIPPED;
-        (self.epoch, self.decided) = (index, index);
+        self.epoch = index;
+        self.decided = index;
     }
 
     /// True if a rescue has lost the split that created `group`, which another Raft group of its bucket still names.

@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn a_name_begins_at_zero_once_and_then_rises_over_rescues_and_wrong_dates() {
         for seed in 0..50 {
-            let (mut fixture, mut random) = (Fixture::new(), Random::new(seed));
+            let mut fixture = Fixture::new();
+            let mut random = Random::new(seed);
             let mut last = fixture.create();
             assert_eq!(last, 0);
             for _ in 0..20 {

@@ -181,7 +181,7 @@ impl Routing {
     #[inline]
     pub(crate) fn only_replica(&self, place: Place) -> Option<Replica> {
         let is_served = self.coming.is_none() || self.serving(place).is_some() || active(Mutant::AloneWhileMoving);
-        self.ring.row(place)?.only().filter(|_| is_served)
+        if is_served { self.ring.row(place)?.only() } else { None }
     }
 
     /// The replicas of what a read asks for. One read never spans different replica sets.

@@ -166,7 +166,8 @@ impl Cluster {
         self.check_readable(&change)?;
         let mut next = access.after(change)?;
         next.revision = index;
-        (self.access, self.epoch) = (Some(Arc::new(next)), index);
+        self.access = Some(Arc::new(next));
+        self.epoch = index;
         Ok(Answer::Done)
     }
 }
@@ -219,7 +220,8 @@ mod tests {
     fn the_command_to_secure_is_secret_unless_it_can_never_be_accepted() {
         let command = three().securing(|_| READY, authority(1)).expect("all are ready");
         assert!(three().is_secret(&command));
-        let (mut refusing, mut accepting) = (three(), three());
+        let mut refusing = three();
+        let mut accepting = three();
         accepting.apply(2, command.clone()).expect("secured");
         for cluster in [&mut refusing, &mut accepting] {
             cluster.apply(3, Command::Join(NodeId(4), member(4))).expect("joins");

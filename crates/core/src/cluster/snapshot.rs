@@ -26,8 +26,10 @@ impl Snapshot {
     /// The first snapshot of a group. The founder is its only voter, and adds the others.
     #[must_use]
     pub fn founding(cluster: Cluster, founder: NodeId, seed: u64) -> Self {
-        let (term, index) = (1, cluster.epoch);
-        let (at, voters) = (Position { term, index }, vec![member_id(founder, seed | 1)]);
+        let term = 1;
+        let index = cluster.epoch;
+        let at = Position { term, index };
+        let voters = vec![member_id(founder, seed | 1)];
         let start = Start { at, voters };
         Self { start, cluster }
     }
@@ -114,7 +116,8 @@ impl Cluster {
 pub(crate) fn beginning(member_id: MemberId, Snapshot { start, cluster }: &Snapshot) -> LogChange {
     let index = start.at.index;
     // Terms never fall in a log.
-    let (term, vote) = (start.at.term, None);
+    let term = start.at.term;
+    let vote = None;
     let ballot = Ballot { term, vote };
     LogChange {
         group: CLUSTER_GROUP,

@@ -110,7 +110,8 @@ impl Cluster {
         let Some((bucket, _)) = self.buckets.get(&id).filter(|(bucket, _)| bucket.groups > 0) else {
             return;
         };
-        let (wanted, partition) = (usize::from(bucket.groups), self.first_partition(bucket));
+        let wanted = usize::from(bucket.groups);
+        let partition = self.first_partition(bucket);
         self.slot_groups.entry(GroupId::of(id)).or_insert(SlotGroup {
             bucket: id,
             slots: SlotRange::ALL,
@@ -232,10 +233,8 @@ impl Cluster {
         avoided: &[NodeId],
     ) -> Option<PartitionId> {
         let placement = self.buckets.get(&bucket)?.1;
-        let (parts, counts) = (
-            &self.placements.get(&placement)?.parts,
-            self.slots_by_partition(placement),
-        );
+        let parts = &self.placements.get(&placement)?.parts;
+        let counts = self.slots_by_partition(placement);
         let mut by_node = BTreeMap::<NodeId, usize>::new();
         for (id, slots) in self.after_splits(bucket) {
             let kept = if id == parent { first - slots.first } else { slots.len() };
@@ -415,7 +414,8 @@ mod tests {
 
     /// What a planner proposes once these nodes have been away for so long.
     fn planned(cluster: &Cluster, away: &[NodeId], ms: u64) -> Option<Command> {
-        let (mut planner, cluster) = (Planner::default(), std::sync::Arc::new(cluster.clone()));
+        let mut planner = Planner::default();
+        let cluster = std::sync::Arc::new(cluster.clone());
         let liveness = LivenessView {
             away: away.iter().copied().collect(),
             ..LivenessView::default()

@@ -32,13 +32,11 @@ impl Cluster {
     #[must_use]
     pub fn to_split_tables_bucket(&self) -> Option<Command> {
         let (old, _) = self.buckets.get(&TABLES_BUCKET_ID).filter(|(old, _)| old.groups == 0)?;
-        let (new, wanted) = (
-            Bucket {
-                groups: 1,
-                ..old.clone()
-            },
-            self.wanted_by(TABLES_BUCKET_ID)?.clone(),
-        );
+        let new = Bucket {
+            groups: 1,
+            ..old.clone()
+        };
+        let wanted = self.wanted_by(TABLES_BUCKET_ID)?.clone();
         (self.may_split_tables_bucket().is_ok() && self.holders().values().sum::<usize>() > 1)
             .then(|| self.to_adjust(new, wanted))
     }

@@ -174,7 +174,8 @@ impl Calls {
             .filter(|pending| pending.route == Route::Anyone)
         {
             pending.route = Route::Local;
-            let (caller, number) = (self.caller, pending.number);
+            let caller = self.caller;
+            let number = pending.number;
             self.local.push_back(CallId { caller, lane, number });
         }
     }
@@ -210,7 +211,8 @@ impl Calls {
 
     fn reroute(&mut self, call: CallId, route: Route) {
         if let Some(pending) = self.local_pending(call) {
-            (pending.route, pending.retry_at) = (route, None);
+            pending.route = route;
+            pending.retry_at = None;
             self.unsent.push(call.lane);
         }
     }
@@ -227,7 +229,9 @@ impl Calls {
             return;
         };
         self.last_number += 1;
-        (pending.number, pending.attempts, pending.retry_at) = (self.last_number, 0, None);
+        pending.number = self.last_number;
+        pending.attempts = 0;
+        pending.retry_at = None;
         pending.wait_ends = pending.request.waits_until.min(now.plus_ms(WAIT_MS_MAX));
         self.unsent.push(lane);
     }
@@ -260,7 +264,8 @@ impl Calls {
             }
             let steps = pending.attempts + (pending.request.job.as_bytes().len() / RETRY_BYTES) as u64;
             pending.retry_at = Some(now.plus_ms(RETRY_MS_MAX.min(RETRY_MS * steps)));
-            let (caller, number) = (self.caller, pending.number);
+            let caller = self.caller;
+            let number = pending.number;
             send(CallRequest {
                 call: CallId { caller, lane, number },
                 job: pending.request.job.clone(),
@@ -315,7 +320,8 @@ impl Calls {
     /// Ends calls that have timed out and, if `is_hopeless`, those that were never sent. `reachable` says how many of
     /// the group's replicas this node reaches. Returns true if some call must be resent.
     pub(crate) fn check(&mut self, reachable: Answered, is_hopeless: bool, site: &mut Site) -> bool {
-        let (now, mut is_late) = (site.now.time, false);
+        let now = site.now.time;
+        let mut is_late = false;
         let Answered { answered, n, .. } = reachable;
         let needed = n / 2 + 1;
         self.unsent.clear();
@@ -351,13 +357,15 @@ impl Calls {
     pub(crate) fn abandon(&mut self, request: RequestId, site: &mut Site) -> Option<(NodeId, CallId)> {
         let lane = *self.blocking.get(&request)?;
         let pending = self.lanes[lane as usize].as_mut()?;
-        let (caller, number) = (self.caller, pending.number);
+        let caller = self.caller;
+        let number = pending.number;
         if pending.certainty() == Certainty::NotApplied {
             self.end(lane, given_up(), site);
         } else {
             pending.request.job = pending.request.job.emptied();
             pending.wait_ends = pending.wait_ends.min(site.now.time);
-            (pending.is_given_up, pending.retry_at) = (true, None);
+            pending.is_given_up = true;
+            pending.retry_at = None;
             self.unsent.push(lane);
         }
         Some((self.sent_to?.node, CallId { caller, lane, number }))
@@ -369,7 +377,8 @@ impl Calls {
         let is_of_client = |pending: &Pending| matches!(pending.request.origin, Origin::Client(_));
         for lane in 0..self.lanes.len() as u32 {
             if self.lanes[lane as usize].as_ref().is_some_and(is_of_client) {
-                let (request, need) = (self.take(lane), Need::Slot(first));
+                let request = self.take(lane);
+                let need = Need::Slot(first);
                 (self.redirected).extend(request.map(|request| (request, Redirect { need, end })));
             }
         }

@@ -30,10 +30,8 @@ pub(crate) fn database_of(raft_log: &RaftLog, languages: &Languages, site: &Site
 /// The context of a job that begins now in a group; `None` if the bucket is gone.
 pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<JobContext> {
     let cluster = site.routing.ring().cluster();
-    let (revision_min, limits) = (
-        cluster.descriptor(raft_log.group)?.revision_min(),
-        raft_log.share.budget.job_limits(cluster),
-    );
+    let revision_min = cluster.descriptor(raft_log.group)?.revision_min();
+    let limits = raft_log.share.budget.job_limits(cluster);
     let mapped = cluster.slot_group(raft_log.group).copied();
     let mut context = bucket_context(mapped.map_or(raft_log.bucket(), |group| group.bucket), limits, site)?;
     context.revision_min = revision_min;
@@ -51,7 +49,8 @@ pub(crate) fn job_context(raft_log: &RaftLog, site: &mut Site) -> Option<JobCont
 /// The part of a job's context that all groups of a bucket share.
 #[inline]
 pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Site) -> Option<JobContext> {
-    let (bucket, cluster) = (site.catalog.bucket(bucket)?, site.routing.ring().cluster());
+    let bucket = site.catalog.bucket(bucket)?;
+    let cluster = site.routing.ring().cluster();
     let databases = if site.catalog.events() == 0 {
         0
     } else {

@@ -375,7 +375,8 @@ impl Gossip {
     /// Updates a member's watch, and reports a change of its liveness.
     fn watch(&mut self, index: usize, change: impl FnOnce(&mut Watch)) {
         let watch = &mut self.watches[index];
-        let (before, was_reachable) = (watch.liveness(), watch.is_reachable());
+        let before = watch.liveness();
+        let was_reachable = watch.is_reachable();
         change(watch);
         let node = self.table.state(index).node;
         let is_reachable = watch.is_reachable();

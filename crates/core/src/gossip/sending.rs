@@ -61,7 +61,9 @@ impl Gossip {
     /// Probes whoever is late, and asks others about suspects.
     pub(super) fn send_probes(&mut self, now: Time) {
         let count = self.watches.len();
-        let (mut probed, mut direct, mut asked) = (0, 0, 0);
+        let mut probed = 0;
+        let mut direct = 0;
+        let mut asked = 0;
         // The starting point rotates, so that all members get their turn if there are too many to probe.
         self.turn = (self.turn + 1) % count;
         for step in 0..count {

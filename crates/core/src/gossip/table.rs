@@ -219,7 +219,8 @@ impl Table {
     /// The reply to a digest: the states that are newer here, with this node's own, and the members to ask for.
     #[must_use]
     pub(crate) fn compare(&self, digest: &[(NodeId, Freshness)]) -> (Vec<MemberState>, Vec<NodeId>) {
-        let (mut newer, mut wanted) = (Vec::new(), Vec::new());
+        let mut newer = Vec::new();
+        let mut wanted = Vec::new();
         let mut has_own = false;
         for (node, theirs) in digest.iter().take(DIGEST_MEMBERS_MAX) {
             let Some(index) = self.index_of(*node) else { continue };
@@ -297,7 +298,8 @@ mod tests {
 
     #[test]
     fn two_nodes_that_exchange_a_digest_know_the_same() {
-        let (mut a, mut b) = (table(0, 5), table(1, 5));
+        let mut a = table(0, 5);
+        let mut b = table(1, 5);
         a.merge(&said(2, 1, 9, None));
         a.merge(&said(3, 1, 2, None));
         b.merge(&said(3, 1, 5, None));

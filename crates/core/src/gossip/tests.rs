@@ -272,7 +272,8 @@ fn a_helper_answers_by_its_own_evidence_alone() {
         );
     };
     let report = |is_reached| {
-        let (node, nonce) = (SUSPECT, 5);
+        let node = SUSPECT;
+        let nonce = 5;
         let message = GossipMessage::ProbeReport {
             node,
             nonce,

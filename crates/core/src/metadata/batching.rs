@@ -52,9 +52,11 @@ mod tests {
 
     #[test]
     fn later_proposals_neither_delay_an_entry_nor_make_it_too_long() {
-        let (placement, partition) = (PlacementId(1), PartitionId(0));
+        let placement = PlacementId(1);
+        let partition = PartitionId(0);
         let steps = |count| vec![(PartId { placement, partition }, 1, Step::Switch); count];
-        let (mut gathering, at) = (Gathering::default(), |ms| Time(0).plus_ms(ms));
+        let mut gathering = Gathering::default();
+        let at = |ms| Time(0).plus_ms(ms);
         assert_eq!(gathering.add(steps(1), at(0)), None);
         assert_eq!(gathering.add(steps(2), at(4)), None);
         assert_eq!((gathering.take_due(at(4)), gathering.due()), (None, at(WAIT_MS)));

@@ -47,7 +47,8 @@ impl Divergence {
     /// The command with which the leader imposes its state after it has found a difference. If there is none now,
     /// nothing happens until the difference is found again.
     pub(super) fn reconcile(&mut self, log: &MetadataLog, site: &mut Site) -> Option<Command> {
-        let (after, now) = (log.applied(), site.now.time);
+        let after = log.applied();
+        let now = site.now.time;
         if now < self.next_reconcile_at || log.raft().last().index != after {
             return None;
         }

@@ -57,7 +57,8 @@ pub struct Group {
 /// A one-line summary of the group's state.
 impl fmt::Display for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (applied, raft) = (self.metadata_log.applied(), self.metadata_log.raft());
+        let applied = self.metadata_log.applied();
+        let raft = self.metadata_log.raft();
         write!(
             f,
             "entry {applied}, led by {:?}, voters {:?}",
@@ -233,7 +234,8 @@ impl Group {
 
     /// A message names the ring of its sender: if that is a newer one, the sender is asked for it.
     pub(crate) fn on_ring_number(&mut self, from: NodeId, number: u64, site: &mut Site) {
-        let (applied, now) = (self.metadata_log.applied(), site.now.time);
+        let applied = self.metadata_log.applied();
+        let now = site.now.time;
         if number <= applied || number <= self.metadata_log.raft().settled() {
             return;
         }
@@ -296,7 +298,8 @@ impl Group {
 
     /// Takes the snapshot of another node, if it is a newer one of this cluster.
     pub(crate) fn on_snapshot(&mut self, snapshot: Snapshot, site: &mut Site) {
-        let (ours, theirs) = (self.cluster(), &snapshot.cluster);
+        let ours = self.cluster();
+        let theirs = &snapshot.cluster;
         let is_ours = theirs.id() == ours.id() && theirs.partitions() == ours.partitions();
         if !is_ours || snapshot.start.at.index <= self.metadata_log.applied() || self.next.is_some() {
             return;
@@ -417,7 +420,9 @@ impl Group {
             return false;
         }
         if is_done && let Some(metadata_log) = MetadataLog::open(log, self.random.next_u64(), site.now.time) {
-            (self.metadata_log, self.next, self.is_confirmed) = (metadata_log, None, true);
+            self.metadata_log = metadata_log;
+            self.next = None;
+            self.is_confirmed = true;
         }
         true
     }

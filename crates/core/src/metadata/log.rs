@@ -67,7 +67,8 @@ impl MetadataLog {
             start,
         } = Head::from_bytes(&log.head)?;
         let (applied, cluster) = log.snapshot.split_first_chunk()?;
-        let (applied, cluster) = (u64::from_le_bytes(*applied), Cluster::from_bytes(cluster)?);
+        let applied = u64::from_le_bytes(*applied);
+        let cluster = Cluster::from_bytes(cluster)?;
         let stored = Stored {
             ballot,
             start: start.clone(),
@@ -106,7 +107,8 @@ impl MetadataLog {
     }
 
     pub(crate) fn snapshot(&self) -> Snapshot {
-        let (start, cluster) = (self.shown.clone(), self.cluster.clone());
+        let start = self.shown.clone();
+        let cluster = self.cluster.clone();
         Snapshot { start, cluster }
     }
 
@@ -216,7 +218,8 @@ impl MetadataLog {
 
     fn apply(&mut self, mut tell: impl FnMut(Notice)) {
         if let Some((index, cluster)) = self.newer.take_if(|newer| newer.0 <= self.committed) {
-            (self.applied, self.cluster) = (index, cluster);
+            self.applied = index;
+            self.cluster = cluster;
         }
         while self.applied < self.committed
             && let Some(entry) = self.raft.entry(self.applied + 1)
@@ -226,7 +229,8 @@ impl MetadataLog {
                 && let Some(command) = Command::from_bytes(data)
             {
                 let told = (!matches!(command, Command::Steps(_))).then(|| Box::new(command.clone()));
-                let (index, result) = (self.applied, self.cluster.apply(self.applied, command));
+                let index = self.applied;
+                let result = self.cluster.apply(self.applied, command);
                 if let Some(command) = told {
                     tell(Notice::Decided { index, command, result });
                 }
@@ -266,7 +270,8 @@ impl MetadataLog {
 
     /// Takes the snapshot of another node, if this log ends before it.
     pub(crate) fn take(&mut self, Snapshot { start, cluster }: Snapshot, site: &mut Site) {
-        let (mut effects, at) = (Vec::new(), start.at);
+        let mut effects = Vec::new();
+        let at = start.at;
         if self.raft.copy(start, &mut effects) {
             self.newer = Some((at.index, cluster));
         } else {

@@ -82,7 +82,8 @@ impl RecordKey {
     /// Joins the parts of a name that fits in place. Extending a `SmallVec` part by part takes more instructions.
     #[inline]
     fn in_place(parts: &[&[u8]]) -> Self {
-        let (mut bytes, mut length) = ([0; IN_PLACE_BYTES], 0);
+        let mut bytes = [0; IN_PLACE_BYTES];
+        let mut length = 0;
         for part in parts {
             bytes[length..][..part.len()].copy_from_slice(part);
             length += part.len();
@@ -250,7 +251,9 @@ impl Hash for RecordKey {
 impl fmt::Debug for RecordKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The hash's top 16 bits are enough to tell where on the ring the key is.
-        let (bucket, position, key) = (self.bucket().0, self.hash64() >> 48, self.partition_key());
+        let bucket = self.bucket().0;
+        let position = self.hash64() >> 48;
+        let key = self.partition_key();
         write!(f, "b{bucket}/{position:04x}/{}", key.escape_ascii())?;
         if !self.sort_key().is_empty() {
             write!(f, "/{}", self.sort_key().escape_ascii())?;

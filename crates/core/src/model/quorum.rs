@@ -100,7 +100,11 @@ impl QuorumSize {
     /// for them needs all of them instead of failing. With no replicas it is never met.
     #[must_use]
     pub(crate) fn need_or_all(self, replicas: &[Replica], local: DcId) -> Need {
-        let need = self.need(replicas, local).ok().filter(|_| !replicas.is_empty());
+        let need = if replicas.is_empty() {
+            None
+        } else {
+            self.need(replicas, local).ok()
+        };
         need.unwrap_or(Need::Any(replicas.len().max(1) as u8))
     }
 
@@ -322,7 +326,7 @@ impl Tally {
     /// Counts `node`. Counting it again, or a node that is no replica, changes nothing.
     pub fn count(&mut self, node: NodeId) {
         let counts_again = active(Mutant::DuplicateAcksCount) && self.has_counted(node);
-        let other = self.waiting().next().filter(|_| counts_again);
+        let other = if counts_again { self.waiting().next() } else { None };
         if let Some(other) = other {
             self.set(other, Answer::Counted);
         }

@@ -158,7 +158,8 @@ mod tests {
 
     #[test]
     fn a_secret_is_changed_while_both_are_taken() {
-        let (old, new) = ("the first of two secrets", "the second of two secrets");
+        let old = "the first of two secrets";
+        let new = "the second of two secrets";
         // The new secret is accepted everywhere before any node uses it, and the old one until no client holds its
         // tokens.
         let steps = [(old, ""), (old, new), (new, old), (new, "")].map(|(secret, other)| Seals::new(secret, other));

@@ -192,7 +192,8 @@ impl GroupLog {
             self.snapshot = snapshot.clone();
         }
         let entries_upto = |index: u64| index.saturating_sub(self.start) as usize;
-        let (kept, dropped) = (entries_upto(change.after), entries_upto(change.start));
+        let kept = entries_upto(change.after);
+        let dropped = entries_upto(change.start);
         self.entries.truncate(kept);
         self.entries.drain(..dropped.min(self.entries.len()));
         self.entries.extend_from_slice(&change.entries);

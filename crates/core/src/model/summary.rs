@@ -156,7 +156,8 @@ impl<'a> Summarizer<'a> {
             clears.extend_from_slice(&at.0.to_le_bytes());
         }
         self.hash(next.as_deref().unwrap_or_default(), &clears);
-        let (digest, counted) = (self.digest.finish_128(), self.counted);
+        let digest = self.digest.finish_128();
+        let counted = self.counted;
         ScanPage {
             next,
             summary: Some(Box::new(Summary { digest, counted })),

@@ -17,7 +17,7 @@ impl Node {
         let is_rebuilding = || work == Work::Transfers && !self.rebuilding().is_empty();
         let goes_on = !background.pace(work).paused || self.is_run_going(work) || is_rebuilding();
         Backlog {
-            seconds_left: backlog.seconds_left.filter(|_| goes_on),
+            seconds_left: if goes_on { backlog.seconds_left } else { None },
             ..backlog
         }
     }
@@ -37,7 +37,8 @@ impl Node {
 
     /// Samples the backlog of the expiry sweep. Runs with the housekeeping.
     pub(super) fn check_sweeps(&mut self) {
-        let (backlog, trend) = (self.consistent.sweep_backlog(), &mut self.site.background.sweep);
+        let backlog = self.consistent.sweep_backlog();
+        let trend = &mut self.site.background.sweep;
         trend.set(backlog.records);
         trend.set_lag_ms(backlog.lag_ms);
     }

@@ -181,9 +181,11 @@ impl Node {
         let due = self.turn_writes.due();
         let mut writes = std::mem::take(&mut self.turn_writes.writes);
         let mut keys = std::mem::take(&mut self.turn_writes.keys);
-        let (mut left, mut others) = (writes.drain(..due), Vec::new());
+        let mut left = writes.drain(..due);
+        let mut others = Vec::new();
         if let Some(storage) = storage {
-            let (mut batch, mut open) = (Batch::to_stamp(due, &self.site), None);
+            let mut batch = Batch::to_stamp(due, &self.site);
+            let mut open = None;
             self.site.open_write_batches();
             for keys in keys[..due].chunks(PREFETCHED_WRITES) {
                 storage.look_ahead(keys);
@@ -201,7 +203,8 @@ impl Node {
             self.begin(write.origin, write.command, write.deadline, RunsAt::Anywhere);
         }
         keys.drain(..due);
-        (self.turn_writes.writes, self.turn_writes.keys) = (writes, keys);
+        self.turn_writes.writes = writes;
+        self.turn_writes.keys = keys;
     }
 
     /// Begins a write as a part of the batch. Hands it back if it needs the ordinary path.
@@ -217,7 +220,8 @@ impl Node {
         let Some((bucket, is_alone)) = self.admit_to_batch(batch, key, &write.command) else {
             return Some(write);
         };
-        let (origin, deadline) = (write.origin, write.deadline);
+        let origin = write.origin;
+        let deadline = write.deadline;
         let ends =
             |open: &mut OpenWrites| open.bucket != bucket.id || !Deadlines::are_in_one_slot(open.deadline, deadline);
         self.close(open.take_if(ends));
@@ -239,9 +243,11 @@ impl Node {
     /// The write's bucket, if this node can stamp and commit the write now, and whether it alone is the write's quorum.
     #[inline]
     fn admit_to_batch(&self, batch: &Batch, key: &RecordKey, command: &Command) -> Option<(Arc<Bucket>, bool)> {
-        let (site, (_, options)) = (&self.site, command.write()?);
+        let site = &self.site;
+        let (_, options) = command.write()?;
         // The ring may have changed since the write arrived.
-        let (replicas, bucket) = (coordinated(key, site)?, site.bucket(key.bucket())?);
+        let replicas = coordinated(key, site)?;
+        let bucket = site.bucket(key.bucket())?;
         let w = options.write.unwrap_or(bucket.w);
         let is_alone = replicas.only().is_some_and(|only| w.is_met_by(only));
         let space = Space::of_write(matches!(command, Command::Put(put) if put.action.frees_space()));
@@ -296,7 +302,8 @@ impl Node {
         put: Put,
         storage: &mut dyn AtHand,
     ) -> Option<Putting> {
-        let (key, replicas) = (key.clone(), self.site.routing.replicas_of(key));
+        let replicas = self.site.routing.replicas_of(key);
+        let key = key.clone();
         let plan = CheckedTarget { bucket, key, replicas };
         Putting::start_at_hand(meta, put, plan, &mut self.site, |plan, put, site| {
             (self.local_replica).stamp_at_hand(batch, meta.id, (&plan.key, &plan.bucket), put, site, storage)
@@ -334,8 +341,10 @@ impl Node {
         command: &UpdateKey,
         storage: &mut dyn AtHand,
     ) -> Option<Outcome> {
-        let (site, want) = (&mut self.site, keyspace::want_of(&command.update));
-        let (place, group) = (site.routing.place_of(head), head.group());
+        let site = &mut self.site;
+        let want = keyspace::want_of(&command.update);
+        let place = site.routing.place_of(head);
+        let group = head.group();
         let part = PartId {
             placement: site.routing.ring().placement_of(bucket.id)?,
             partition: place.0,
@@ -359,7 +368,8 @@ impl Node {
             partition_cleared_at: self.local_replica.cleared_at(head),
             ..Gathered::default()
         };
-        let (mut found, mut bytes) = (SmallVec::<[_; 2]>::new(), 0);
+        let mut found = SmallVec::<[_; 2]>::new();
+        let mut bytes = 0;
         for key in &keys {
             let record = self.local_replica.latest(key, bucket, storage)?;
             if let Some(record) = &record {
@@ -411,12 +421,12 @@ impl Node {
     pub(super) fn on_write_batch(&mut self, from: NodeId, batch: WriteBatch, storage: Option<&mut dyn AtHand>) {
         let WriteBatch { sessions, mut writes } = batch;
         let is_open = self.accepts_session(&sessions) && !self.site.is_unsettled;
-        if let Some(storage) = storage.filter(|_| is_open) {
-            let (mut batch, replica, site) = (
-                Batch::to_merge(writes.len(), from),
-                &mut self.local_replica,
-                &mut self.site,
-            );
+        if let Some(storage) = storage
+            && is_open
+        {
+            let mut batch = Batch::to_merge(writes.len(), from);
+            let replica = &mut self.local_replica;
+            let site = &mut self.site;
             let mut is_merged = Vec::with_capacity(writes.len());
             for writes in writes.chunks(PREFETCHED_WRITES) {
                 storage.look_ahead(&Vec::from_iter(writes.iter().map(|write| write.key.clone())));

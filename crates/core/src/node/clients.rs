@@ -111,7 +111,8 @@ impl Node {
             address: Arc::clone(&status.address),
             is_ready: status.is_ready,
         });
-        let (endpoints, ready) = (Vec::from_iter(endpoints), self.rank(&statuses, group));
+        let endpoints = Vec::from_iter(endpoints);
+        let ready = self.rank(&statuses, group);
         // Clients ask right after an error and perhaps never again, so a node that has gone loses its slots at once.
         let owners = if now >= clients.owners_check_at || endpoints != clients.topology.endpoints {
             clients.owners_check_at = now.plus_ms(OWNERS_CHECK_MS);
@@ -176,7 +177,10 @@ impl Node {
     fn isolation(&self) -> Option<String> {
         let catalog = &self.site.catalog;
         let bucket = catalog.named(catalog.database(0)?)?;
-        let replicas = self.replicas_of_group(Some(bucket.id).filter(|_| bucket.mode == Mode::Consistent)?);
+        if bucket.mode != Mode::Consistent {
+            return None;
+        }
+        let replicas = self.replicas_of_group(bucket.id);
         let members = self.site.routing.members();
         let replicas_up = replicas.iter().filter(|replica| self.is_reachable(**replica)).count();
         let members_up = members.iter().filter(|member| self.is_reachable(member.id)).count();

@@ -86,7 +86,8 @@ impl Node {
     /// Repairs a record of a consistent bucket: this node's Raft member fetches it from another member. One that no
     /// member has is only read again, since the log may have replaced it.
     fn repair_in_group(&mut self, key: RecordKey) {
-        let (name, now) = (key.to_bytes(), self.site.now.time);
+        let name = key.to_bytes();
+        let now = self.site.now.time;
         let may_change = self.consistent.can_copy(&name, &name) || self.site.damage.is_loss_accepted(&key);
         if !may_change || !self.site.damage.take_fetch(&key, now) {
             // A get would cache the record, perhaps while an entry that changes it is being applied.
@@ -170,7 +171,9 @@ impl Node {
     fn give_up(&mut self, ranges: &[Corruption]) {
         self.consistent.settings.is_discarding = true;
         self.site.trees.forget_outdated();
-        let (mut order, mut places, mut last) = (ranges[0].clone(), BTreeSet::new(), None);
+        let mut order = ranges[0].clone();
+        let mut places = BTreeSet::new();
+        let mut last = None;
         for range in ranges {
             order.first = order.first.min(range.first.clone());
             order.last = order.last.max(range.last.clone());
@@ -216,7 +219,8 @@ impl Node {
             .end
             .into_iter()
             .fold(Bytes::from([&lost.last, beyond].concat()), Bytes::min);
-        let (bucket, end) = (place.1, Some(end));
+        let bucket = place.1;
+        let end = Some(end);
         if self.site.replica_states.is_complete(place) {
             return Some(Range { bucket, start, end });
         }

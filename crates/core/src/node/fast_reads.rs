@@ -95,7 +95,8 @@ fn string<'a>(
     if !local_replica.may_show_stored(&key, site) {
         return None;
     }
-    let (cleared_at, wall) = (local_replica.cleared_at(&key), site.expiry_wall());
+    let cleared_at = local_replica.cleared_at(&key);
+    let wall = site.expiry_wall();
     match storage.kept(&key, bucket.storage)? {
         None => Some(None),
         Some(Kept::Decoded(record)) => string_in(record.as_lww()?, cleared_at, wall),

@@ -145,7 +145,11 @@ impl Node {
             slow: self.site.health.slow || self.site.out_of_service || self.is_leaving,
             usage: self.usage.map(|usage| Usage {
                 is_ready: usage.is_ready && !self.is_leaving,
-                transfers_seconds_left: self.backlog(Work::Transfers).seconds_left.filter(|_| may_tell_time),
+                transfers_seconds_left: if may_tell_time {
+                    self.backlog(Work::Transfers).seconds_left
+                } else {
+                    None
+                },
                 ..usage
             }),
         }

@@ -117,7 +117,8 @@ impl Node {
                 if let Some(collected) = &reply.collected
                     && self.boots.is_answer(&reply)
                 {
-                    let (quarantine, cleanup) = (&mut self.quarantine, &mut self.cleanup);
+                    let quarantine = &mut self.quarantine;
+                    let cleanup = &mut self.cleanup;
                     quarantine.on_generations(from, collected, cleanup, &self.site);
                 }
                 if self.boots.on_reply(from, &reply, &mut self.site) == DiskFinding::Regressed {

@@ -140,7 +140,8 @@ impl Node {
     #[must_use]
     pub fn new(seed: u64, boot: BootState, languages: torc_txn::Languages, now: Now, out: &mut Outbox) -> Self {
         let group = Group::open(&boot, seed ^ GROUP_SEED, now.time).expect("the disk knows its cluster");
-        let (id, ring) = (group.node(), Arc::new(Ring::of(Arc::new(group.cluster().clone()))));
+        let id = group.node();
+        let ring = Arc::new(Ring::of(Arc::new(group.cluster().clone())));
         let clock = HlcClock::resume(boot.marker.map(|marker| marker.hlc), boot.clock_mark, now.wall);
         let mut site = Site::new(id, ring, clock, seed, now);
         site.incarnation = boot.incarnation;
@@ -480,7 +481,9 @@ impl Node {
             // The reply may be to a hint that this node has delivered to itself: it may have become a replica of what
             // it holds hints for.
             if let Event::Wrote(from, attempt, result) = &event {
-                let (op, attempt, result) = (id, *attempt, result.clone());
+                let op = id;
+                let attempt = *attempt;
+                let result = result.clone();
                 self.hints
                     .on_reply(*from, &WriteReply { op, attempt, result }, &mut self.site);
             }

@@ -193,7 +193,8 @@ impl Node {
         if self.site.out_of_service || self.site.is_unsettled {
             return;
         }
-        let (ring, mut steps) = (self.ring(), Vec::new());
+        let ring = self.ring();
+        let mut steps = Vec::new();
         for (at, part) in ring.cluster().restless() {
             // The buckets of a placement move together.
             let mut buckets = ring
@@ -215,7 +216,8 @@ impl Node {
     /// Removes the steps that a partition's outgoing primary replica, on another node, is to propose. Returns false
     /// while updates at this node must end before the rest is proposed.
     fn hand_over(&mut self, steps: &mut Vec<(cluster::PartId, u64, Step)>) -> bool {
-        let (now, site) = (self.site.now.time, &mut self.site);
+        let now = self.site.now.time;
+        let site = &mut self.site;
         let cluster = site.routing.ring().cluster();
         let first = |place| cluster.part(place).and_then(Part::outgoing_first);
         let ready = steps

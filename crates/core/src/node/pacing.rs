@@ -33,7 +33,8 @@ impl Node {
     }
 
     pub(super) fn advance_pacing(&mut self) {
-        let (now, requests) = (self.site.now.time, self.requests_so_far());
+        let now = self.site.now.time;
+        let requests = self.requests_so_far();
         self.site
             .background
             .advance(now, requests, self.admission.is_pressed(now));

@@ -71,7 +71,8 @@ impl Node {
     fn majority_nearby(&self) -> Result<(), String> {
         let places = &self.site.routing;
         let near = (places.members().iter()).filter(|member| places.dc_of(member.id) == places.own_dc());
-        let (mut nodes, mut machines) = (Vec::new(), BTreeMap::<_, Vec<bool>>::new());
+        let mut nodes = Vec::new();
+        let mut machines = BTreeMap::<_, Vec<bool>>::new();
         for id in near.map(|member| member.id) {
             let machine = self.ring().cluster().member(id).map(Member::machine);
             nodes.push(self.is_reachable(id));
@@ -87,7 +88,8 @@ impl Node {
         if is_majority(&all) {
             return Ok(());
         }
-        let (up, all) = (count(&all), all.len());
+        let up = count(&all);
+        let all = all.len();
         Err(format!(
             "{up} of {all} {what} of this data centre are connected, which is less than a majority"
         ))

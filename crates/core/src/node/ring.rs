@@ -105,8 +105,10 @@ impl Node {
     /// peer has named a newer ring. One peer is not enough: a restored node and a wiped one would confirm each other.
     pub(super) fn confirm_ring(&mut self) {
         let Some(until) = self.doubts_ring_until else { return };
-        let (peers, members) = (&self.site.peers, self.site.routing.members());
-        let (is_late, own) = (until <= self.site.now.time, self.site.routing.ring_epoch().number);
+        let peers = &self.site.peers;
+        let members = self.site.routing.members();
+        let is_late = until <= self.site.now.time;
+        let own = self.site.routing.ring_epoch().number;
         // A connection that has broken is soon back. A peer that stays away must not hold this node up.
         let is_ahead = |peer| (!is_late || peers.is_heard(peer)) && peers.ring_number_of(peer) > own;
         let has_accepted = |node| node == self.site.id || peers.is_up(node);

@@ -71,7 +71,8 @@ impl Node {
             self.site.folding.remove(&key);
             return;
         };
-        let (origin, deadline) = (Origin::Nobody, self.site.now.time.plus_ms(TIMEOUT_MS_DEFAULT.into()));
+        let origin = Origin::Nobody;
+        let deadline = self.site.now.time.plus_ms(TIMEOUT_MS_DEFAULT.into());
         let folding = Folding::start(Meta { id, origin, deadline }, key, &mut self.site);
         self.keep_operation(id, Some(Operation::Fold(Box::new(folding))), deadline);
     }

@@ -329,7 +329,8 @@ impl Node {
     /// clock is off.
     #[must_use]
     pub fn peers_wall_at_start(&self) -> Option<Wall> {
-        let (agreed, now) = (self.site.agreed_wall(), self.site.now);
+        let agreed = self.site.agreed_wall();
+        let now = self.site.now;
         (agreed != now.wall).then(|| Wall(agreed.0.saturating_sub(Time(0).ms_until(now.time))))
     }
 

@@ -183,7 +183,8 @@ impl Order for DoubtWait {
     type Event = ();
 
     fn advance(&mut self, context: OrderContext<'_>) -> Step<()> {
-        let (cluster, liveness) = (context.node.ring().cluster(), context.node.liveness_view());
+        let cluster = context.node.ring().cluster();
+        let liveness = context.node.liveness_view();
         let is_in_doubt = self.request.in_doubt(cluster, &liveness).is_some();
         if is_in_doubt && liveness.can_decide() && !self.timeout.is_over(DOUBT_MS_MAX, context) {
             Step::Wait

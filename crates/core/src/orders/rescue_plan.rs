@@ -64,7 +64,8 @@ impl Order for RescuePlanning {
 /// Voters that have lost their disks answer too, so a reachable majority proves nothing. A voter therefore waits until
 /// it knows a leader, or knows that there is none.
 fn is_clear(node: &Node) -> bool {
-    let (liveness, knows_leader) = (node.liveness_view(), node.group().leader().is_some());
+    let liveness = node.liveness_view();
+    let knows_leader = node.group().leader().is_some();
     node.rescue_plan().is_ok() || (liveness.can_decide() && (knows_leader || !liveness.voters.contains(&node.id())))
 }
 

@@ -51,7 +51,8 @@ pub struct RecordCopy(Bytes);
 impl Copies {
     /// Checks a list from a peer. Its stored forms are checked when they are decoded.
     pub(super) fn checked(list: Bytes) -> Option<Self> {
-        let (mut rest, mut count) = (&list[..], 0);
+        let mut rest = &list[..];
+        let mut count = 0;
         while !rest.is_empty() {
             let length = take_slice(&mut rest)?.len();
             count += 1;

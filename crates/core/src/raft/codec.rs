@@ -61,7 +61,8 @@ impl Entry {
     #[must_use]
     pub fn from_bytes(bytes: &Bytes) -> Option<Self> {
         let mut cursor = Cursor::new(bytes);
-        let (term, kind) = (cursor.u64().ok()?, cursor.u8().ok()?);
+        let term = cursor.u64().ok()?;
+        let kind = cursor.u8().ok()?;
         let content = match kind {
             DATA => Content::Data(bytes.slice(cursor.at()..)),
             VOTERS => Content::Voters(member_ids(&mut cursor).ok()?),
@@ -142,7 +143,8 @@ impl Start {
     }
 
     fn read(cursor: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        let (term, index) = (cursor.u64()?, cursor.u64()?);
+        let term = cursor.u64()?;
+        let index = cursor.u64()?;
         let at = Position { term, index };
         let voters = member_ids(cursor)?;
         Ok(Self { at, voters })
@@ -192,7 +194,8 @@ mod tests {
         assert_eq!(hex(data.to_bytes()), "0500000000000000006162");
         let voters = entry(Content::Voters(vec![member_id(7, 9)]));
         assert_eq!(hex(voters.to_bytes()), "050000000000000001070000000900000000000000");
-        let (term, index) = (2, 3);
+        let term = 2;
+        let index = 3;
         let head = Head {
             member_id: member_id(1, 4),
             ballot: Ballot {

@@ -32,8 +32,10 @@ impl Append {
     pub(crate) fn drop_entries(&mut self) {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {
-            let (term, index) = (last.term, self.previous.index + entries.len() as u64);
-            (self.previous, self.is_start) = (Position { term, index }, false);
+            let term = last.term;
+            let index = self.previous.index + entries.len() as u64;
+            self.previous = Position { term, index };
+            self.is_start = false;
         }
     }
 

@@ -261,7 +261,8 @@ impl Raft {
 
     /// Like `feed`, but `loaded` supplies the unloaded entries that follow the index `after`.
     fn feed_with(&mut self, after: u64, loaded: &[Entry], out: &mut Vec<Effect>) {
-        let (keep_after, batch_bytes_max) = (self.keep_after(), self.batch_bytes_max());
+        let keep_after = self.keep_after();
+        let batch_bytes_max = self.batch_bytes_max();
         let start = self.log.start().at;
         let Role::Leading(leadership) = &mut self.role else {
             return;

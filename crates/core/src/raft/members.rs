@@ -29,7 +29,8 @@ impl Raft {
         if leadership.successor.is_some() {
             return;
         }
-        let (voters, wanted) = (self.log.voters(), &self.goal.voters);
+        let voters = self.log.voters();
+        let wanted = &self.goal.voters;
         // The planted bug that would skip the wait for the last change to be committed.
         let hurry = if self.commit < leadership.first {
             Mutant::ChangeBeforeOwnEntry
@@ -72,10 +73,11 @@ impl Raft {
             .filter(leaves)
             .filter(|old| may_purge && is_dead(old))
             .map(without);
+        let smaller = if may_leave { smaller.collect() } else { Vec::new() };
         // Without a reachable majority the step could never be committed, nor taken back.
         let next = purged
             .chain(larger)
-            .chain(smaller.filter(|_| may_leave))
+            .chain(smaller)
             .find(|next: &Vec<MemberId>| leadership.hears(next, ELECTION_TIMEOUT_MS, now));
         if let Some(next) = next {
             self.write(Content::Voters(next), out);

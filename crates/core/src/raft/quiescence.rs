@@ -34,7 +34,8 @@ impl Raft {
 
     /// Stops the timers until `until`.
     pub(crate) fn quiesce(&mut self, until: Time) {
-        (self.is_quiescent, self.deadline) = (true, until);
+        self.is_quiescent = true;
+        self.deadline = until;
     }
 
     /// Starts the timers anew, and sends what resumes the other members. Nobody's silence so far counts against it.

@@ -47,7 +47,8 @@ impl Stopwatch {
     /// below `goal`, starts one with that target.
     fn read(&mut self, reached: u64, goal: u64, now: Time) -> Option<u64> {
         let lap_ms = self.running.take_if(|running| running.0 <= reached).map(|(_, since)| {
-            (self.laps, self.began_at) = ([Some(since.ms_until(now)), self.laps[0]], since);
+            self.laps = [Some(since.ms_until(now)), self.laps[0]];
+            self.began_at = since;
             since.ms_until(now)
         });
         if reached < goal {

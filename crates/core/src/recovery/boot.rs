@@ -385,7 +385,8 @@ fn is_behind(peer: NodeId, boot: &Boot, site: &Site) -> bool {
     let by_place = |list: &[(PartitionId, BucketId, u64)]| -> BTreeMap<Place, u64> {
         list.iter().map(|&(p, b, number)| ((p, b), number)).collect()
     };
-    let (known, kept_since) = (by_place(&boot.pinned), by_place(&boot.kept_since));
+    let known = by_place(&boot.pinned);
+    let kept_since = by_place(&boot.kept_since);
     let mut collected = site
         .generations
         .iter()
@@ -479,8 +480,11 @@ mod tests {
     #[test]
     fn a_disk_is_old_if_it_has_kept_hints_since_before_a_tombstone_gc_that_it_does_not_know() {
         let mut site = alone();
-        let (partition, bucket) = (PartitionId(3), BucketId(1));
-        let (pinned, collected, epoch) = (2, 2, Epoch(7));
+        let partition = PartitionId(3);
+        let bucket = BucketId(1);
+        let pinned = 2;
+        let collected = 2;
+        let epoch = Epoch(7);
         site.keep_generation(
             partition,
             bucket,
@@ -491,7 +495,8 @@ mod tests {
             },
         );
         let is_old = |since, pinned| {
-            let (kept_since, pinned) = (vec![(partition, bucket, since)], vec![(partition, bucket, pinned)]);
+            let kept_since = vec![(partition, bucket, since)];
+            let pinned = vec![(partition, bucket, pinned)];
             is_behind(
                 NodeId(9),
                 &Boot {

@@ -57,7 +57,8 @@ pub(crate) fn next_step(node: NodeId, place: cluster::PartId, cluster: &Cluster)
         return part.replicas.contains(&node).then_some(Step::Switch);
     }
     let is_second = active(Mutant::TwoAtOnce) && role_of(node, part) == Role::Target;
-    let Some(change) = part.change.filter(|_| !is_second) else {
+    let change = if is_second { None } else { part.change };
+    let Some(change) = change else {
         // A replica that is not replaced leaves only after all new replicas have joined.
         let is_own = |(at, next): &(usize, Move)| next.target == Some(node) || (*at == 0 && next.target.is_none());
         part.goal.as_ref().filter(|goal| goal.contains(&node))?;
@@ -184,7 +185,8 @@ mod tests {
     /// Repeating steps ten times a second would stall a busy machine until requests fail.
     #[test]
     fn steps_wait_until_the_last_proposal_is_decided_or_lost() {
-        let (placement, partition) = (cluster::PlacementId(1), crate::base::id::PartitionId(0));
+        let placement = cluster::PlacementId(1);
+        let partition = crate::base::id::PartitionId(0);
         let [a, b] = [1, 2].map(|epoch| (cluster::PartId { placement, partition }, epoch, Step::Switch));
         let mut moves = Moves::default();
         let checks = [

@@ -319,7 +319,8 @@ impl Scrub {
         let rest_ms = self.period_ms.saturating_sub(self.elapsed_ms(site));
         let wait_ms = if self.runs.needs_pass() { 0 } else { rest_ms };
         self.due = site.now.time.plus_ms(wait_ms);
-        let (records, damaged) = (self.progress.records, self.progress.damaged);
+        let records = self.progress.records;
+        let damaged = self.progress.damaged;
         site.notice(Notice::ScrubEnded { records, damaged });
         self.save(site);
     }
@@ -383,7 +384,8 @@ mod tests {
     fn hours_of(file_bytes: u64) -> [u64; 2] {
         let mut site = alone();
         let mut scrub = Scrub::new(ScrubMemory::default(), &site);
-        let (began, mut read) = (scrub.due(), 0);
+        let began = scrub.due();
+        let mut read = 0;
         while scrub.progress().ended.is_none() {
             site.now.wall.0 += site.now.time.ms_until(scrub.due());
             site.now.time = scrub.due();

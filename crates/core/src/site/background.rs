@@ -267,12 +267,11 @@ impl Background {
     /// gone: if it fell as soon as the growth ended, the backlog would grow in spurts for ever.
     fn follow_gc_backlog(&mut self, now: Time) {
         let trend = &self.trends[Work::TombstoneGc as usize];
-        let (spans, records) = (
-            trend.spans_of_growth(now).min(GC_DOUBLINGS_MAX),
-            trend.backlog(now).records,
-        );
+        let spans = trend.spans_of_growth(now).min(GC_DOUBLINGS_MAX);
+        let records = trend.backlog(now).records;
         if spans > self.gc_doublings {
-            (self.gc_doublings, self.gc_raised_at_records) = (spans, records);
+            self.gc_doublings = spans;
+            self.gc_raised_at_records = records;
         } else if spans == 0 && records <= self.gc_raised_at_records / 2 {
             self.gc_doublings = 0;
         }
@@ -405,7 +404,9 @@ mod tests {
     /// Clients queue all the time, and leave 20 MiB of dead records of 1 KiB a second.
     #[test]
     fn a_backlog_that_the_highest_floor_can_work_off_stays_bounded() {
-        let (mut background, mut dead, mut highest) = (Background::default(), 0_u64, [0; 2]);
+        let mut background = Background::default();
+        let mut dead = 0_u64;
+        let mut highest = [0; 2];
         for second in 0..40_000 {
             dead = (dead + (20 << 10)).saturating_sub(background.tombstone_gc.rate() >> 10);
             background.set_backlog(Work::TombstoneGc, dead);

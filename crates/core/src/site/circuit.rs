@@ -255,7 +255,8 @@ impl Circuits {
     pub fn on_connection(&mut self, node: NodeId, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.in_flight.clear();
-            (circuit.answered_at, circuit.connected_at) = (now, now);
+            circuit.answered_at = now;
+            circuit.connected_at = now;
             circuit.is_open = false;
         }
     }

@@ -48,7 +48,9 @@ impl ClockOffset {
         let (first, since) = *self.low.insert(steady.unwrap_or((sample, now)));
         let has_stepped = since.plus_ms(STEADY_MS) <= now;
         if has_stepped {
-            (self.current, self.before, self.low) = (Some(first.max(sample)), None, None);
+            self.current = Some(first.max(sample));
+            self.before = None;
+            self.low = None;
         }
         has_stepped
     }

@@ -91,7 +91,9 @@ impl Slice {
 
     /// The records that are garbage by now, if those of each bin die evenly.
     fn garbage(&self, now: Time) -> u64 {
-        let (mut left_ms, mut width_ms, mut records) = (self.since.ms_until(now), FIRST_BIN_MS, 0);
+        let mut left_ms = self.since.ms_until(now);
+        let mut width_ms = FIRST_BIN_MS;
+        let mut records = 0;
         for count in self.dying {
             let passed_ms = left_ms.min(width_ms);
             records += (u128::from(count) * u128::from(passed_ms)).div_ceil(u128::from(width_ms)) as u64;
@@ -315,7 +317,8 @@ impl Deaths {
             .into_iter()
             .flat_map(|place| &mut place.slices)
         {
-            let (records, bytes) = (std::mem::take(&mut slice.records), std::mem::take(&mut slice.bytes));
+            let records = std::mem::take(&mut slice.records);
+            let bytes = std::mem::take(&mut slice.bytes);
             slice.expect(at, records, bytes);
         }
     }
@@ -344,9 +347,12 @@ impl Site {
     pub(crate) fn expect_deaths(&mut self, writes: &[Write]) {
         let soon = self.garbage_at(Wall(0));
         for Write { key, record, .. } in writes {
-            let Some(record) = record.as_deref().filter(|_| !active(Mutant::DeathUnexpected)) else {
+            let Some(record) = record.as_deref() else {
                 continue;
             };
+            if active(Mutant::DeathUnexpected) {
+                continue;
+            }
             if key.is_partition_head() {
                 self.deaths.on_cleared(self.routing.place_of(key), soon);
                 continue;
@@ -355,7 +361,8 @@ impl Site {
             let Some(slice) = self.deaths.slice_mut(key) else {
                 continue;
             };
-            let (is_field, bytes) = (key.is_field(), bytes_in(key, record));
+            let is_field = key.is_field();
+            let bytes = bytes_in(key, record);
             slice.has_fields |= is_field;
             let is_bare = record.as_lww().is_some_and(|head| !head.has_content());
             match garbage_at {

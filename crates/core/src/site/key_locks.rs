@@ -122,7 +122,10 @@ impl KeyLocks {
         queue.waiters.retain(|waiter| !waiter.is_coalesced);
         let next = queue.waiters.pop_front().map(|waiter| waiter.waiting.op);
         match next {
-            Some(next) => (queue.holder, queue.is_shared) = (next, false),
+            Some(next) => {
+                queue.holder = next;
+                queue.is_shared = false;
+            }
             None => drop(self.queues.remove(group)),
         }
         next
@@ -153,7 +156,8 @@ mod tests {
             key: Bytes::from_static(b"k"),
             sort: Bytes::new(),
         };
-        let (update, options) = (Update::Del, Options::default());
+        let update = Update::Del;
+        let options = Options::default();
         WaitingUpdate {
             op: OpId(op),
             command: UpdateKey {

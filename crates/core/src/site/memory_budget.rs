@@ -159,7 +159,8 @@ mod tests {
         let mut budget = MemoryBudget::default();
         budget.set_bytes_max(100);
         let first = budget.hold(100);
-        let (second, third) = (budget.wait((OpId(2), OpId(9))), budget.wait((OpId(3), OpId(3))));
+        let second = budget.wait((OpId(2), OpId(9)));
+        let third = budget.wait((OpId(3), OpId(3)));
         assert!(budget.take_in_turn(&second, 50).is_none());
         drop(first);
         assert!(budget.take_in_turn(&third, 50).is_none() && budget.take(1).is_none());

@@ -64,8 +64,10 @@ impl MissedWrites {
         if self.bytes >= self.bytes_max {
             return;
         }
-        let (list, name) = (self.lists.entry((replica, place)).or_default(), key.as_bytes());
-        let (before, needed) = (list.packed.capacity(), name.len() + TRAILER_BYTES);
+        let list = self.lists.entry((replica, place)).or_default();
+        let name = key.as_bytes();
+        let before = list.packed.capacity();
+        let needed = name.len() + TRAILER_BYTES;
         if list.packed.len() + needed > before {
             list.packed.reserve_exact(needed + before / GROWTH_PARTS);
         }
@@ -91,7 +93,8 @@ impl MissedWrites {
 
     /// Removes the last names of a list, until their records weigh `bytes_max`. Returns them in order, each once.
     pub(crate) fn take(&mut self, replica: NodeId, place: Place, names_max: usize, bytes_max: usize) -> Vec<RecordKey> {
-        let (mut keys, mut bytes) = (Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut bytes = 0;
         let Some(list) = self.lists.get_mut(&(replica, place)) else {
             return keys;
         };

@@ -385,7 +385,8 @@ impl Site {
     /// number (generation), or has confirmed that it has cleaned up. So a disk that has the data but not that
     /// generation was restored from an older copy.
     pub(crate) fn begin_keeping(&mut self, place: Place) {
-        let (own, epoch) = (self.generation(place.0, place.1), self.routing.epoch_at(place));
+        let own = self.generation(place.0, place.1);
+        let epoch = self.routing.epoch_at(place);
         if own.epoch != epoch {
             let collected = 0;
             self.keep_generation(

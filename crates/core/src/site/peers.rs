@@ -334,7 +334,9 @@ impl Peers {
     /// since the sample of another may be older than a step of either clock.
     #[must_use]
     pub(crate) fn may_clock_be_outvoted(&self, now: Now) -> bool {
-        let (mut later, mut not_later, mut agreeing) = (0, 1, 1);
+        let mut later = 0;
+        let mut not_later = 1;
+        let mut agreeing = 1;
         for peer in self.peers.values() {
             match peer.offset.estimate().map(|offset| ahead_of(offset, now)) {
                 Some(skew_ms) if skew_ms < -DISPUTED_FROM_MS => later += 1,

@@ -128,18 +128,26 @@ impl RecentWrites {
             // Tombstone GC writes such heads with old clocks all the time, so they would keep the bound down for good.
             let is_erased = |record: &Record| record.as_lww().is_some_and(LwwRecord::is_erasure);
             let is_erased = record.as_deref().is_some_and(is_erased) && key.sort_key().is_empty();
-            if let Some(record) = record.as_ref().filter(|_| !is_erased) {
+            if let Some(record) = record.as_ref()
+                && !is_erased
+            {
                 let written = self.open.entry(place).or_default();
                 written.lowest = written.lowest.min(record.highest_hlc());
-                if let Some(head) = record.as_lww().filter(|_| key.is_partition_head()) {
+                if let Some(head) = record.as_lww()
+                    && key.is_partition_head()
+                {
                     written.cleared = head.cleared_at;
                 }
             } else if is_erased || key.is_field() {
-                let (spans, hash) = (&mut self.open.entry(place).or_default().removed, key.hash64());
+                let spans = &mut self.open.entry(place).or_default().removed;
+                let hash = key.hash64();
                 let is_widened = spanned.replace(place) == Some(place) || spans.len() >= SPANS_MAX;
-                match spans.last_mut().filter(|_| is_widened) {
-                    Some(span) => (span.first, span.last) = (span.first.min(hash), span.last.max(hash)),
-                    None => spans.push(Span {
+                match spans.last_mut() {
+                    Some(span) if is_widened => {
+                        span.first = span.first.min(hash);
+                        span.last = span.last.max(hash);
+                    }
+                    _ => spans.push(Span {
                         first: hash,
                         last: hash,
                     }),
@@ -174,7 +182,9 @@ impl RecentWrites {
 impl Site {
     /// Closes, settles and forgets windows. Runs every half second.
     pub(crate) fn age_writes(&mut self, last_commit: CommitId, is_answered_up_to: impl Fn(CommitId) -> bool) {
-        let (now, wall, grace_ms) = (self.now.time, self.expiry_wall(), self.heeded_grace_ms());
+        let now = self.now.time;
+        let wall = self.expiry_wall();
+        let grace_ms = self.heeded_grace_ms();
         let recent = &mut self.recent_writes;
         let is_settled = recent.closed.back().is_none_or(|window| window.settled.is_some());
         if is_settled && recent.opened_at.plus_ms(grace_ms / WINDOWS) <= now {
@@ -268,7 +278,8 @@ mod tests {
     #[test]
     fn a_record_is_old_once_nothing_as_old_as_it_was_written_for_the_whole_wait() {
         let mut site = alone();
-        let (age_ms, aged_after_ms) = (age_ms(site.gc_grace_ms), site.aged_after_ms());
+        let age_ms = age_ms(site.gc_grace_ms);
+        let aged_after_ms = site.aged_after_ms();
         pass_ms(age_ms - 500, true, &mut site);
         assert!(!is_old(5, &site), "the node has not run for that long");
         write(20, &mut site);

@@ -108,7 +108,8 @@ mod tests {
 
     #[test]
     fn a_copy_counts_once_it_is_said_to_be_complete() {
-        let (partitions, bucket) = (Partitions::new(4), BucketId(1));
+        let partitions = Partitions::new(4);
+        let bucket = BucketId(1);
         let place = |partition| (PartitionId(partition), bucket);
         let whole = Range {
             end: partitions.range(place(3)).end,

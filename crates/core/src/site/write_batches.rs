@@ -28,7 +28,8 @@ impl WriteBatches {
             self.peers.push((to, Vec::new()));
             self.peers.len() - 1
         });
-        let (messages, bytes) = (&mut self.peers[at].1, bytes_of(&write.key, Some(&write.record)));
+        let messages = &mut self.peers[at].1;
+        let bytes = bytes_of(&write.key, Some(&write.record));
         let is_full = |last: &Outgoing| last.writes.len() >= BATCH_WRITES_MAX || last.bytes + bytes > BATCH_BYTES_MAX;
         if messages.last().is_none_or(is_full) {
             messages.push(Outgoing::default());

@@ -58,7 +58,8 @@ fn alone() -> Cluster {
         }
     }
     let update = Update::HashSet(vec![(Bytes::from_static(b"f"), Bytes::from_static(b"v"))]);
-    let (target, options) = (target(REDIS, "hash"), Options::default());
+    let target = target(REDIS, "hash");
+    let options = Options::default();
     let hash = Command::Update(UpdateKey {
         target,
         update,
@@ -157,7 +158,8 @@ fn puts(bucket: BucketId) -> Vec<Command> {
 #[test]
 fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read() {
     for bucket in [DEFAULT, REDIS] {
-        let (mut slow, mut quick) = (alone(), alone());
+        let mut slow = alone();
+        let mut quick = alone();
         let node = slow.names[0];
         for command in puts(bucket) {
             let slowly = slow.ask(node, command.clone());
@@ -176,7 +178,8 @@ fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read(
 #[test]
 fn a_batch_writes_with_the_records_at_hand_what_it_writes_once_they_are_read() {
     for bucket in [DEFAULT, REDIS] {
-        let (mut slow, mut quick) = (alone(), alone());
+        let mut slow = alone();
+        let mut quick = alone();
         let node = slow.names[0];
         // On one key, so that both stamp in one order.
         let commands = puts(bucket)[..4].to_vec();

@@ -125,7 +125,9 @@ fn a_read_of_three_with_a_node_down_says_that_two_could_have_answered() {
     let Outcome::Failed(failure) = cluster.ask(a, get(DEFAULT, "k", all)) else {
         panic!("one of three is down")
     };
-    let (needed, answered, n) = (3, 2, 3);
+    let needed = 3;
+    let answered = 2;
+    let n = 3;
     assert_eq!(failure.cause, Cause::NotEnoughReplicas { needed, answered, n });
 }
 
@@ -235,7 +237,8 @@ fn a_repeat_with_another_time_to_live_or_context_is_refused_and_one_that_comes_l
         let context = Context::from_parts(vector.iter().copied(), dots.iter().copied());
         PutContext::Seen(ClientContext::Dots(context))
     };
-    let (hour, minute) = (Ttl::AfterMs(3_600_000), Ttl::AfterMs(60_000));
+    let hour = Ttl::AfterMs(3_600_000);
+    let minute = Ttl::AfterMs(60_000);
     let blind = || PutContext::Blind;
     type Body = (Ttl, PutContext);
     let stories: [(&'static str, Body, Vec<Body>, Vec<Body>); 4] = [

@@ -162,7 +162,8 @@ fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not()
         cluster.ask_at_hand(node, set("key 1", "earlier", Some(3))),
         Some(Outcome::Written(_))
     ));
-    let (name, peer) = (cluster.name(REDIS, "key 1"), cluster.names[1]);
+    let name = cluster.name(REDIS, "key 1");
+    let peer = cluster.names[1];
     let held = cluster
         .disks
         .get_mut(&peer)
@@ -170,7 +171,8 @@ fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not()
     let Record::Lww(record) = Arc::make_mut(held.expect("it was written")) else {
         panic!("the bucket is last-writer-wins")
     };
-    (record.timestamp.hlc, record.timestamp.dot.actor.node) = (Hlc::at(Wall(cluster.now.wall.0 + 50)), peer);
+    record.timestamp.hlc = Hlc::at(Wall(cluster.now.wall.0 + 50));
+    record.timestamp.dot.actor.node = peer;
     let ids = cluster.turn(node, sets(3, Some(3)));
     cluster.deliver();
     assert!(are_written(&mut cluster, &ids));
@@ -182,7 +184,8 @@ fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not()
 fn a_record_that_is_not_at_hand_takes_the_ordinary_path_at_either_end() {
     let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
     for (at, key) in [(0, "key 0"), (1, "key 1")] {
-        let (name, node) = (cluster.name(REDIS, key), cluster.names[at]);
+        let name = cluster.name(REDIS, key);
+        let node = cluster.names[at];
         cluster.disks.get_mut(&node).expect("a disk").uncached.insert(name);
     }
     let ids = cluster.turn(node, sets(3, Some(3)));
@@ -204,7 +207,8 @@ fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
         set("hash", "v", None),
         hset("", &["a"]),
     ];
-    let (mut slow, (mut quick, node)) = (Cluster::new(1), Cluster::new(1).lending());
+    let mut slow = Cluster::new(1);
+    let (mut quick, node) = Cluster::new(1).lending();
     for command in commands {
         let slowly = slow.ask(node, command.clone());
         assert_eq!(quick.ask_at_hand(node, command.clone()), Some(slowly), "{command:?}");

@@ -219,7 +219,8 @@ fn nodes_that_have_all_failed_to_start_more_often_than_a_store_remembers_keep_th
 #[test]
 fn a_peer_that_has_missed_more_boots_than_a_store_remembers_accepts_the_disk() {
     let mut cluster = Cluster::new(3);
-    let (node, away) = (NodeId(1), NodeId(3));
+    let node = NodeId(1);
+    let away = NodeId(3);
     for incarnation in 2..2 * LINEAGE_MAX as u64 {
         if incarnation == 10 {
             cluster.cut(away);

@@ -112,7 +112,8 @@ fn a_few_missed_writes_in_a_full_leaf_are_sent_without_reading_it() {
 #[test]
 fn a_node_without_trees_replays_missed_writes_which_count_as_no_clients() {
     let (mut cluster, replicas, _) = with_one_away(3);
-    let (writer, behind) = (replicas[0], replicas[2]);
+    let writer = replicas[0];
+    let behind = replicas[2];
     for &node in &replicas[1..] {
         cluster.control(node, Work::AntiEntropy, PAUSE);
     }
@@ -180,7 +181,8 @@ fn a_batch_of_missed_writes_that_never_arrives_holds_up_no_other_repair() {
     }
     cluster.is_slow = true;
     cluster.repair();
-    let (give_up_at, mut lost) = (cluster.now.time.plus_ms(30_000), 0);
+    let give_up_at = cluster.now.time.plus_ms(30_000);
+    let mut lost = 0;
     while cluster.disks[&asker].records.len() < 2 {
         assert!(cluster.now.time < give_up_at, "{lost} batches, and no listing");
         cluster.stand_still_for_ms(20);

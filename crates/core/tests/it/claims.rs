@@ -190,7 +190,8 @@ fn refusal(outcome: Outcome) -> Cause {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn puts_of_large_values_leave_a_record_that_can_be_sent() {
     let mut cluster = Cluster::new(3);
-    let (node, value) = (cluster.names[0], "v".repeat(1 << 20));
+    let node = cluster.names[0];
+    let value = "v".repeat(1 << 20);
     (0..8).for_each(|_| drop(cluster.put(node, DEFAULT, "k", &value, None)));
     let one_more = cluster.ask(node, put(DEFAULT, "k", &value, None, Options::default()));
     assert_eq!(refusal(one_more), Cause::TooManySiblings { limit: 8, actual: 9 });
@@ -233,7 +234,8 @@ fn an_import_is_held_to_all_limits_of_a_put() {
     let (dot, version) = valid.siblings[0].clone();
     let mut long_token = valid.clone();
     for key_epoch in u64::MAX - 99..u64::MAX {
-        let (actor, counter) = (ActorId { key_epoch, ..dot.actor }, u64::MAX);
+        let actor = ActorId { key_epoch, ..dot.actor };
+        let counter = u64::MAX;
         long_token.put(&Context::new(), Dot { actor, counter }, version.clone());
     }
     let mut long_type = valid.clone();
@@ -271,14 +273,16 @@ fn an_import_may_have_larger_siblings_than_one_replica_would_stamp() {
 fn a_bucket_that_is_being_restored_takes_a_record_beyond_the_limits_of_a_put() {
     let mut buckets = Bucket::initial();
     buckets[0].is_hidden = true;
-    let (mut cluster, mut elsewhere) = (Cluster::with_buckets(3, 16, buckets), Cluster::new(3));
+    let mut cluster = Cluster::with_buckets(3, 16, buckets);
+    let mut elsewhere = Cluster::new(3);
     elsewhere.put(elsewhere.names[0], DEFAULT, "k", "v", None);
     let Record::Siblings(mut record) = exported(&elsewhere) else {
         panic!("a record of a siblings bucket")
     };
     let (dot, version) = record.siblings[0].clone();
     for key_epoch in u64::MAX - 200..u64::MAX {
-        let (actor, counter) = (ActorId { key_epoch, ..dot.actor }, u64::MAX);
+        let actor = ActorId { key_epoch, ..dot.actor };
+        let counter = u64::MAX;
         record.put(&Context::new(), Dot { actor, counter }, version.clone());
     }
     refusal(import(&mut elsewhere, DEFAULT, Record::Siblings(record.clone())));

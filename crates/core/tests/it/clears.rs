@@ -116,7 +116,8 @@ fn a_clear_that_cannot_ask_a_quorum_was_not_applied() {
 fn a_clear_takes_a_few_partitions_at_a_time() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
-    let (bucket, options) = (REDIS, STRICT);
+    let bucket = REDIS;
+    let options = STRICT;
     let id = cluster.begin(node, Command::Clear(Clear { bucket, options }));
     assert_eq!(cluster.reads_on_the_wire(), 8 * 2);
     cluster.run_for_ms(1_000);

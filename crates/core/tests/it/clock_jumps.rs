@@ -174,7 +174,8 @@ fn a_node_that_hears_nobody_remembers_that_its_clock_is_off() {
 fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
     for half in [1, 2] {
         let mut cluster = Cluster::new(2 * half);
-        let (slow, healthy) = (cluster.names[..half].to_vec(), cluster.names[half]);
+        let slow = cluster.names[..half].to_vec();
+        let healthy = cluster.names[half];
         cluster.clocks_off.extend(slow.iter().map(|node| (*node, -HOUR_MS)));
         cluster.run_for_ms(60_000);
         assert!(!cluster.nodes[&healthy].is_clock_healthy());
@@ -189,7 +190,8 @@ fn half_of_the_nodes_trust_their_clocks_again_when_the_slow_half_is_gone() {
 fn a_time_to_live_is_counted_from_the_later_of_two_clocks() {
     for at in 0..2 {
         let mut cluster = Cluster::new(2);
-        let (slow, asked) = (cluster.names[0], cluster.names[at]);
+        let slow = cluster.names[0];
+        let asked = cluster.names[at];
         cluster.clocks_off.insert(slow, -HOUR_MS);
         cluster.run_for_ms(60_000);
         context_of(cluster.ask(asked, put_for_ten_minutes()));

@@ -464,11 +464,17 @@ impl Cluster {
     }
 
     fn step_once(&mut self, id: NodeId, input: Input) -> Outbox {
-        let (mut now, mut out) = (self.now, Outbox::new());
+        let mut now = self.now;
+        let mut out = Outbox::new();
         let off_ms = self.clocks_off.get(&id).copied().unwrap_or(0);
         now.wall.0 = now.wall.0.saturating_add_signed(off_ms);
         let node = self.nodes.get_mut(&id).expect("a node");
-        match (input, self.disks.get_mut(&id).filter(|_| self.lends_disks)) {
+        let disk = if self.lends_disks {
+            self.disks.get_mut(&id)
+        } else {
+            None
+        };
+        match (input, disk) {
             (Input::Request(request), Some(disk)) => node.request(now, *request, disk, &mut out),
             (Input::Message { from, envelope }, Some(disk)) => node.message(now, from, *envelope, disk, &mut out),
             (Input::Stored { token, reply }, Some(disk)) => node.stored(now, token, reply, disk, &mut out),

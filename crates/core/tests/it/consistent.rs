@@ -134,7 +134,8 @@ fn every_node_counts_on_the_same_counter() {
 fn a_command_whose_leader_dies_before_it_answers_runs_once() {
     let (mut cluster, [leader, other, _]) = Cluster::counting();
     cluster.is_slow = true;
-    let (last, request) = (cluster.copy(other).last, cluster.begin(other, call("INCR a")));
+    let last = cluster.copy(other).last;
+    let request = cluster.begin(other, call("INCR a"));
     cluster.run_until(|cluster| cluster.copy(other).last > last);
     cluster.cut(leader);
     assert!(!cluster.is_answered(request));
@@ -319,7 +320,8 @@ fn a_leader_runs_no_part_of_a_malformed_job_nor_one_in_an_unknown_language() {
     let (mut cluster, [leader, follower, _]) = Cluster::counting();
     let valid = Job::of(&[b"INCR", b"a"]).as_bytes().clone();
     // The first is dropped by the leader. The second is never sent, since every node knows a bucket's language.
-    let (malformed, foreign) = ([&valid[..], b"\x09"].concat(), [b"\x80\x09", &valid[..]].concat());
+    let malformed = [&valid[..], b"\x09"].concat();
+    let foreign = [b"\x80\x09", &valid[..]].concat();
     for (bytes, certainty) in [(malformed, Certainty::Unknown), (foreign, Certainty::NotApplied)] {
         let mut command = call("INCR a");
         if let Command::Call(call) = &mut command {

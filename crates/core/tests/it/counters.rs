@@ -44,7 +44,8 @@ fn cluster() -> (Cluster, [NodeId; 3]) {
 
 fn try_update(cluster: &mut Cluster, node: NodeId, key: &str, update: Update) -> Outcome {
     cluster.run_for_ms(20);
-    let (target, options) = (target(VOTES, key), Options::default());
+    let target = target(VOTES, key);
+    let options = Options::default();
     let command = UpdateKey {
         target,
         update,
@@ -111,7 +112,8 @@ fn store(cluster: &mut Cluster, node: NodeId, record: Record) {
 }
 
 fn import(cluster: &mut Cluster, bucket: BucketId, record: Record) -> Outcome {
-    let (records, options) = (vec![(target(bucket, "k"), record)], EVERYWHERE);
+    let records = vec![(target(bucket, "k"), record)];
+    let options = EVERYWHERE;
     cluster.ask(cluster.names[0], Command::Import(Import { records, options }))
 }
 
@@ -210,10 +212,8 @@ fn the_last_add_or_remove_of_each_member_wins() {
 
 #[test]
 fn fields_that_have_outlived_a_delete_keep_their_type() {
-    let (hash, set) = (
-        Update::HashSet(vec![("f".into(), "v".into())]),
-        Update::SetAdd(vec!["m".into()]),
-    );
+    let hash = Update::HashSet(vec![("f".into(), "v".into())]);
+    let set = Update::SetAdd(vec!["m".into()]);
     for (own, other) in [(&hash, &set), (&set, &hash), (&hash, &by(1))] {
         let (mut cluster, [a, b, _]) = cluster();
         update(&mut cluster, a, own.clone());
@@ -313,10 +313,12 @@ fn a_share_that_an_import_has_brought_back_is_not_extended() {
 
 #[test]
 fn an_import_brings_the_whole_count_although_a_flush_lies_between_its_shares() {
-    let ((mut source, [a, b, _]), (mut cluster, _)) = (cluster(), cluster());
+    let (mut source, [a, b, _]) = cluster();
+    let (mut cluster, _) = cluster();
     update(&mut source, a, by(1));
     cluster.run_for_ms(1_000);
-    let (bucket, options) = (VOTES, EVERYWHERE);
+    let bucket = VOTES;
+    let options = EVERYWHERE;
     cluster.ask(a, Command::Clear(Clear { bucket, options }));
     source.cut(b);
     source.run_for_ms(2_000);
@@ -333,7 +335,8 @@ fn an_import_brings_the_whole_count_although_a_flush_lies_between_its_shares() {
 
 /// Lets the dead key go through one round of tombstone GC, whose order `node` misses.
 fn collect_without(cluster: &mut Cluster, primary: NodeId, node: NodeId) {
-    let (name, old) = (cluster.name(VOTES, "k"), record(cluster, node));
+    let name = cluster.name(VOTES, "k");
+    let old = record(cluster, node);
     cluster.run_for_ms(10_000);
     cluster.run_until(|cluster| {
         cluster.disks[&primary]

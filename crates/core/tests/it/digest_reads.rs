@@ -46,7 +46,8 @@ fn scan(cluster: &mut Cluster, bucket: BucketId, want: KeysWant, options: Option
 }
 
 fn scan_from(cluster: &mut Cluster, start: KeysStart, bucket: BucketId, want: KeysWant, options: Options) -> Scanned {
-    let (mut scanned, mut next) = (Scanned::default(), Some(start));
+    let mut scanned = Scanned::default();
+    let mut next = Some(start);
     while let Some(start) = next {
         let keys = Keys {
             bucket,
@@ -92,7 +93,8 @@ fn value() -> Payload {
 }
 
 fn plant(cluster: &mut Cluster, nodes: &[NodeId], bucket: BucketId, (key, sort): (&str, &[u8]), record: Record) {
-    let (name, record) = (cluster.name(bucket, key).with_sort_key(sort), Arc::new(record));
+    let name = cluster.name(bucket, key).with_sort_key(sort);
+    let record = Arc::new(record);
     for node in nodes {
         let disk = cluster.disks.get_mut(node).expect("a disk");
         disk.records.insert(name.clone(), Arc::clone(&record));
@@ -120,7 +122,8 @@ fn any_record(bucket: BucketId, random: &mut Random, now: Wall) -> Record {
     let payload = [value(), value(), Payload::Tombstone, Payload::HashHead][draw(4) as usize].clone();
     if bucket == REDIS {
         let mut expiry = LwwRecord::default().expiry;
-        (expiry.timestamp, expiry.at) = (stamp(expiry_set), expires_at);
+        expiry.timestamp = stamp(expiry_set);
+        expiry.at = expires_at;
         return Record::Lww(LwwRecord {
             timestamp: stamp(written),
             payload,
@@ -147,7 +150,8 @@ fn any_record(bucket: BucketId, random: &mut Random, now: Wall) -> Record {
 /// Strings, hashes and sort keys. One key has more records than a range, and a few differ between their replicas.
 fn mixed_cluster(seed: u64, bucket: BucketId) -> Cluster {
     let mut cluster = quiet_cluster([3, 4][seed as usize % 2], [1, 4][seed as usize / 2 % 2]);
-    let (mut random, now) = (Random::new(seed), cluster.now.wall);
+    let mut random = Random::new(seed);
+    let now = cluster.now.wall;
     if bucket == REDIS && seed.is_multiple_of(3) {
         let options = Options::default();
         let cleared = cluster.ask(cluster.names[0], Command::Clear(Clear { bucket, options }));
@@ -166,7 +170,8 @@ fn mixed_cluster(seed: u64, bucket: BucketId) -> Cluster {
             let record = any_record(bucket, &mut random, now);
             plant(&mut cluster, &replicas, bucket, (&key, sort.as_bytes()), record);
             if random.next_u64().is_multiple_of(1_500) {
-                let (other, node) = (any_record(bucket, &mut random, now), [replicas[at % 3]]);
+                let other = any_record(bucket, &mut random, now);
+                let node = [replicas[at % 3]];
                 plant(&mut cluster, &node, bucket, (&key, sort.as_bytes()), other);
             }
         }
@@ -221,7 +226,8 @@ fn replicas_that_agree_send_no_values_and_a_count_sends_next_to_no_records() {
 fn only_the_range_whose_digests_differ_is_merged_and_repaired() {
     let mut cluster = quiet_cluster(3, 4);
     plant_strings(&mut cluster, 8_000);
-    let (own, name) = (cluster.names[0], cluster.name(REDIS, "k7"));
+    let own = cluster.names[0];
+    let name = cluster.name(REDIS, "k7");
     cluster.disks.get_mut(&own).expect("a disk").records.remove(&name);
     let count = scan(&mut cluster, REDIS, COUNT, Options::default());
     assert_eq!(count.counted, 8_000);
@@ -235,7 +241,8 @@ fn a_damaged_record_is_not_counted_as_absent() {
     for damaged_at in 0..3 {
         let mut cluster = quiet_cluster(3, 4);
         plant_strings(&mut cluster, 50);
-        let (node, name) = (cluster.names[damaged_at], cluster.name(REDIS, "k7"));
+        let node = cluster.names[damaged_at];
+        let name = cluster.name(REDIS, "k7");
         // The next replica has missed the key, so its digest is that of the damaged replica's intact records.
         let next = cluster.names[(damaged_at + 1) % 3];
         cluster.disks.get_mut(&next).expect("a disk").records.remove(&name);
@@ -250,7 +257,8 @@ fn slices_of_the_ring_count_each_key_once() {
     plant_strings(&mut cluster, 300);
     let of_key = cluster.name(REDIS, "k7").hash64();
     for border in [1, 1 << 62, of_key, of_key + 1, u64::MAX] {
-        let (lower, options) = (KeysWant::Count { end: Some(border) }, Options::default());
+        let lower = KeysWant::Count { end: Some(border) };
+        let options = Options::default();
         let below = scan(&mut cluster, REDIS, lower, options).counted;
         let above = scan_from(&mut cluster, KeysStart::AboveHash(border - 1), REDIS, COUNT, options).counted;
         assert_eq!(below + above, 300, "at {border}");
@@ -280,7 +288,8 @@ fn a_range_is_read_by_a_quorum_alone_unless_one_of_those_disagrees() {
     let mut cluster = quiet_cluster(3, 1);
     plant_strings(&mut cluster, 50);
     assert_eq!(scan(&mut cluster, REDIS, COUNT, Options::default()).answers, 1);
-    let (name, mut answers) = (cluster.name(REDIS, "k7"), Vec::new());
+    let name = cluster.name(REDIS, "k7");
+    let mut answers = Vec::new();
     for stale in [cluster.names[1], cluster.names[2]] {
         plant_strings(&mut cluster, 50);
         cluster.disks.get_mut(&stale).expect("a disk").records.remove(&name);

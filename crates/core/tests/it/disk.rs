@@ -26,7 +26,8 @@ pub struct Disk {
 
 impl Disk {
     pub fn scan(&self, range: &Range, records_max: u32, bytes_max: usize) -> ScanPage {
-        let (mut page, mut bytes) = (ScanPage::default(), 0);
+        let mut page = ScanPage::default();
+        let mut bytes = 0;
         for (key, record) in &self.records {
             let name = key.as_bytes();
             let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);
@@ -81,7 +82,8 @@ impl Disk {
 
     /// Damages a block that holds these records.
     pub fn damage_block(&mut self, names: &[RecordKey]) {
-        let (first, last) = (names[0].to_bytes(), names[names.len() - 1].to_bytes());
+        let first = names[0].to_bytes();
+        let last = names[names.len() - 1].to_bytes();
         self.corrupt.push(Corruption {
             first,
             last,

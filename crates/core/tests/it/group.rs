@@ -56,7 +56,8 @@ fn a_proposal_that_nearly_fills_a_frame_becomes_no_entry() {
     let mut cluster = founded(3);
     let follower = cluster.nodes.values().find(|node| !node.group().is_leading());
     let follower = follower.expect("two of three").id();
-    let (placement, partition) = (PlacementId(1), PartitionId(0));
+    let placement = PlacementId(1);
+    let partition = PartitionId(0);
     let steps = |count| Command::Steps(vec![(PartId { placement, partition }, u64::MAX, Step::Switch); count]);
     let step_bytes = steps(2).to_bytes().len() - steps(1).to_bytes().len();
     for (count, entries) in [(1, 1), (FRAME_BYTES_MAX / step_bytes - 10, 0)] {
@@ -157,7 +158,8 @@ fn who_has_two_member_ids_sends_nothing_to_itself() {
 #[test]
 fn a_survivor_rescues_a_group_whose_majority_is_lost() {
     let mut cluster = founded(5);
-    let (lost, left) = (cluster.names[..3].to_vec(), cluster.names[3..].to_vec());
+    let lost = cluster.names[..3].to_vec();
+    let left = cluster.names[3..].to_vec();
     assert_eq!(cluster.nodes[&left[0]].rescue_plan(), Err(NoRescue::HasLeader));
     lost.iter().for_each(|node| cluster.cut(*node));
     cluster.run_until(|cluster| left.iter().all(|node| cluster.nodes[node].rescue_plan().is_ok()));

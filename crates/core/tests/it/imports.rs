@@ -33,7 +33,8 @@ fn import(records: Vec<(Target, Record)>) -> Command {
 #[test]
 fn the_records_of_a_partition_share_a_commit_and_what_was_deleted_comes_back() {
     let mut cluster = Cluster::new(3);
-    let (node, records) = (cluster.names[0], exported(REDIS, REDIS));
+    let node = cluster.names[0];
+    let records = exported(REDIS, REDIS);
     cluster.run_for_ms(10_000);
     cluster.ask(node, delete(REDIS, "k7", PutContext::Blind));
     let before = cluster.nodes[&node].stats().commits;
@@ -105,7 +106,8 @@ fn beside_older_nodes_bulk_requests_are_always_paced_and_nobody_is_asked() {
 
 #[test]
 fn bulk_requests_beyond_their_bound_are_refused() {
-    let (mut cluster, records) = (Cluster::new(3), exported(REDIS, REDIS));
+    let mut cluster = Cluster::new(3);
+    let records = exported(REDIS, REDIS);
     let requests = Vec::from_iter((0..257).map(|_| cluster.begin(cluster.names[0], as_bulk(&records[..1]))));
     assert!(!cluster.is_answered(requests[255]));
     let refused = cluster.outcome(requests[256]);

@@ -107,7 +107,8 @@ fn a_load_that_only_trembles_changes_the_cluster_once_at_most() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn no_step_is_undone_before_the_load_has_fallen_by_a_fifth_or_risen_by_three_quarters() {
-    let (mut grown, mut shrunk) = (0, 0);
+    let mut grown = 0;
+    let mut shrunk = 0;
     for minutes in [10, 20, 40, 60, 90, 120, 240, 480, 1_440] {
         for high in [2.0, 3.0, 7.0, 30.0] {
             let mut trace = Trace::new(3);

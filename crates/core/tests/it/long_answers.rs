@@ -24,7 +24,8 @@ fn bytes_on_their_way(cluster: &Cluster, to: NodeId) -> usize {
 }
 
 fn outcomes(cluster: &mut Cluster, ids: &[RequestId]) -> (usize, usize) {
-    let (mut found, mut refused) = (0, 0);
+    let mut found = 0;
+    let mut refused = 0;
     for &id in ids {
         match cluster.outcome(id).expect("an outcome") {
             Outcome::Found(value) => {
@@ -160,7 +161,8 @@ fn a_hash_is_read_in_short_parts_while_there_is_no_memory_for_long_ones() {
     let field = |at: usize| (Bytes::from(format!("f{at}")), Bytes::from(vec![b'v'; 1_000]));
     for part in 0..5 {
         let update = Update::HashSet((part * 100..(part + 1) * 100).map(field).collect());
-        let (target, options) = (target(REDIS, "h"), Options::default());
+        let target = target(REDIS, "h");
+        let options = Options::default();
         let set = UpdateKey {
             target,
             update,
@@ -190,7 +192,8 @@ fn parts(cluster: &mut Cluster, node: NodeId) -> Vec<usize> {
     let mut parts = Vec::new();
     let mut position = Position::default();
     loop {
-        let (target, options) = (target(REDIS, "h"), Options::default());
+        let target = target(REDIS, "h");
+        let options = Options::default();
         let want = Want::AllFields(position);
         let outcome = cluster.ask(node, Command::View(ViewKey { target, want, options }));
         let Outcome::View(view, _) = outcome else {

@@ -25,7 +25,8 @@ const STRICT: Options = Options {
 
 /// The only partition is to have these replicas.
 pub fn goal(replicas: &[NodeId]) -> impl FnOnce(u64) -> Command {
-    let (placement, partition) = (PlacementId(1), PartitionId(0));
+    let placement = PlacementId(1);
+    let partition = PartitionId(0);
     let copies = Copies {
         replicas: replicas.into(),
         ..Copies::default()
@@ -227,7 +228,8 @@ fn one_node_grows_to_six() {
 fn a_bucket_is_made_while_a_node_is_away_and_leaves_nothing_when_it_is_dropped() {
     let mut cluster = Cluster::new(3);
     cluster.cut(NodeId(3));
-    let (bucket, replicas) = (Bucket::available(BucketId(4), "carts", Conflict::Siblings), Vec::new());
+    let bucket = Bucket::available(BucketId(4), "carts", Conflict::Siblings);
+    let replicas = Vec::new();
     cluster.decide(|expected| Command::Create {
         expected,
         wanted: Wanted::Copies(bucket.n),
@@ -310,7 +312,8 @@ fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_
 #[test]
 fn quorums_by_number_do_not_fall_before_the_copies_have() {
     let mut cluster = Cluster::new(3).newest().snapshot().cluster;
-    let (r, w) = (QuorumSize::Count(1), QuorumSize::Count(1));
+    let r = QuorumSize::Count(1);
+    let w = QuorumSize::Count(1);
     let command = cluster.to_adjust(
         Bucket {
             r,
@@ -374,7 +377,8 @@ fn a_move_is_slower_only_while_the_clients_of_its_source_wait() {
         };
         (0..100).for_each(|_| pass(&mut cluster));
         cluster.decide(goal(&[takes, a, b]));
-        let (began, mut backlogs) = (cluster.now.time, Vec::new());
+        let began = cluster.now.time;
+        let mut backlogs = Vec::new();
         while held(&cluster, takes) < 600 && cluster.now.time < began.plus_ms(10_000) {
             pass(&mut cluster);
             let backlog = cluster.nodes[&takes]
@@ -405,7 +409,9 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
     };
     let mut cluster = Cluster::with_buckets(3, 1, vec![bucket]);
     let (replicas, fallbacks) = cluster.preference_list(DEFAULT, "k");
-    let (wiped, replica, old) = (replicas[0], fallbacks[0], cluster.newest().snapshot());
+    let wiped = replicas[0];
+    let replica = fallbacks[0];
+    let old = cluster.newest().snapshot();
     cluster.decide(goal(&[replica]));
     cluster.come_to_rest();
     cluster.put(replica, DEFAULT, "k", "v", None);
@@ -443,7 +449,8 @@ fn beside_clients_the_steps_of_a_move_are_batched_until_all_is_copied() {
     };
     (0..600).for_each(|_| _ = pass(&mut cluster));
     cluster.decide(goal(&[takes, a, b]));
-    let (began, mut before) = (cluster.now.time, pass(&mut cluster));
+    let began = cluster.now.time;
+    let mut before = pass(&mut cluster);
     while !cluster.ring().cluster().is_at_rest() {
         assert!(began.ms_until(cluster.now.time) < 1_000, "{:?}", stage(&cluster));
         let ring = pass(&mut cluster);
@@ -470,11 +477,10 @@ fn the_steps_of_all_nodes_share_one_entry_per_interval() {
     // One target has its copies before it throughout.
     cluster.control(NodeId(6), Work::Transfers, PAUSE);
     assert!(cluster.plan());
-    let (began, first) = (cluster.now.time, cluster.ring().epoch().number);
+    let began = cluster.now.time;
+    let first = cluster.ring().epoch().number;
     (0..300).for_each(|_| pass(&mut cluster));
-    let (entries, beats) = (
-        cluster.ring().epoch().number - first,
-        began.ms_until(cluster.now.time) / 500 + 1,
-    );
+    let entries = cluster.ring().epoch().number - first;
+    let beats = began.ms_until(cluster.now.time) / 500 + 1;
     assert!((4..=beats).contains(&entries), "{entries} entries in {beats} beats");
 }

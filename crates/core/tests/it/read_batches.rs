@@ -88,7 +88,8 @@ fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
     let mut cluster = Cluster::upgraded(5, 16);
     let keys = Vec::from_iter((0..24).map(|number| format!("key {number}")));
     write(&mut cluster, put(REDIS, &keys[23], "cleared", None, ALL));
-    let (bucket, options) = (REDIS, ALL);
+    let bucket = REDIS;
+    let options = ALL;
     write(&mut cluster, Command::Clear(Clear { bucket, options }));
     for (number, key) in keys[..20].iter().enumerate() {
         for bucket in [REDIS, DEFAULT, DEFAULT] {
@@ -124,7 +125,8 @@ fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
 fn a_stale_or_damaged_replica_is_outvoted_and_repaired_whenever_it_answers() {
     for (at, is_damaged) in (0..3).flat_map(|at| [(at, false), (at, true)]) {
         let mut cluster = Cluster::upgraded(3, 16);
-        let (name, odd) = (cluster.name(REDIS, "key"), cluster.names[at]);
+        let name = cluster.name(REDIS, "key");
+        let odd = cluster.names[at];
         write(&mut cluster, put(REDIS, "key", "old", None, ALL));
         let old = cluster.disks[&odd].records[&name].clone();
         write(&mut cluster, put(REDIS, "key", "new", None, ALL));
@@ -163,7 +165,9 @@ fn each_get_of_a_batch_waits_for_its_own_quorum_until_its_own_deadline() {
     for (id, ms) in [(ids[1], 200), (ids[2], 800)] {
         assert!(!cluster.is_answered(id));
         cluster.run_for_ms(ms);
-        let (needed, answered, n) = (3, 2, 3);
+        let needed = 3;
+        let answered = 2;
+        let n = 3;
         let outcome = cluster.outcome(id);
         assert!(
             matches!(&outcome, Some(Outcome::Failed(it)) if it.cause == Cause::Deadline { needed, answered, n }),
@@ -258,7 +262,8 @@ fn a_refused_batch_is_asked_again_one_by_one_and_batches_pause() {
 #[test]
 fn batches_pause_after_a_reply_without_the_records() {
     let (mut cluster, node) = holding(3);
-    let (name, peer) = (cluster.name(REDIS, "key"), cluster.names[1]);
+    let name = cluster.name(REDIS, "key");
+    let peer = cluster.names[1];
     cluster.disks.get_mut(&peer).expect("a disk").uncached.insert(name);
     for (expected, then_ms) in [((vec![1, 1], 0), 0), ((vec![], 2), 200), ((vec![1, 1], 0), 0)] {
         let id = begin_get(&mut cluster, node, USUAL);

@@ -51,14 +51,15 @@ pub struct Call {
 
 impl Call {
     pub(crate) fn new(request: Request, attempt: Option<Attempt>) -> Self {
-        let (mode, mut needs) = (request.mode(), request.needs());
+        let mode = request.mode();
+        let mut needs = request.needs();
         needs.sort();
         needs.dedup();
         let mut writer = JobWriter::new(DynamoDb::ID);
         if mode == Mode::Write {
             writer.set_may_write();
         }
-        let attempt = attempt.filter(|_| mode == Mode::Write);
+        let attempt = if mode == Mode::Write { attempt } else { None };
         let out = std::mem::take(writer.out());
         *writer.out() = postcard::to_extend(&Envelope { attempt, request }, out).expect("its lengths are known");
         let job = writer.finish();

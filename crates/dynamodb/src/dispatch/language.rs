@@ -29,7 +29,8 @@ impl Language for DynamoDb {
     }
 
     async fn plan(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> AccessPlan {
-        let (bucket, mut plan) = (Bucket::new(tx), AccessPlan::default());
+        let bucket = Bucket::new(tx);
+        let mut plan = AccessPlan::default();
         if let Some(Envelope { attempt, request }) = Envelope::of(job) {
             request.plan(&bucket, &mut plan).await;
             if let Some(attempt) = attempt {
@@ -50,9 +51,9 @@ impl Language for DynamoDb {
     async fn run(self: Rc<Self>, tx: Rc<Tx>, job: &Job) -> torc_txn::Result<()> {
         let Envelope { attempt, request } = Envelope::of(job).ok_or(torc_txn::Error::Malformed)?;
         let bucket = Bucket::new(tx);
-        let StatusReply { status, body } = match attempt.filter(|_| job.may_write()) {
-            Some(attempt) => attempts::once(&bucket, &request, attempt).await,
-            None => match bucket.tx.operation(request.run(&bucket)).await {
+        let StatusReply { status, body } = match attempt {
+            Some(attempt) if job.may_write() => attempts::once(&bucket, &request, attempt).await,
+            _ => match bucket.tx.operation(request.run(&bucket)).await {
                 Ok(body) => StatusReply { status: 200, body },
                 Err(error) => StatusReply {
                     status: error.kind.status(),

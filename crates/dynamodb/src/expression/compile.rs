@@ -55,7 +55,8 @@ impl<'a, 'request> Compiler<'a, 'request> {
             .iter()
             .filter(|node| !matches!(node, Node::Path(_) | Node::Value(_))))
         .count();
-        let (mut stack, mut terms) = (Vec::new(), Vec::new());
+        let mut stack = Vec::new();
+        let mut terms = Vec::new();
         for node in nodes {
             match node {
                 Node::Path(elements) => stack.push(Operand::Path(self.path(&elements)?)),
@@ -88,7 +89,9 @@ impl<'a, 'request> Compiler<'a, 'request> {
 
     pub(super) fn update(mut self, text: &'a str) -> Result<Update> {
         let nodes = self.parse(text, Parser::update)?;
-        let (mut stack, mut actions, mut sections) = (Vec::new(), Vec::new(), Vec::new());
+        let mut stack = Vec::new();
+        let mut actions = Vec::new();
+        let mut sections = Vec::new();
         for node in nodes {
             match node {
                 Node::Path(elements) => stack.push(vec![FormulaTerm::Path(self.path(&elements)?)]),
@@ -118,7 +121,11 @@ impl<'a, 'request> Compiler<'a, 'request> {
             return Err(messages::empty_expression());
         }
         if text.len() > EXPRESSION_BYTES_MAX {
-            let size = Some(text.len()).filter(|_| matches!(self.member, CONDITION | FILTER));
+            let size = if matches!(self.member, CONDITION | FILTER) {
+                Some(text.len())
+            } else {
+                None
+            };
             return Err(messages::expression_too_long(size));
         }
         let nodes = Parser::parse(text, grammar)?;

@@ -145,7 +145,10 @@ impl Condition {
                 Operand::Path(path) | Operand::Size(path) => (path.get(item), path.work_ns()),
                 Operand::Constant(position) => (self.constants.get(*position), VISIT_NS),
             };
-            path_ns + value.filter(|_| reads_values).map_or(0, |value| value.weight(VISIT_NS))
+            match value {
+                Some(value) if reads_values => path_ns + value.weight(VISIT_NS),
+                _ => path_ns,
+            }
         };
         VISIT_NS + operands.iter().map(work_ns).sum::<usize>()
     }

@@ -90,7 +90,8 @@ fn projection(request: &Json<'_>) -> Result<Option<Projection>> {
         return Ok(None);
     };
     check_count("AttributesToGet", names.len())?;
-    let (mut seen, mut paths) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut paths = Vec::new();
     for name in names.iter().filter_map(Json::as_text) {
         if !seen.insert(name) {
             return Err(messages::duplicate_attribute(name));
@@ -105,7 +106,8 @@ fn update(request: &Json<'_>) -> Result<Update> {
         "AttributeUpdates",
         request.map("AttributeUpdates").map_or(0, <[_]>::len),
     )?;
-    let (mut actions, mut constants) = (Vec::new(), Vec::new());
+    let mut actions = Vec::new();
+    let mut constants = Vec::new();
     for (name, json) in entries(request, "AttributeUpdates") {
         let value = json.get("Value").map(Value::from_json).transpose()?;
         let is_set = matches!(value, Some(Value::Ss(_) | Value::Ns(_) | Value::Bs(_)));
@@ -130,8 +132,10 @@ fn condition(
     member: &str,
     read: fn(&str, &Json<'_>) -> Result<Comparison>,
 ) -> Result<Option<Condition>> {
-    let (entries, operator) = (entries(request, member), request.text("ConditionalOperator"));
-    let (mut terms, mut constants) = (Vec::new(), Vec::new());
+    let entries = entries(request, member);
+    let operator = request.text("ConditionalOperator");
+    let mut terms = Vec::new();
+    let mut constants = Vec::new();
     for (count, (name, json)) in entries.iter().enumerate() {
         let Comparison {
             test,
@@ -163,7 +167,9 @@ fn condition(
 
 /// Reads an entry of `Expected`, which has either a comparison, or `Value` and `Exists`.
 fn expectation(name: &str, json: &Json<'_>) -> Result<Comparison> {
-    let (value, has_list, exists) = (json.get("Value"), json.has("AttributeValueList"), json.bool("Exists"));
+    let value = json.get("Value");
+    let has_list = json.has("AttributeValueList");
+    let exists = json.bool("Exists");
     if value.is_some() && has_list {
         return Err(messages::expected_both("Value and AttributeValueList", name));
     }

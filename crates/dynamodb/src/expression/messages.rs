@@ -20,7 +20,8 @@ pub(crate) const ANY_TYPE: &str =
 // The request as a whole.
 
 pub(crate) fn mixed_styles(legacy: &[&str], expressions: &[&str]) -> Error {
-    let (legacy, expressions) = (legacy.join(", "), expressions.join(", "));
+    let legacy = legacy.join(", ");
+    let expressions = expressions.join(", ");
     Error::validation(format!(
         "Can not use both expression and non-expression parameters in the same request: Non-expression parameters: \
          {{{legacy}}} Expression parameters: {{{expressions}}}"

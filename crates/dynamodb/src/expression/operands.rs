@@ -12,7 +12,8 @@ const TYPES: [&str; 10] = ["S", "SS", "N", "NS", "B", "BS", "BOOL", "NULL", "L",
 impl Term {
     /// Builds a test after checking its operands. The caller has checked that their number suits the test.
     pub(crate) fn checked(test: Test, operands: Vec<Operand>, constants: &[Value], wording: Wording) -> Result<Self> {
-        let (name, others) = (test.name(), operands.get(1..).unwrap_or_default());
+        let name = test.name();
+        let others = operands.get(1..).unwrap_or_default();
         let value = |position: usize| operands.get(position)?.constant(constants);
         if others.len() > IN_OPERANDS_MAX {
             return Err(messages::too_many_in_operands(others.len()));

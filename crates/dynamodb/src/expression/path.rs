@@ -25,7 +25,8 @@ pub(crate) enum Step {
 
 impl Path {
     pub(crate) fn attribute(name: impl Into<String>) -> Self {
-        let (attribute, steps) = (name.into(), Vec::new());
+        let attribute = name.into();
+        let steps = Vec::new();
         Self { attribute, steps }
     }
 

@@ -124,7 +124,11 @@ fn check_key(member: &str, key: &str, wording: Wording) -> Result<()> {
     let word = key.strip_prefix(if member == NAMES { '#' } else { ':' });
     let is_well_formed = word.is_some_and(|word| !word.is_empty() && word_length(word) == word.len());
     if key.len() > PLACEHOLDER_BYTES_MAX && (is_well_formed || wording == Wording::Older) {
-        let size = Some(key.len()).filter(|_| member == NAMES || wording == Wording::Newer);
+        let size = if member == NAMES || wording == Wording::Newer {
+            Some(key.len())
+        } else {
+            None
+        };
         Err(messages::placeholder_too_long(member, size))
     } else if is_well_formed {
         Ok(())

@@ -47,12 +47,12 @@ impl Expressions {
         }
         let mut placeholders = Placeholders::read(request, kind)?;
         for member in [UPDATE, CONDITION, FILTER, KEY_CONDITION, PROJECTION] {
-            let Some(text) = request
-                .text(member)
-                .filter(|_| kind.expression_members().contains(&member))
-            else {
+            let Some(text) = request.text(member) else {
                 continue;
             };
+            if !kind.expression_members().contains(&member) {
+                continue;
+            }
             let compiler = compile::Compiler::new(member, &mut placeholders);
             let outcome = match member {
                 UPDATE => compiler.update(text).map(|update| all.update = Some(update)),
@@ -74,7 +74,8 @@ impl Expressions {
 
 /// True if the request has an expression, a legacy parameter or placeholders, even as null.
 fn mentions_any(request: &Json<'_>, kind: RequestKind) -> bool {
-    let (expressions, legacy) = (kind.expression_members(), kind.legacy_members());
+    let expressions = kind.expression_members();
+    let legacy = kind.legacy_members();
     let is_parameter = |name| name == NAMES || name == VALUES || expressions.contains(&name) || legacy.contains(&name);
     let members = request.as_object().unwrap_or_default();
     members.iter().any(|(name, _)| is_parameter(&**name))

@@ -57,7 +57,8 @@ fn item() -> Item {
 }
 
 fn holds(condition: &Condition) -> bool {
-    let (item, mut stack) = (item(), Vec::new());
+    let item = item();
+    let mut stack = Vec::new();
     (condition.terms.iter()).all(|term| condition.evaluate(term, &item, &mut stack).is_some()) && stack == [true]
 }
 
@@ -193,7 +194,8 @@ proptest! {
             select(&[FormulaTerm::IfNotExists, FormulaTerm::ListAppend, FormulaTerm::Minus][..]),
         ], 0..4).prop_map(UpdateAction::Set),
     ]), 0..4)) {
-        let (old, names) = (item(), actions.iter().map(|(path, _)| path.attribute.clone()).collect::<Vec<_>>());
+        let old = item();
+        let names = actions.iter().map(|(path, _)| path.attribute.clone()).collect::<Vec<_>>();
         let update = Update::new(actions, vec![number(1), Value::L(vec![Value::Null])]);
         if let Ok(new) = update.and_then(|update| update.apply(&old)) {
             for name in (old.iter().chain(new.iter()).map(|(name, _)| name)).filter(|name| !names.contains(name)) {

@@ -32,10 +32,12 @@ pub(super) struct Token<'a> {
 
 /// Splits a text into tokens, of which the last is `End`.
 pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
-    let (mut tokens, mut rest) = (Vec::new(), text);
+    let mut tokens = Vec::new();
+    let mut rest = text;
     loop {
         rest = rest.trim_start_matches([' ', '\t', '\n', '\r']);
-        let (start, (kind, length)) = (text.len() - rest.len(), first_token(rest));
+        let start = text.len() - rest.len();
+        let (kind, length) = first_token(rest);
         let text;
         (text, rest) = rest.split_at(length);
         tokens.push(Token { kind, text, start });

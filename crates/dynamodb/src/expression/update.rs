@@ -197,7 +197,8 @@ impl Update {
         depth: usize,
     ) -> Result<Vec<Value>> {
         let mut new = Vec::with_capacity(list.len() + 1);
-        let (mut rest, mut next) = (list.into_iter(), 0);
+        let mut rest = list.into_iter();
+        let mut next = 0;
         for changes in changes.chunk_by_mut(|(one, _), (other, _)| one.index_at(depth) == other.index_at(depth)) {
             let index = changes[0].0.index_at(depth).ok_or_else(messages::invalid_target)?;
             new.extend(rest.by_ref().take(index - next));

@@ -122,7 +122,8 @@ fn splice<T: Clone>(all: &mut Vec<T>, donor: &[T], dice: &mut Dice<'_>) {
         let start = dice.below(length + 1);
         start..length.min(start + dice.pick(&[0, 1, 1, 1, 1, 2, 4, 12]))
     };
-    let (to, from) = (range(all.len()), range(donor.len()));
+    let to = range(all.len());
+    let from = range(donor.len());
     let times = if dice.below(16) == 15 { 500 } else { 1 };
     all.splice(to, donor[from.clone()].iter().cycle().take(from.len() * times).cloned());
 }

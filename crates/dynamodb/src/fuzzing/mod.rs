@@ -25,7 +25,8 @@ const STEPS_MAX: usize = 2_000;
 
 /// Sends a few edited requests in a row. Returns how many succeeded, as the other targets do.
 pub fn request(data: &[u8]) -> usize {
-    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
+    let mut dice = Dice(data);
+    let mut bucket = samples::bucket();
     let operation = &dice.pick(&SAMPLES.requests).operation;
     let mut served = send(&mut bucket, operation, dice.0);
     for _ in 0..3 {
@@ -52,7 +53,8 @@ pub fn statement(data: &[u8]) -> usize {
 
 /// Fuzzes a text member whose name has this ending.
 fn text(data: &[u8], ending: &str) -> usize {
-    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
+    let mut dice = Dice(data);
+    let mut bucket = samples::bucket();
     let all: Vec<_> = SAMPLES
         .texts
         .iter()
@@ -81,7 +83,8 @@ fn text(data: &[u8], ending: &str) -> usize {
 
 /// Runs edited jobs, as a faulty peer might send them.
 pub fn job(data: &[u8]) -> usize {
-    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
+    let mut dice = Dice(data);
+    let mut bucket = samples::bucket();
     let mut served = run(&mut bucket, data.to_vec());
     for _ in 0..4 {
         let sample = dice.pick(&SAMPLES.jobs).1.as_bytes();
@@ -93,13 +96,15 @@ pub fn job(data: &[u8]) -> usize {
 
 /// Decodes the bytes as a stored item and as a reply, and then runs sample jobs on a bucket with a damaged record.
 pub fn record(data: &[u8]) -> usize {
-    let (mut dice, mut bucket) = (Dice(data), samples::bucket());
+    let mut dice = Dice(data);
+    let mut bucket = samples::bucket();
     let names: Vec<_> = bucket.0.records.keys().cloned().collect();
     let name = dice.pick(&names);
     let damaged = Bytes::from(edits::bytes(&bucket.0.records[name], &mut dice));
     for bytes in [Bytes::copy_from_slice(data), damaged.clone()] {
         Response::of(&Replies(bytes.clone()));
-        let (stored, mut json) = (StoredItem(bytes), Vec::new());
+        let stored = StoredItem(bytes);
+        let mut json = Vec::new();
         let is_written = write_item(&stored, &mut json).is_some();
         assert!(
             !is_written || serde_json::from_slice::<Value>(&json).is_ok(),
@@ -124,7 +129,8 @@ pub fn record(data: &[u8]) -> usize {
 fn send(bucket: &mut InMemory, operation: &str, body: &[u8]) -> usize {
     let before = samples::records(bucket);
     let response = samples::send(bucket, operation, body);
-    let (request, text) = (String::from_utf8_lossy(body), String::from_utf8_lossy(&response.body));
+    let request = String::from_utf8_lossy(body);
+    let text = String::from_utf8_lossy(&response.body);
     assert!(matches!(response.status, 200 | 400), "{operation} {request}: {text}");
     assert!(
         text.is_empty() || serde_json::from_str::<Value>(&text).is_ok(),

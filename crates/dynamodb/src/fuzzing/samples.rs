@@ -56,7 +56,9 @@ pub(super) static SAMPLES: LazyLock<Samples> = LazyLock::new(|| {
         bucket.0.sweep();
     }
     let requests = read(include_str!("requests.json"));
-    let (mut jobs, mut texts, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+    let mut jobs = Vec::new();
+    let mut texts = Vec::new();
+    let mut parts = Vec::new();
     for (index, sample) in requests.iter().enumerate() {
         jobs.extend(super::job_of(sample).map(|job| (index, job)));
         for pointer in pointers(&sample.body) {

@@ -55,7 +55,8 @@ pub(crate) fn store(bucket: &Bucket, name: Name, encode: impl FnOnce(&mut Vec<u8
 
 /// Tells the sweep that a reply has been stored.
 pub(crate) fn on_record(bucket: &Bucket) {
-    let (memo, now_ms) = (bucket.tx.memo::<RefCell<SweepProgress>>(), bucket.tx.context().time_ms);
+    let memo = bucket.tx.memo::<RefCell<SweepProgress>>();
+    let now_ms = bucket.tx.context().time_ms;
     let mut progress = memo.borrow_mut();
     progress.first_expiry_ms = progress.first_expiry_ms.min(now_ms.saturating_add(KEPT_MS));
     progress.reads_owed += READS_PER_RECORD;
@@ -77,7 +78,8 @@ struct SweepProgress {
 /// Deletes the expired records of one page. Returns true if the sweep must continue at once to keep up with the
 /// writers. It reads nothing while no record has expired.
 pub(crate) async fn sweep(bucket: &Bucket) -> bool {
-    let (memo, now_ms) = (bucket.tx.memo::<RefCell<SweepProgress>>(), bucket.tx.context().time_ms);
+    let memo = bucket.tx.memo::<RefCell<SweepProgress>>();
+    let now_ms = bucket.tx.context().time_ms;
     // An abort rolls the deletions back, so this works on a copy of the progress and saves it only at the end.
     let mut progress = memo.borrow().clone();
     if progress.from.is_none() {

@@ -33,9 +33,11 @@ impl ClientRequestToken {
 
     /// The stored reply, if a transaction has been applied under this token. Fails if that was a different request.
     pub(crate) async fn recall(&self, bucket: &Bucket) -> Result<Option<Reply>> {
-        let record = load(bucket, &self.name())
-            .await
-            .filter(|_| !active(Mutant::TokenIgnored));
+        let record = if active(Mutant::TokenIgnored) {
+            None
+        } else {
+            load(bucket, &self.name()).await
+        };
         let reply = |record: Bytes| record.strip_prefix(&self.request).map(Reply::from_bytes);
         record.map(|record| reply(record).ok_or_else(token_reused)).transpose()
     }

@@ -85,7 +85,8 @@ pub(crate) async fn set_or_queue(
     entry: Option<StoredItem>,
     queue: u8,
 ) {
-    let (index, slot) = (TableNumber::of(&name).expect("it is an entry's"), Slot::of(&name));
+    let index = TableNumber::of(&name).expect("it is an entry's");
+    let slot = Slot::of(&name);
     if bucket.tx.can_reach(slot.0) {
         return set(bucket, table, index, name, entry).await;
     }
@@ -145,7 +146,8 @@ impl Queued {
             entry: entry_name,
             ..
         } = self;
-        let (table, number) = (bucket.find(&self.table).await?, TableNumber::of(name));
+        let table = bucket.find(&self.table).await?;
+        let number = TableNumber::of(name);
         let is_queued = is_name(name) && [BACKFILL_QUEUE, WRITE_QUEUE].contains(&name[2]);
         let Some(table) = table.filter(|table| is_queued && is_name(item) && item.starts_with(&table.space(None)))
         else {
@@ -280,7 +282,8 @@ pub(crate) fn of_backfill(bucket: &Bucket, index: TableNumber) -> Option<usize> 
 /// Delivers the entries that lie within the group, and submits a transaction for the rest. Returns true if more is due
 /// at once.
 pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
-    let (queues, now_ms) = (bucket.tx.memo::<RefCell<Queues>>(), bucket.tx.context().time_ms);
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
+    let now_ms = bucket.tx.context().time_ms;
     let is_searching = search(bucket, &queues).await;
     if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
         return is_searching;
@@ -288,8 +291,10 @@ pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
     // A damaged record may be why the last delivery has failed. Reads that tolerate damage are slower, so they are used
     // only then.
     let has_failed = queues.borrow_mut().begin_delivery(now_ms);
-    let (next, mut tables) = (queues.borrow_mut().next_names(), BTreeMap::new());
-    let (mut apart, mut bytes) = (Vec::new(), 0);
+    let next = queues.borrow_mut().next_names();
+    let mut tables = BTreeMap::new();
+    let mut apart = Vec::new();
+    let mut bytes = 0;
     for name in next {
         let number = TableNumber::of(&name).expect("it was noted");
         if let Entry::Vacant(unread) = tables.entry(number) {
@@ -298,7 +303,12 @@ pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
         let Ok(table) = &tables[&number] else { continue };
         let is_live = |table: &&_| Table::global_indexes(table).any(|(own, _)| own == number);
         let table = table.as_deref().filter(is_live);
-        let record = match table.filter(|_| bucket.tx.slots().contains(Slot::of(&name).0)) {
+        let own_table = if bucket.tx.slots().contains(Slot::of(&name).0) {
+            table
+        } else {
+            None
+        };
+        let record = match own_table {
             Some(_) if has_failed => peek(bucket, &name).await,
             Some(_) => bucket.tx.get(&name).await,
             None => None,
@@ -350,7 +360,9 @@ async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
         queues.search_due_ms = now_ms + RETRY_MS;
         (queues.knows_indexes, next)
     };
-    if let Some((index, from)) = next.filter(|_| knows_indexes) {
+    if let Some((index, from)) = next
+        && knows_indexes
+    {
         let start = names::bounds(&names::space(index, BACKFILL_QUEUE)).start.max(from);
         let page = page(
             bucket,
@@ -371,7 +383,8 @@ async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
         let page = page(bucket, start, end, 100).await;
         (page.records.iter()).for_each(|(name, record)| on_schema(bucket, name, record));
         let queues = &mut *queues.borrow_mut();
-        (queues.knows_indexes, queues.schemas_from) = (page.next.is_none(), page.next.unwrap_or_default());
+        queues.knows_indexes = page.next.is_none();
+        queues.schemas_from = page.next.unwrap_or_default();
     }
     let queues = &mut *queues.borrow_mut();
     queues.search_due_ms = 0;

@@ -229,15 +229,18 @@ impl Write {
             WriteAction::Delete(_) => (None, ValueOrigin::Update),
             WriteAction::Check(_) => {
                 consumed.add(None, write_units(old.as_ref().map_or(0, StoredItem::size)));
-                let (new, updated) = (old.clone(), None);
+                let new = old.clone();
+                let updated = None;
                 return Ok(Written { old, new, updated });
             }
         };
         let (new, after) = after.unzip();
-        let (old_image, new_image) = (Image::of(&old, Some(&before)), Image::of(&new, after.as_ref()));
+        let old_image = Image::of(&old, Some(&before));
+        let new_image = Image::of(&new, after.as_ref());
         let change = ItemChange::new(bucket, table, name, old_image, new_image, origin).await?;
         change.apply(bucket, consumed).await;
-        let updated = after.filter(|_| is_update).map(|new| Updated { old: before, new });
+        let after = if is_update { after } else { None };
+        let updated = after.map(|new| Updated { old: before, new });
         Ok(Written { old, new, updated })
     }
 
@@ -252,7 +255,7 @@ impl Write {
             (_, Some(condition)) if !condition.holds(bucket, attributes).await? => messages::condition_failed(),
             _ => return Ok(()),
         };
-        let item = old.clone().filter(|_| self.returns_old_on_failure);
+        let item = if self.returns_old_on_failure { old.clone() } else { None };
         Err(Failure { error, item })
     }
 }

@@ -144,11 +144,18 @@ impl Command for BatchGet {
             .limits
             .replies_bytes
             .saturating_sub(JOB_MARGIN_BYTES);
-        let (mut bytes, mut stored, mut is_full) = (0, 0, false);
-        let (mut responses, mut unprocessed, mut usage) = (Reply::new(), Reply::new(), Usage::default());
+        let mut bytes = 0;
+        let mut stored = 0;
+        let mut is_full = false;
+        let mut responses = Reply::new();
+        let mut unprocessed = Reply::new();
+        let mut usage = Usage::default();
         for (part, names) in self.parts.iter().zip(&names) {
-            let (mut items, mut read) = (Vec::new(), 0);
-            while let Some(name) = names.get(read).filter(|_| !is_full) {
+            let mut items = Vec::new();
+            let mut read = 0;
+            while let Some(name) = names.get(read)
+                && !is_full
+            {
                 let Fetched { size, item } = fetch(bucket, name, part.projection.as_ref()).await?;
                 bytes += item.as_ref().map_or(0, StoredItem::size);
                 stored += item.as_ref().map_or(0, |item| item.0.len());

@@ -105,7 +105,8 @@ impl BatchWrite {
 
     async fn check(&self, bucket: &Bucket) -> Result<Vec<Checked<'_>>> {
         self.check_length()?;
-        let (mut all, mut names) = (Vec::new(), BTreeSet::new());
+        let mut all = Vec::new();
+        let mut names = BTreeSet::new();
         for (table_name, writes) in &self.parts {
             let table = bucket.table(&table_name.name).await?;
             for request @ WriteRequest { is_put, attributes } in writes {
@@ -131,15 +132,19 @@ impl BatchWrite {
     /// Applies the writes that fit, and at least one. The reply still lacks `UnprocessedItems`, which [`Self::reply`]
     /// adds.
     pub(crate) async fn apply(&self, bucket: &Bucket) -> Result<Applied> {
-        let (writes, context) = (self.check(bucket).await?, bucket.tx.context());
+        let writes = self.check(bucket).await?;
+        let context = bucket.tx.context();
         if writes.iter().all(|write| write.request.is_put) {
             bucket.check_space()?;
         }
         let echo_bytes = |write: &Checked<'_>| write.request.attributes.0.len();
         // Besides the limit on a job's writes, there is one on its writes and its reply together. The reply repeats the
         // unprocessed items.
-        let (mut written, mut echoed) = (JOB_MARGIN_BYTES, writes.iter().map(echo_bytes).sum::<usize>());
-        let (mut usage, mut unprocessed, mut is_first) = (Usage::default(), Unprocessed::default(), true);
+        let mut written = JOB_MARGIN_BYTES;
+        let mut echoed = writes.iter().map(echo_bytes).sum::<usize>();
+        let mut usage = Usage::default();
+        let mut unprocessed = Unprocessed::default();
+        let mut is_first = true;
         for (position, write) in writes.iter().enumerate() {
             let WriteRequest { is_put, attributes } = write.request;
             if (context.is_full && *is_put) || !(is_first || bucket.check_work().is_ok()) {
@@ -157,18 +162,19 @@ impl BatchWrite {
             } else {
                 (None, bucket.decode(attributes).await?)
             };
-            let (old, new) = (Image::of(&old, Some(&before)), Image::of(&new, Some(&attributes)));
+            let old = Image::of(&old, Some(&before));
+            let new = Image::of(&new, Some(&attributes));
             let change = ItemChange::new(bucket, &write.table, &write.name, old, new, ValueOrigin::Item).await?;
-            let (with_it, without_it) = (
-                written + bucket.tx.weight_of(change.bytes()),
-                echoed - echo_bytes(write),
-            );
+            let with_it = written + bucket.tx.weight_of(change.bytes());
+            let without_it = echoed - echo_bytes(write);
             let fits = with_it <= context.limits.writes_bytes && with_it + without_it <= context.limits.done_bytes;
             if !(fits || is_first) {
                 unprocessed.0 |= 1 << position;
                 continue;
             }
-            (written, echoed, is_first) = (with_it, without_it, false);
+            written = with_it;
+            echoed = without_it;
+            is_first = false;
             change.apply(bucket, usage.consumed(write.table_name)).await;
             let metrics = self.wanted.metrics(bucket, &write.table, &attributes).await;
             usage.add_metrics(write.table_name, metrics);

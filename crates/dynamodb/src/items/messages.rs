@@ -17,7 +17,9 @@ pub(crate) fn missing_key(key: &KeyAttribute) -> Error {
 }
 
 pub(crate) fn key_type(key: &KeyAttribute, actual: &Value) -> Error {
-    let (name, expected, actual) = (&key.name, key.scalar.name(), actual.type_name());
+    let name = &key.name;
+    let expected = key.scalar.name();
+    let actual = actual.type_name();
     invalid_parameter(format!(
         "Type mismatch for key {name} expected: {expected} actual: {actual}"
     ))
@@ -33,7 +35,9 @@ pub(crate) fn empty_key(key: &KeyAttribute) -> Error {
 }
 
 pub(crate) fn empty_index_key(index: &Index, key: &KeyAttribute) -> Error {
-    let (why, index, key) = (cannot_be_empty(key), &index.name, &key.name);
+    let why = cannot_be_empty(key);
+    let index = &index.name;
+    let key = &key.name;
     Error::validation(format!(
         "{NOT_VALID} A value specified for a secondary index key is not supported. {why} IndexName: {index}, \
          IndexKey: {key}"
@@ -67,14 +71,18 @@ pub(crate) fn sort_key_too_long() -> Error {
 }
 
 pub(crate) fn index_key_type(index: &Index, key: &KeyAttribute, actual: &Value) -> Error {
-    let (index, name, expected, actual) = (&index.name, &key.name, key.scalar.name(), actual.type_name());
+    let index = &index.name;
+    let name = &key.name;
+    let expected = key.scalar.name();
+    let actual = actual.type_name();
     invalid_parameter(format!(
         "Type mismatch for Index Key {name} Expected: {expected} Actual: {actual} IndexName: {index}"
     ))
 }
 
 pub(crate) fn index_key_too_long(index: &Index, key: &KeyAttribute, bytes: usize, bytes_max: usize) -> Error {
-    let (index, name) = (&index.name, &key.name);
+    let index = &index.name;
+    let name = &key.name;
     invalid_parameter(format!(
         "Size limit exceeded for Index Key {name} Actual Size: {bytes} bytes Max Size: {bytes_max} bytes \
          IndexName: {index}"

@@ -196,7 +196,8 @@ impl CheckedWrite<'_> {
 
     pub(crate) async fn apply(&self, bucket: &Bucket) -> Result<Reply> {
         let Self { single, table, name } = self;
-        let (write, mut consumed) = (&single.write, ConsumedCapacity::default());
+        let write = &single.write;
+        let mut consumed = ConsumedCapacity::default();
         let written = write.apply(bucket, table, name, &mut consumed).await?;
         let metrics = write.metrics(bucket, table, single.wanted).await?;
         let capacity = consumed.reply(write.table.as_given(), single.wanted.capacity);

@@ -50,12 +50,14 @@ pub(crate) struct TransactWrite {
 pub(super) fn compile_reads(request: &Json<'_>) -> Result<TransactGet> {
     let actions = request.list("TransactItems").unwrap_or_default().iter();
     let reads = actions.map(|action| Read::of(action.get("Get").unwrap_or(&Json::Null)));
-    let (reads, capacity) = (reads.collect::<Result<_>>()?, ReturnCapacity::of(request));
+    let reads = reads.collect::<Result<_>>()?;
+    let capacity = ReturnCapacity::of(request);
     Ok(TransactGet { reads, capacity })
 }
 
 pub(super) fn compile_writes(request: &Json<'_>, caller: &Caller<'_>) -> Result<TransactWrite> {
-    let (mut writes, mut bytes) = (Vec::new(), 0);
+    let mut writes = Vec::new();
+    let mut bytes = 0;
     for action in request.list("TransactItems").unwrap_or_default() {
         let mut given = VERBS.iter().filter_map(|(name, verb)| Some((action.get(name)?, verb)));
         let (action, verb) = given.next().ok_or_else(messages::no_action)?;
@@ -90,7 +92,9 @@ pub(crate) async fn read(
     let tables = tables(bucket, reads.iter().map(|read| &*read.table.name)).await?;
     let names = (reads.iter().zip(&tables)).map(|(read, table)| keys::name_of_key(table, &read.key));
     let names = distinct(names.collect())?;
-    let (mut responses, mut usage, mut bytes) = (Vec::new(), Usage::default(), 0);
+    let mut responses = Vec::new();
+    let mut usage = Usage::default();
+    let mut bytes = 0;
     for (read, name) in reads.iter().zip(&names) {
         let Fetched { size, item } = fetch(bucket, name, read.projection.as_ref()).await?;
         bucket.check_work()?;
@@ -129,7 +133,9 @@ pub(crate) async fn write(
     }
     let names = distinct(names)?;
     // A repeat under the same token is charged for reading the items.
-    let (mut usage, mut repeat, mut failures) = (Usage::default(), Usage::default(), Vec::new());
+    let mut usage = Usage::default();
+    let mut repeat = Usage::default();
+    let mut failures = Vec::new();
     for ((write, table), name) in writes.iter().zip(&tables).zip(&names) {
         let written = write.apply(bucket, table, name, usage.consumed(&write.table)).await;
         bucket.check_work()?;
@@ -157,7 +163,9 @@ pub(crate) async fn write(
     if failures.iter().any(Option::is_some) {
         return Err(cancelled(&failures));
     }
-    if let Some(token) = token.filter(|_| mode(writes) == Mode::Write) {
+    if let Some(token) = token
+        && mode(writes) == Mode::Write
+    {
         token.remember(bucket, &repeat.reply(wanted.capacity, Some(CapacityUse::Read)));
     }
     Ok(usage.reply(wanted.capacity, Some(CapacityUse::Write)))

@@ -91,7 +91,8 @@ pub(super) fn needs_attributes(table: &Table) -> bool {
 
 impl<'a> Image<'a> {
     pub(super) fn of(stored: &'a Option<StoredItem>, attributes: Option<&'a Item>) -> Option<Self> {
-        let (stored, attributes) = (stored.as_ref()?, attributes?);
+        let stored = stored.as_ref()?;
+        let attributes = attributes?;
         Some(Self { stored, attributes })
     }
 
@@ -126,7 +127,8 @@ impl<'a> ItemChange<'a> {
             check(table, old, new, origin)?;
         }
         // As at AWS, the size limit applies to an item together with its entries in local indexes.
-        let (mut entries, mut bytes) = (Vec::new(), new.map_or(0, |new| new.stored.size()));
+        let mut entries = Vec::new();
+        let mut bytes = new.map_or(0, |new| new.stored.size());
         for index in &table.indexes {
             let old = Image::entry(old, bucket, table, index, name).await;
             let new = Image::entry(new, bucket, table, index, name).await;
@@ -173,8 +175,10 @@ impl<'a> ItemChange<'a> {
     }
 
     pub(super) async fn apply(self, bucket: &Bucket, consumed: &mut ConsumedCapacity) {
-        let (table, [old, new]) = (self.table, [self.old, self.new].map(|image| Some(image?.stored)));
-        let (old_size, new_size) = (old.map(StoredItem::size), new.map(StoredItem::size));
+        let table = self.table;
+        let [old, new] = [self.old, self.new].map(|image| Some(image?.stored));
+        let old_size = old.map(StoredItem::size);
+        let new_size = new.map(StoredItem::size);
         consumed.add(None, write_units(old_size.max(new_size).unwrap_or(0)));
         if old == new {
             return;
@@ -203,7 +207,11 @@ impl<'a> ItemChange<'a> {
                 },
             );
             if is_asynchronous(bucket, index) {
-                let left = old.filter(|_| has_left && !active(Mutant::OldEntryKept));
+                let left = if has_left && !active(Mutant::OldEntryKept) {
+                    old
+                } else {
+                    None
+                };
                 let changes = left.map(|old| (old.name, None)).into_iter();
                 for (name, entry) in changes.chain(new.map(|new| (new.name, Some(new.item)))) {
                     queues::set_or_queue(bucket, table, self.name, name, entry, names::WRITE_QUEUE).await;
@@ -212,11 +220,15 @@ impl<'a> ItemChange<'a> {
             }
             let [mut old_size, new_size] = [&old, &new].map(|entry| entry.as_ref().map(|entry| entry.item.size()));
             // If the backfill has not reached this item yet, the old entry does not exist and was never counted.
-            if let Some(IndexEntry { name, .. }) = old.as_ref().filter(|_| index.is_backfilling) {
+            if let Some(IndexEntry { name, .. }) = old.as_ref()
+                && index.is_backfilling
+            {
                 old_size = bucket.tx.get(name).await.and(old_size);
             }
             sizes.extend((old_size != new_size).then_some((Some(index.scope), old_size, new_size)));
-            if let Some(IndexEntry { name, item }) = old.filter(|_| !(has_left && active(Mutant::OldEntryKept))) {
+            if let Some(IndexEntry { name, item }) = old
+                && !(has_left && active(Mutant::OldEntryKept))
+            {
                 bucket.tx.delete_unread(name, item.0.len());
             }
             if let Some(IndexEntry { name, item }) = new {
@@ -239,9 +251,11 @@ fn check(table: &Table, old: Option<Image<'_>>, new: Image<'_>, origin: ValueOri
     }
     // An update is checked only against the indexes whose keys it changes. So an item that a backfill has skipped for
     // an invalid key can still have its other attributes updated.
-    let is_touched = |index: &&Index| match old.filter(|_| origin == ValueOrigin::Update) {
-        Some(old) => (index.keys.all()).any(|key| old.attributes.get(&key.name) != new.attributes.get(&key.name)),
-        None => origin != ValueOrigin::Backup || matches!(index.scope, Scope::Local(_)),
+    let is_touched = |index: &&Index| match old {
+        Some(old) if origin == ValueOrigin::Update => {
+            (index.keys.all()).any(|key| old.attributes.get(&key.name) != new.attributes.get(&key.name))
+        }
+        _ => origin != ValueOrigin::Backup || matches!(index.scope, Scope::Local(_)),
     };
     keys::check_indexes(table.indexes.iter().filter(is_touched), origin, |name| {
         new.attributes.get(name)

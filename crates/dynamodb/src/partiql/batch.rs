@@ -79,7 +79,8 @@ impl Command for Batch {
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let members = self.members(bucket).await?;
-        let (mut responses, mut usage) = (Vec::new(), Usage::default());
+        let mut responses = Vec::new();
+        let mut usage = Usage::default();
         for member in &members {
             responses.push(match member {
                 Ok(member) => member.response(bucket, usage.consumed(member.table_name())).await?,
@@ -98,7 +99,9 @@ impl Batch {
         if self.statements.len() > BATCH_WRITES_MAX {
             return Err(item_messages::batch_too_long("BatchExecuteStatement"));
         }
-        let (mut members, mut are_reads, mut names) = (Vec::new(), BTreeSet::new(), Vec::new());
+        let mut members = Vec::new();
+        let mut are_reads = BTreeSet::new();
+        let mut names = Vec::new();
         for statement in &self.statements {
             let member = match statement {
                 Ok(statement) => BatchMember::new(bucket, statement).await,

@@ -84,7 +84,8 @@ pub(super) fn of<'a>(condition: Option<&'a Condition>, keys: &'a Keys) -> Result
             Term::Test(test, operands) => of_test(*test, operands, &condition.constants, keys),
             Term::Not => Branch::any(pop()?.iter()),
             Term::And | Term::Or => {
-                let (right, left) = (pop()?, pop()?);
+                let right = pop()?;
+                let left = pop()?;
                 if *term == Term::And {
                     both(left, right, keys)?
                 } else {

@@ -90,7 +90,8 @@ fn clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
         Token::Keyword("exists") => {
             parser.expect("(", "Expected LEFT_PAREN")?;
             parser.expect("select", NO_VERB)?;
-            let (clauses, verb) = (select_clauses(parser)?, VerbClause::Exists);
+            let clauses = select_clauses(parser)?;
+            let verb = VerbClause::Exists;
             parser.expect(")", "Expected RIGHT_PAREN")?;
             return Ok(Clauses { verb, ..clauses });
         }
@@ -108,7 +109,8 @@ fn clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
             (changes(parser)?, source, where_clause(parser)?)
         }
         Token::Keyword("from") => {
-            let (source, condition) = (source(parser)?, where_clause(parser)?);
+            let source = source(parser)?;
+            let condition = where_clause(parser)?;
             (changes(parser)?, source, condition)
         }
         Token::Keyword("delete") => {
@@ -127,7 +129,9 @@ fn clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
 }
 
 fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
-    let (mut columns, mut order, mut has_alias) = (Vec::new(), Vec::new(), false);
+    let mut columns = Vec::new();
+    let mut order = Vec::new();
+    let mut has_alias = false;
     let mut has_more = !parser.take("*");
     while has_more {
         columns.push(parser.node()?);
@@ -135,7 +139,8 @@ fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
         has_more = parser.take(",");
     }
     parser.expect("from", "Expected FROM after SELECT list")?;
-    let (mut source, condition) = (source(parser)?, where_clause(parser)?);
+    let mut source = source(parser)?;
+    let condition = where_clause(parser)?;
     source.has_alias |= has_alias;
     if parser.take("order") {
         parser.expect("by", "Expected BY")?;
@@ -149,7 +154,8 @@ fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
     if let Token::Keyword(clause @ ("limit" | "group" | "having")) = parser.peek() {
         return Err(messages::unsupported_clause(&clause.to_ascii_uppercase(), at));
     }
-    let (verb, returning) = (VerbClause::Select(columns, order), None);
+    let verb = VerbClause::Select(columns, order);
+    let returning = None;
     Ok(Clauses {
         verb,
         source,
@@ -159,7 +165,8 @@ fn select_clauses(parser: &mut Parser<'_>) -> Result<Clauses> {
 }
 
 fn source(parser: &mut Parser<'_>) -> Result<SourceClause> {
-    let (at, mut names) = (parser.position(), vec![parser.name(NO_PATH)?]);
+    let at = parser.position();
+    let mut names = vec![parser.name(NO_PATH)?];
     while parser.take(".") {
         names.push(parser.name("Invalid path dot component")?);
     }
@@ -187,7 +194,8 @@ fn where_clause(parser: &mut Parser<'_>) -> Result<Option<Node>> {
 }
 
 fn changes(parser: &mut Parser<'_>) -> Result<VerbClause> {
-    let (mut changes, mut is_set) = (Vec::new(), false);
+    let mut changes = Vec::new();
+    let mut is_set = false;
     loop {
         match parser.peek() {
             Token::Keyword(keyword @ ("set" | "remove")) => is_set = *keyword == "set",
@@ -212,7 +220,8 @@ fn returning(parser: &mut Parser<'_>) -> Result<Returning> {
         true => Ok(true),
         false => parser.expect(second, COMPLAINT).map(|()| false),
     };
-    let (is_all, is_new) = (is_first("all", "modified")?, is_first("new", "old")?);
+    let is_all = is_first("all", "modified")?;
+    let is_new = is_first("new", "old")?;
     parser.expect("*", "Expected '*' in RETURNING clause")?;
     Ok(Returning { is_all, is_new })
 }
@@ -230,7 +239,8 @@ fn names(source: SourceClause, verb: &VerbClause) -> Result<(String, Option<Stri
 }
 
 fn select(columns: Vec<Node>, order: Vec<OrderClause>, has_condition: bool) -> Result<Select> {
-    let (mut paths, mut names) = (Vec::new(), BTreeSet::new());
+    let mut paths = Vec::new();
+    let mut names = BTreeSet::new();
     for column in columns {
         let Kind::Path(path) = column.kind else {
             return Err(messages::unexpected_path_component(column.at));
@@ -252,7 +262,8 @@ fn select(columns: Vec<Node>, order: Vec<OrderClause>, has_condition: bool) -> R
             }),
             _ => Err(messages::order_by_path(node.at)),
         });
-    let (columns, order) = ((!paths.is_empty()).then_some(paths), order.collect::<Result<_>>()?);
+    let columns = (!paths.is_empty()).then_some(paths);
+    let order = order.collect::<Result<_>>()?;
     Ok(Select { columns, order })
 }
 

@@ -34,7 +34,8 @@ impl Key {
             }
             attributes.push((key.name.clone(), value.clone()));
         }
-        let (attributes, has_more) = (attributes.into(), branch.has_more);
+        let attributes = attributes.into();
+        let has_more = branch.has_more;
         Ok(Self { attributes, has_more })
     }
 
@@ -64,7 +65,8 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
     if statement.index.is_some() {
         return Err(messages::write_to_index());
     }
-    let (key, mut condition) = (Key::of(table, statement)?, statement.condition.clone());
+    let key = Key::of(table, statement)?;
+    let mut condition = statement.condition.clone();
     let action = match (&statement.verb, statement.returning) {
         (Verb::Insert(item), _) => WriteAction::Insert(item.clone()),
         // The condition includes the key, so it is false for an absent item, and the update creates none.
@@ -73,16 +75,15 @@ pub(super) fn write(table: &Table, statement: &Statement) -> Result<Write> {
             return Err(messages::returning_of_delete(is_all, is_new));
         }
         (Verb::Delete, _) => {
-            condition = condition
-                .filter(|_| key.has_more)
-                .map(|own| or_absent(own, table))
-                .transpose()?;
+            let own = if key.has_more { condition } else { None };
+            condition = own.map(|own| or_absent(own, table)).transpose()?;
             WriteAction::Delete(key.attributes)
         }
         (Verb::Exists, _) if key.is_whole(table) && key.has_more => WriteAction::Check(key.attributes),
         (Verb::Exists | Verb::Select(_), _) => return Err(messages::exists_without_item()),
     };
-    let (table, returns_old_on_failure) = (TableName::new(&statement.table)?, statement.returns_old_on_failure);
+    let table = TableName::new(&statement.table)?;
+    let returns_old_on_failure = statement.returns_old_on_failure;
     Ok(Write {
         table,
         action,

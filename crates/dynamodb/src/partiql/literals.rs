@@ -88,7 +88,9 @@ fn members(nodes: &[Node], place_of: impl Fn(&str) -> String, level: usize) -> R
 }
 
 fn set(members: Vec<Value>) -> Result<Value> {
-    let (mut strings, mut numbers, mut texts) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    let mut strings = BTreeSet::new();
+    let mut numbers = BTreeSet::new();
+    let mut texts = Vec::new();
     for member in members {
         match member {
             Value::S(text) if numbers.is_empty() => {

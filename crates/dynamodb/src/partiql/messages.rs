@@ -184,10 +184,8 @@ pub(crate) fn write_to_index() -> Error {
 }
 
 pub(crate) fn returning_of_delete(is_all: bool, is_new: bool) -> Error {
-    let (which, when) = (
-        if is_all { "ALL" } else { "MODIFIED" },
-        if is_new { "NEW" } else { "OLD" },
-    );
+    let which = if is_all { "ALL" } else { "MODIFIED" };
+    let when = if is_new { "NEW" } else { "OLD" };
     Error::validation(format!(
         "Invalid returning clause: RETURNING {which} {when} *. Only RETURNING ALL OLD * is allowed in DELETE \
          statements."

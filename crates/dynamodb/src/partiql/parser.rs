@@ -181,7 +181,8 @@ impl<'a> Parser<'a> {
     }
 
     fn operation(&mut self, left: Node, operator: &'static str, level: Level) -> Result<Node> {
-        let (at, mut is_negated) = (self.position(), self.take("not"));
+        let at = self.position();
+        let mut is_negated = self.take("not");
         self.next();
         if *self.peek() == Token::End {
             return Err(messages::malformed(

@@ -70,9 +70,11 @@ pub(super) async fn run(bucket: &Bucket, statement: &Statement, select: &Select,
     if spans.is_empty() {
         page.consumed.add(source.index, read_units(0, statement.is_consistent));
     }
-    let (mut token, mut last) = (None, None);
+    let mut token = None;
+    let mut last = None;
     if let Some((span, stop)) = read(bucket, &reader, spans, first, &mut page).await? {
-        let (span, front) = (span as u8, stop.front.into());
+        let span = span as u8;
+        let front = stop.front.into();
         token = Some(NextToken { span, front }.write(statement));
         if let Some(record) = stop.last {
             last = Some(source.key_of(bucket, &record).await?);

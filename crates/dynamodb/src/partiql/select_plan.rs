@@ -50,7 +50,8 @@ impl SelectPlan {
                 return Self::scan(source, order);
             };
             check_types(branch)?;
-            let (span, is_loose) = (span_of(source, branch, &partition)?, branch.is_loose);
+            let span = span_of(source, branch, &partition)?;
+            let is_loose = branch.is_loose;
             reads.extend((!span.is_empty()).then_some(BranchRead {
                 partition,
                 span,
@@ -70,7 +71,8 @@ impl SelectPlan {
         if !order.is_empty() {
             return Err(messages::order_without_partition());
         }
-        let (spans, direction) = (vec![Span::whole(source)], Direction::Forwards);
+        let spans = vec![Span::whole(source)];
+        let direction = Direction::Forwards;
         Ok(Self { spans, direction })
     }
 
@@ -86,10 +88,8 @@ impl SelectPlan {
                 Direction::Forwards
             })
         };
-        let (across, within) = (
-            direction_of(&source.keys().partition),
-            direction_of(&source.keys().sort),
-        );
+        let across = direction_of(&source.keys().partition);
+        let within = direction_of(&source.keys().sort);
         if !order.is_empty() && across.is_none() && reads.iter().any(|read| read.partition != reads[0].partition) {
             return Err(messages::order_across_partitions());
         }
@@ -145,7 +145,8 @@ fn span_of(source: TableOrIndex<'_>, branch: &Branch<'_>, partition: &[&Value]) 
         let test = KeyTest::new(comparison.test, &comparison.values);
         check_lengths(source, partition, &equal, test.as_ref())?;
         let Span { start, end } = Span::of_key(source, partition, &equal, test.as_ref());
-        (span.start, span.end) = (span.start.max(start), span.end.min(end));
+        span.start = span.start.max(start);
+        span.end = span.end.min(end);
     }
     Ok(span)
 }
@@ -158,7 +159,8 @@ fn disjoint(mut reads: Vec<BranchRead<'_>>) -> Result<Vec<BranchRead<'_>>> {
     for read in reads {
         match disjoint.last_mut().filter(|last| last.span.end > read.span.start) {
             Some(last) if last.is_loose || read.is_loose => {
-                (last.span.end, last.is_loose) = (read.span.end.max(last.span.end.clone()), true);
+                last.span.end = read.span.end.max(last.span.end.clone());
+                last.is_loose = true;
             }
             Some(_) => return Err(messages::overlap()),
             None => disjoint.push(read),

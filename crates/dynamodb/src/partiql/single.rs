@@ -34,7 +34,8 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Single> {
         .text("NextToken")
         .map(|text| NextToken::read(text, &statement))
         .transpose()?;
-    let (limit, detail) = (limit_of(request), ReturnCapacity::of(request));
+    let limit = limit_of(request);
+    let detail = ReturnCapacity::of(request);
     Ok(Single {
         statement,
         limit,
@@ -61,12 +62,16 @@ impl Command for Single {
     }
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
-        let (statement, limit, token, detail) = (&self.statement, self.limit, self.token.as_ref(), self.detail);
+        let statement = &self.statement;
+        let limit = self.limit;
+        let token = self.token.as_ref();
+        let detail = self.detail;
         bucket.spend(statement.work_ns()).await;
         if let Some(select) = statement.select() {
             return select::run(bucket, statement, select, Paging { limit, token, detail }).await;
         }
-        let (table, mut consumed) = (bucket.table(&statement.table).await?, ConsumedCapacity::default());
+        let table = bucket.table(&statement.table).await?;
+        let mut consumed = ConsumedCapacity::default();
         let write = item::write(&table, statement)?;
         item::check_key(bucket, &table, &write).await?;
         let written = write.perform(bucket, &mut consumed).await?;

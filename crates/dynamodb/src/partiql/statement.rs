@@ -70,10 +70,8 @@ impl Statement {
     }
 
     pub(super) fn need(&self) -> Need {
-        let (access, table) = (
-            if self.writes() { Access::Write } else { Access::Read },
-            self.table.clone(),
-        );
+        let access = if self.writes() { Access::Write } else { Access::Read };
+        let table = self.table.clone();
         Need { access, table }
     }
 

@@ -82,7 +82,10 @@ pub(super) enum Token<'a> {
 
 /// Splits a statement into tokens, of which the last is `End`.
 pub(super) fn tokenize(statement: &str) -> Result<Vec<(Token<'_>, Position)>> {
-    let (mut rest, mut line, mut column, mut tokens) = (statement, 1, 1, Vec::new());
+    let mut rest = statement;
+    let mut line = 1;
+    let mut column = 1;
+    let mut tokens = Vec::new();
     while !rest.is_empty() {
         let (token, bytes) = first(rest).ok_or_else(|| messages::malformed(""))?;
         let (text, after) = rest.split_at(bytes);
@@ -134,7 +137,8 @@ fn first(text: &str) -> Option<(Option<Token<'_>>, usize)> {
 
 /// Reads a quoted text, in which a doubled quote stands for one. Returns its content and the bytes that it takes up.
 fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
-    let (mut content, mut rest) = (String::new(), text);
+    let mut content = String::new();
+    let mut rest = text;
     loop {
         let (part, after) = rest[1..].split_once(quote)?;
         content.push_str(part);
@@ -149,13 +153,15 @@ fn quoted(text: &str, quote: char) -> Option<(String, usize)> {
 /// The number with which the text begins; `None` if its exponent, or that of its last digit, does not fit 32 bits.
 fn number(text: &str) -> Option<&str> {
     let digits = |from: usize| text[from..].bytes().take_while(u8::is_ascii_digit).count();
-    let (mut end, mut places) = (digits(0), 0);
+    let mut end = digits(0);
+    let mut places = 0;
     if text[end..].starts_with('.') {
         places = digits(end + 1);
         end += 1 + places;
     }
     if text[end..].starts_with(['e', 'E']) {
-        let (start, sign) = (end + 1, usize::from(text[end + 1..].starts_with(['+', '-'])));
+        let start = end + 1;
+        let sign = usize::from(text[end + 1..].starts_with(['+', '-']));
         end = start + sign + digits(start + sign);
         i32::try_from(places)
             .ok()?

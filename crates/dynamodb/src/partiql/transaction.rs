@@ -39,10 +39,8 @@ pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Transac
         .iter()
         .enumerate();
     let read = |(position, member)| grammar::read(member).map_err(|error| messages::in_transaction(position, error));
-    let (statements, detail) = (
-        members.map(read).collect::<Result<Vec<_>>>()?,
-        ReturnCapacity::of(request),
-    );
+    let statements = members.map(read).collect::<Result<Vec<_>>>()?;
+    let detail = ReturnCapacity::of(request);
     let bytes = statements.iter().map(Statement::value_bytes).sum();
     if bytes > TRANSACTION_BYTES_MAX {
         return Err(item_messages::transaction_too_large(bytes));
@@ -100,7 +98,9 @@ impl Transaction {
         if self.statements.len() > TRANSACTION_ITEMS_MAX {
             return Err(item_messages::batch_too_long("ExecuteTransaction"));
         }
-        let (mut operations, mut failures, mut lacks_table) = (Operations::default(), Vec::new(), false);
+        let mut operations = Operations::default();
+        let mut failures = Vec::new();
+        let mut lacks_table = false;
         for (position, statement) in self.statements.iter().enumerate() {
             bucket.spend(statement.work_ns()).await;
             bucket.check_work()?;
@@ -109,9 +109,9 @@ impl Transaction {
                     operations
                         .add(&table, statement)
                         .map_err(|error| messages::in_transaction(position, error))?;
-                    match operations.writes.last().filter(|_| statement.select().is_none()) {
-                        Some(write) => write.check(bucket, &table).await.err(),
-                        None => None,
+                    match operations.writes.last() {
+                        Some(write) if statement.select().is_none() => write.check(bucket, &table).await.err(),
+                        _ => None,
                     }
                 }
                 Err(error) if error.kind == ErrorKind::ResourceNotFound => {

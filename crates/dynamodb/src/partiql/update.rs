@@ -13,7 +13,8 @@ pub(super) struct UpdateClause {
 }
 
 pub(super) fn compile(changes: Vec<UpdateClause>) -> Result<Update> {
-    let (mut actions, mut constants) = (Vec::new(), Vec::new());
+    let mut actions = Vec::new();
+    let mut constants = Vec::new();
     for UpdateClause { target, value } in changes {
         let action = match &value {
             Some(node) => assignment(&target, node, &mut constants)?,

@@ -101,7 +101,8 @@ pub struct Error {
 
 impl Error {
     pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        let (mut message, members) = (message.into(), Reply::new());
+        let mut message = message.into();
+        let members = Reply::new();
         if message.len() > MESSAGE_BYTES_MAX {
             message = shortened(&message, MESSAGE_BYTES_MAX).into();
         }

@@ -37,7 +37,8 @@ impl<'a> Json<'a> {
     pub(crate) fn parse(body: &'a [u8]) -> error::Result<Parsed<'a>> {
         // Checking the whole body at once is faster than checking each string.
         let body = str::from_utf8(body).map_err(|_| messages::not_json())?;
-        let (mut from, tally) = (serde_json::Deserializer::from_str(body), Tally::default());
+        let mut from = serde_json::Deserializer::from_str(body);
+        let tally = Tally::default();
         let json = Builder {
             depth: 0,
             tally: &tally,

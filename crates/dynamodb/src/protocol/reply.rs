@@ -157,7 +157,8 @@ mod tests {
         let singles = (0..=u8::MAX).map(|byte| vec![byte]);
         for middle in singles.chain(["", "€", "é\n"].map(Vec::from)) {
             for padding in [&b""[..], &[b'a'; 40]] {
-                let (text, mut out) = ([padding, &middle, padding].concat(), Vec::new());
+                let text = [padding, &middle, padding].concat();
+                let mut out = Vec::new();
                 let expected = str::from_utf8(&text).ok().map(|text| serde_json::to_vec(text).unwrap());
                 assert_eq!(write_text(&text, &mut out).map(|()| out), expected, "{text:?}");
             }

@@ -36,7 +36,9 @@ impl<'a> Selection<'a> {
             let missed = keys.sort.iter().find(|key| test_of(key).is_none());
             return Err(missed.map_or_else(messages::unsupported_condition, |key| messages::missed_key(&key.name)));
         }
-        let (mut equal, mut last, mut skipped) = (Vec::new(), None, None);
+        let mut equal = Vec::new();
+        let mut last = None;
+        let mut skipped = None;
         for key in &keys.sort {
             match (test_of(key), skipped) {
                 (None, _) => skipped = skipped.or(Some(key.name.as_str())),

@@ -94,7 +94,8 @@ impl Query {
     /// keys before its partition.
     fn span_after(&self, source: TableOrIndex<'_>, selection: Result<Selection<'_>>, key: &Item) -> Result<Span> {
         let name = start_key::name_of(source, key)?.ok_or_else(messages::invalid_start)?;
-        let (selection, partition) = (selection?, start_key::values_in(key, &source.keys().partition));
+        let selection = selection?;
+        let partition = start_key::values_in(key, &source.keys().partition);
         let span = selection.span_in(source, &partition);
         if !span.contains(&name) {
             return Err(messages::start_outside_range());

@@ -87,10 +87,13 @@ impl Reader<'_> {
 
     /// Adds the items of a span to the page. Like DynamoDB, it does not check whether any items follow a full page.
     pub(crate) async fn read(&self, bucket: &Bucket, mut rest: Span, page: &mut Page) -> Result<Option<Stop>> {
-        let (mut last, mut bytes) = (None, 0);
+        let mut last = None;
+        let mut bytes = 0;
         let mut records_max = self.records_left(page).min(FIRST_SCAN_RECORDS);
         while !rest.is_empty() && !self.is_full(page) {
-            let (start, end, direction) = (rest.start.clone(), rest.end.clone(), self.direction);
+            let start = rest.start.clone();
+            let end = rest.end.clone();
+            let direction = self.direction;
             let found = bucket
                 .tx
                 .scan(Range {
@@ -132,7 +135,10 @@ impl Reader<'_> {
     }
 
     async fn add(&self, bucket: &Bucket, record: &StoredItem, page: &mut Page) -> Result<()> {
-        let (mut stored, mut decoded, mut passes, work) = (record.clone(), None, true, bucket.work());
+        let mut stored = record.clone();
+        let mut decoded = None;
+        let mut passes = true;
+        let work = bucket.work();
         bucket.spend(RECORD_NS).await;
         page.scanned_count += 1;
         page.bytes += record.size();

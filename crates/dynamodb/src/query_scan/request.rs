@@ -78,7 +78,8 @@ impl PageRequest {
     }
 
     pub(super) fn needs(&self) -> Vec<Need> {
-        let (access, table) = (Access::Read, self.table.name.clone());
+        let access = Access::Read;
+        let table = self.table.name.clone();
         vec![Need { access, table }]
     }
 

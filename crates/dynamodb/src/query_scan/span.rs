@@ -31,7 +31,8 @@ impl Span {
             Ok(hash) => [&space[..], &hash.to_be_bytes()].concat().into(),
             Err(_) => end_of(&space),
         };
-        let (start, end) = (bound(segment.into()), bound(u128::from(segment) + 1));
+        let start = bound(segment.into());
+        let end = bound(u128::from(segment) + 1);
         Self { start, end }
     }
 
@@ -59,7 +60,8 @@ impl Span {
         let is_item = |sort_keys: usize| source.index.is_none() && sort_keys == source.keys().sort.len();
         let beyond = |name: &[u8], sort_keys| if is_item(sort_keys) { after(name) } else { end_of(name) };
         let above = |value: &Value| beyond(&at(value), equal.len() + 1);
-        let (first, last) = (Bytes::copy_from_slice(&prefix), beyond(&prefix, equal.len()));
+        let first = Bytes::copy_from_slice(&prefix);
+        let last = beyond(&prefix, equal.len());
         let (start, end) = match test {
             None => (first, last),
             Some(KeyTest::Eq(value)) => (at(value), above(value)),

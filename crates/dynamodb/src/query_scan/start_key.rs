@@ -46,18 +46,24 @@ pub(super) async fn last_evaluated_key(bucket: &Bucket, source: TableOrIndex<'_>
 
 /// What is left of the span (the range of record names to read), if the start key is a position in it.
 pub(super) fn resume(key: &Item, span: &Span, direction: Direction) -> Option<Span> {
-    let Value::L(list) = key.get(POSITION).filter(|_| key.len() == 1)? else {
+    let Value::L(list) = key.get(POSITION)? else {
         return None;
     };
+    if key.len() != 1 {
+        return None;
+    }
     let [Value::S(text)] = &list[..] else { return None };
     span.resumed(BASE64_STANDARD.decode(text).ok()?.into(), direction)
 }
 
 /// The name of the record with this key, which need not exist; `None` if the key does not fit the schema.
 pub(super) fn name_of(source: TableOrIndex<'_>, key: &Item) -> Result<Option<Name>> {
-    let Some(name) = source.name_of(key).filter(|_| key.len() == source.all_keys().count()) else {
+    let Some(name) = source.name_of(key) else {
         return Ok(None);
     };
+    if key.len() != source.all_keys().count() {
+        return Ok(None);
+    }
     for source in [source, TableOrIndex { index: None, ..source }] {
         let keys = source.keys();
         check_lengths(

@@ -52,7 +52,8 @@ impl Counts {
 
     fn add_to(&mut self, scope: Option<Scope>, Count { items, bytes }: Count) {
         let count = self.0.entry(scope).or_default();
-        (count.items, count.bytes) = (count.items.wrapping_add(items), count.bytes.wrapping_add(bytes));
+        count.items = count.items.wrapping_add(items);
+        count.bytes = count.bytes.wrapping_add(bytes);
     }
 
     /// Replaces negative sums, which only damage can cause, with 0.

@@ -83,7 +83,8 @@ impl Command for ListStreams {
             end = end_of(&start);
         }
         let start = (self.after.as_ref()).map_or(start.clone(), |after| start.max(names::after(&after.name())));
-        let (mut walk, mut streams) = (Walk::new(start, end, PAGE_STREAMS_MAX.into()), Vec::<Stream>::new());
+        let mut walk = Walk::new(start, end, PAGE_STREAMS_MAX.into());
+        let mut streams = Vec::<Stream>::new();
         let mut last = None;
         while let Some((_, record)) = walk.next(&bucket.tx).await {
             let Some(KeptStream { stream, .. }) = Stream::if_kept(bucket, &record).await? else {
@@ -120,10 +121,13 @@ impl Command for DescribeStream {
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let KeptStream { stream, floor } = Stream::find(bucket, &self.stream).await?;
-        let (mut shards, mut last, mut is_cut) = (Vec::new(), None, false);
+        let mut shards = Vec::new();
+        let mut last = None;
+        let mut is_cut = false;
         let forks = bucket.tx.forks(None).await?;
         for (shard, Lineage { parent, end }) in shards::listed(&stream, forks, &self.after_shard) {
-            let (id, parent) = (shard.id(&stream), parent.map(|parent| parent.id(&stream)));
+            let id = shard.id(&stream);
+            let parent = parent.map(|parent| parent.id(&stream));
             let is_old = end.is_some_and(|end| end.wall_ms.saturating_add(TOPIC_KEPT_MS) < bucket.tx.context().wall_ms);
             if is_old || (self.parent.is_some() && self.parent != parent) {
                 continue;
@@ -148,13 +152,14 @@ impl Command for DescribeStream {
             shards.push(shard.with_some("ParentShardId", parent));
             last = Some(id);
         }
+        let last = if is_cut { last } else { None };
         let description = named(&stream)
             .with("StreamStatus", stream.ended.map_or("ENABLED", |_| "DISABLED"))
             .with("StreamViewType", stream.view.name())
             .with("CreationRequestDateTime", date(stream.created_ms))
             .with("KeySchema", key_schema(&stream.keys))
             .with("Shards", shards)
-            .with_some("LastEvaluatedShardId", last.filter(|_| is_cut));
+            .with_some("LastEvaluatedShardId", last);
         Ok(Reply::new().with("StreamDescription", description))
     }
 }

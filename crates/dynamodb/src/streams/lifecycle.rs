@@ -56,7 +56,8 @@ pub(crate) async fn enable(bucket: &Bucket, table: &mut Table, view: StreamView,
         settings: serde_json::Value::Null,
     };
     stream.store(bucket);
-    let (label, topic) = (stream.id.label, Some(stream.topic));
+    let label = stream.id.label;
+    let topic = Some(stream.topic);
     table.stream = Some(LatestStream { label, view, topic });
     Ok(())
 }
@@ -70,12 +71,14 @@ pub(crate) async fn disable(bucket: &Bucket, table: &mut Table) -> Result<()> {
     else {
         return Ok(());
     };
-    let (table, label) = (table.name.clone(), latest.label.clone());
+    let table = table.name.clone();
+    let label = latest.label.clone();
     let id = StreamId { table, label };
     bucket.tx.close_topic(Topic(topic)).await?;
     // A damaged description must not keep a table from being deleted.
     if let Ok(KeptStream { stream, .. }) = Stream::find(bucket, &id).await {
-        let (ended, ended_ms) = (Some(bucket.tx.last_revision()), Some(bucket.tx.context().wall_ms));
+        let ended = Some(bucket.tx.last_revision());
+        let ended_ms = Some(bucket.tx.context().wall_ms);
         Stream {
             ended,
             ended_ms,
@@ -119,7 +122,9 @@ async fn forget_old(bucket: &Bucket) -> Result<()> {
 /// Formats a time as a stream label, such as `2026-11-23T16:00:00.000`.
 fn label(ms: u64) -> String {
     let at = time::UtcDateTime::from_unix_timestamp((ms / 1_000) as i64).unwrap_or(time::UtcDateTime::UNIX_EPOCH);
-    let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
+    let year = at.year();
+    let month = u8::from(at.month());
+    let day = at.day();
     let (hour, minute, second) = at.as_hms();
     format!(
         "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}",

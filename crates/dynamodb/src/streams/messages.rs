@@ -20,7 +20,8 @@ pub(crate) fn bad_arn() -> Error {
 }
 
 pub(crate) fn no_stream(table: &str, label: &str) -> Error {
-    let (table, label) = (excerpt(table), excerpt(label));
+    let table = excerpt(table);
+    let label = excerpt(label);
     let text = format!("Requested resource not found: Stream: table/{table}/stream/{label} not found");
     Error::new(ErrorKind::ResourceNotFound, text)
 }

@@ -53,10 +53,8 @@ pub(super) fn iterator(request: &Json<'_>) -> Result<GetShardIterator> {
     // Some clients keep a sequence number as an integer, and so drop its leading zeros.
     let revision_and_group = |text: &str| {
         let number = text.parse::<u128>().ok()?;
-        let (revision, first) = (
-            u64::try_from(number / 1_000_000).ok()?,
-            u16::try_from(number % 1_000_000).ok()?,
-        );
+        let revision = u64::try_from(number / 1_000_000).ok()?;
+        let first = u16::try_from(number % 1_000_000).ok()?;
         (revision > 1 && first < SLOTS).then_some((revision, first))
     };
     let kind = request.text("ShardIteratorType").unwrap_or_default();
@@ -139,7 +137,8 @@ impl OpenedShard {
     /// bisects the revisions, and so reads at most 64 records.
     async fn last_before(&self, bucket: &Bucket, wall_ms: u64) -> Result<Option<u64>> {
         // Records up to `low` are older than the time, and those above `high` are not.
-        let (mut low, mut high) = (self.floor, self.last(bucket));
+        let mut low = self.floor;
+        let mut high = self.last(bucket);
         while low < high {
             let middle = low.midpoint(high);
             match self.first_after(bucket, middle).await? {
@@ -245,7 +244,8 @@ impl Command for GetRecords {
     }
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
-        let (iterator, now_ms) = (&self.iterator, bucket.tx.context().wall_ms);
+        let iterator = &self.iterator;
+        let now_ms = bucket.tx.context().wall_ms;
         iterator.check_age(now_ms)?;
         let after = Some(iterator.after).filter(|after| *after > 0);
         let open = OpenedShard::find(bucket, &iterator.stream, &iterator.shard, after).await?;

@@ -49,8 +49,16 @@ pub(crate) async fn append(
         (_, None, Cause::Expiry) => EXPIRE,
     }];
     let keys = StoredItem::part_of(attributes, |name| table.keys.has(name));
-    let old = old.filter(|_| matches!(latest.view, StreamView::OldImage | StreamView::NewAndOldImages));
-    let new = new.filter(|_| matches!(latest.view, StreamView::NewImage | StreamView::NewAndOldImages));
+    let old = if matches!(latest.view, StreamView::OldImage | StreamView::NewAndOldImages) {
+        old
+    } else {
+        None
+    };
+    let new = if matches!(latest.view, StreamView::NewImage | StreamView::NewAndOldImages) {
+        new
+    } else {
+        None
+    };
     for item in [Some(&keys), old, new] {
         put_bytes(&mut payload, item.map_or(&[], |item| &item.0));
     }
@@ -70,7 +78,8 @@ pub(super) fn describe(record: &Record, stream: &Stream, shard: Shard) -> Option
     let items = [reader.bytes()?, reader.bytes()?, reader.bytes()?];
     let items = items.map(|item| (!item.is_empty()).then_some(StoredItem(item)));
     let bytes: usize = items.iter().flatten().map(StoredItem::size).sum();
-    let ([keys, old, new], number) = (items, shard.sequence_number(record.position.revision));
+    let [keys, old, new] = items;
+    let number = shard.sequence_number(record.position.revision);
     let id = u128::from_be_bytes(fingerprint(&[stream.arn().as_bytes(), number.as_bytes()]));
     let change = Reply::new()
         .with("ApproximateCreationDateTime", record.wall_ms / 1_000)

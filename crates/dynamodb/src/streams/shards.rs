@@ -78,9 +78,15 @@ pub(super) fn all(stream: &Stream, mut forks: Vec<Fork>) -> BTreeMap<Shard, Line
     let mut open = BTreeMap::from([(0, oldest)]);
     for fork in forks {
         let is_later = fork.revision > stream.topic;
-        let parent = open.get(&fork.parent).copied().filter(|_| is_later);
+        let parent = if is_later {
+            open.get(&fork.parent).copied()
+        } else {
+            None
+        };
         let goes_on = !is_later || active(Mutant::ShardStaysOpen);
-        if let Some(lineage) = parent.and_then(|parent| all.get_mut(&parent)).filter(|_| !goes_on) {
+        if let Some(lineage) = parent.and_then(|parent| all.get_mut(&parent))
+            && !goes_on
+        {
             lineage.end = Some(fork);
         }
         for first in [fork.child].into_iter().chain((!goes_on).then_some(fork.parent)) {
@@ -177,7 +183,8 @@ mod tests {
         let first = fork(0, 0x1000, 90_020, 7_000, true);
         let same_time = fork(0, 0x200, 90_021, 7_000, true);
         let behind = fork(0, 0x100, 90_022, 3, true);
-        let (forks, stream) = ([busy, first, same_time, behind], stream());
+        let forks = [busy, first, same_time, behind];
+        let stream = stream();
         let shards = listed(&stream, forks.into(), "");
         for (at, (_, lineage)) in shards.iter().enumerate().skip(1) {
             assert!(

@@ -58,7 +58,8 @@ impl StreamId {
         let parts = arn::resource(text).and_then(|resource| resource.strip_prefix("table/")?.split_once("/stream/"));
         let parts = parts.filter(|(table, label)| is_table_name(table) && label.len() <= 64);
         let (table, label) = parts.ok_or_else(messages::bad_arn)?;
-        let (table, label) = (table.into(), label.into());
+        let table = table.into();
+        let label = label.into();
         Ok(Self { table, label })
     }
 

@@ -91,7 +91,8 @@ pub(super) fn must_wait(bucket: &Bucket, index: TableNumber) -> bool {
 pub(super) async fn items(bucket: &Bucket, number: TableNumber, from: &[u8], skips_damage: bool) -> ItemPage {
     let Bounds { start, end } = names::bounds(&names::space(number, names::ITEMS));
     let page = page(bucket, start.max(Name::copy_from_slice(from)), end, TURN_ITEMS).await;
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     for (name, record) in page.records {
         if bytes >= TURN_BYTES {
             return ItemPage {

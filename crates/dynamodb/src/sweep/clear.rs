@@ -17,7 +17,8 @@ pub(super) async fn page_of(bucket: &Bucket, number: TableNumber, progress: &Tas
     let Bounds { start, end } = names::bounds(&number.0.to_be_bytes());
     let start = start.max(Name::copy_from_slice(&progress.from));
     let page = page(bucket, start, end.min(STAMP), PAGE_RECORDS_MAX).await;
-    let (items, mut bytes) = (names::space(number, names::ITEMS), 0);
+    let items = names::space(number, names::ITEMS);
+    let mut bytes = 0;
     for (name, record) in page.records {
         if bytes >= TURN_BYTES {
             return StepOutcome::More(name);

@@ -40,7 +40,8 @@ impl Completion {
             .done
             .extract_if(.., move |old| old.first <= new.end && new.first <= old.end)
         {
-            (new.first, new.end) = (new.first.min(old.first), new.end.max(old.end));
+            new.first = new.first.min(old.first);
+            new.end = new.end.max(old.end);
         }
         self.done
             .insert(self.done.partition_point(|old| old.first < new.first), new);
@@ -93,7 +94,8 @@ mod tests {
 
     #[test]
     fn ranges_that_touch_or_overlap_become_one() {
-        let (mut completion, range) = (Completion::default(), |first, end| SlotRange { first, end });
+        let mut completion = Completion::default();
+        let range = |first, end| SlotRange { first, end };
         [range(10, 20), range(30, 40), range(0, 5), range(30, 35)]
             .into_iter()
             .for_each(|new| completion.add(new));

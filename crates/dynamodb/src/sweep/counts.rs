@@ -27,13 +27,14 @@ struct Written {
 }
 
 pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
-    let (written, is_split) = (bucket.tx.memo::<RefCell<Written>>(), bucket.tx.is_split());
+    let written = bucket.tx.memo::<RefCell<Written>>();
+    let is_split = bucket.tx.is_split();
     let records = &mut written.borrow_mut().records;
     let is_stray = record.is_some() && Slot::of(name).0 != bucket.tx.slots().first;
     if records.len() < WRITTEN_MAX && (is_stray || !is_split) {
         // In a split bucket the name is copied and the value is not kept: a slice of a write from a cross-group
         // transaction could keep a whole job in memory.
-        let record = record.filter(|_| !is_split).cloned();
+        let record = if is_split { None } else { record.cloned() };
         records.insert(
             if is_split {
                 Name::copy_from_slice(name)

@@ -22,7 +22,8 @@ const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
 
 /// Deletes a bounded number of expired items. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket) -> bool {
-    let (schedule, context) = (bucket.tx.memo::<RefCell<ExpirySchedule>>(), bucket.tx.context());
+    let schedule = bucket.tx.memo::<RefCell<ExpirySchedule>>();
+    let context = bucket.tx.context();
     schedule.borrow_mut().recover(context.time_ms);
     let is_searching = search(bucket, &schedule).await;
     if context.is_wall_clock_skewed {
@@ -114,9 +115,12 @@ impl Turn<'_> {
     /// Deletes the item if it still expires in this second. An error means that a record is damaged, and nothing has
     /// changed.
     async fn expire(&mut self, second: u64, name: &Name) -> Result<()> {
-        let Some(number) = TableNumber::of(name).filter(|_| self.now - second <= AGE_SECONDS_MAX) else {
+        let Some(number) = TableNumber::of(name) else {
             return Ok(());
         };
+        if self.now - second > AGE_SECONDS_MAX {
+            return Ok(());
+        }
         let Some(table) = self.table(number).await? else {
             return Ok(());
         };

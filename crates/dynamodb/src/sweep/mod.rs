@@ -68,10 +68,8 @@ pub(crate) async fn run_piece(bucket: &Bucket, submit: impl Fn(Request)) -> bool
 pub(crate) fn on_writes(bucket: &Bucket, writes: &[Write], are_adopted: bool) -> bool {
     let mut is_due = false;
     for (name, record) in writes {
-        let (is_of_table, is_of_system) = (
-            TableNumber::of(name).is_some(),
-            name.starts_with(&SYSTEM.0.to_be_bytes()),
-        );
+        let is_of_table = TableNumber::of(name).is_some();
+        let is_of_system = name.starts_with(&SYSTEM.0.to_be_bytes());
         match (name[2], record) {
             (names::COUNTS, _) if is_of_table => counts::on_record(bucket, name, record.as_ref()),
             (names::BACKFILL_QUEUE | names::WRITE_QUEUE, _) if is_of_table => {

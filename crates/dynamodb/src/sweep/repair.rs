@@ -100,9 +100,12 @@ async fn items(bucket: &Bucket, table: &Table, from: &[u8], skips_damage: bool) 
     let ItemPage { items, outcome } = backfill::items(bucket, table.number, from, skips_damage).await;
     for (name, item) in &items {
         ttl::remember(bucket, table, name, item);
-        for (_, index) in table.global_indexes().filter(|_| !active(Mutant::RepairAddsNoEntries)) {
-            if let Some(entry) = entry(bucket, table, index, item, name).await {
-                queues::set_or_queue(bucket, table, name, entry.name, Some(entry.item), names::BACKFILL_QUEUE).await;
+        if !active(Mutant::RepairAddsNoEntries) {
+            for (_, index) in table.global_indexes() {
+                if let Some(entry) = entry(bucket, table, index, item, name).await {
+                    queues::set_or_queue(bucket, table, name, entry.name, Some(entry.item), names::BACKFILL_QUEUE)
+                        .await;
+                }
             }
         }
     }
@@ -117,9 +120,11 @@ async fn entries(bucket: &Bucket, table: &Table, index: TableNumber, from: &[u8]
         items: entries,
         outcome,
     } = backfill::items(bucket, index, from, skips_damage).await;
-    for (name, entry) in entries.iter().filter(|_| !active(Mutant::RepairKeepsOldEntries)) {
-        if let Some(item_name) = table.item_name(entry) {
-            queues::queue_at_entry(bucket, &item_name, name);
+    if !active(Mutant::RepairKeepsOldEntries) {
+        for (name, entry) in entries.iter() {
+            if let Some(item_name) = table.item_name(entry) {
+                queues::queue_at_entry(bucket, &item_name, name);
+            }
         }
     }
     outcome

@@ -20,7 +20,8 @@ const REPORT_MS_MAX: u64 = 10_000;
 
 /// Works on the next task that is due. Returns true if more is due at once.
 pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> bool {
-    let (schedule, context) = (bucket.tx.memo::<RefCell<TaskSchedule>>(), bucket.tx.context());
+    let schedule = bucket.tx.memo::<RefCell<TaskSchedule>>();
+    let context = bucket.tx.context();
     let is_searching = search(bucket, &schedule).await;
     let Some((task, delay)) = schedule.borrow().next(&context) else {
         return is_searching;
@@ -60,7 +61,8 @@ pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> 
 
 /// Reads a page of the tasks that earlier leaders have left; true if there are more.
 async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
-    let (now_ms, from) = (bucket.tx.context().time_ms, schedule.borrow().search_from.clone());
+    let now_ms = bucket.tx.context().time_ms;
+    let from = schedule.borrow().search_from.clone();
     if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
         return false;
     }
@@ -71,7 +73,8 @@ async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
     for task in page.records.iter().filter_map(|(name, _)| BackgroundTask::of(name)) {
         schedule.tasks.entry(task).or_default();
     }
-    (schedule.is_complete, schedule.search_due_ms) = (page.next.is_none(), 0);
+    schedule.is_complete = page.next.is_none();
+    schedule.search_due_ms = 0;
     schedule.search_from = page.next.unwrap_or_default();
     !schedule.is_complete
 }
@@ -90,7 +93,8 @@ async fn work(
     let Some(record) = peek(bucket, &task.name()).await else {
         return StepOutcome::Done;
     };
-    let (is_split, progress) = (bucket.tx.is_split(), serde_json::from_slice::<TaskProgress>(&record));
+    let is_split = bucket.tx.is_split();
+    let progress = serde_json::from_slice::<TaskProgress>(&record);
     let progress = match progress {
         // The task can't begin again: other groups know it by its id, which the damaged record has lost.
         Err(_) if is_split => return StepOutcome::Damaged(None),

@@ -44,7 +44,8 @@ impl Attachments {
         }
         let table = existing(bucket, &resource.table).await?;
         let mut settings = Settings::read(bucket, &table).await?;
-        (settings.tags, settings.policy) = (self.tags, self.policy);
+        settings.tags = self.tags;
+        settings.policy = self.policy;
         settings.write(bucket, &table)
     }
 }

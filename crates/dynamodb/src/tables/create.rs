@@ -51,10 +51,8 @@ pub(super) enum Create {
 
 pub(super) fn compile(request: &Json<'_>, caller: &Caller<'_>) -> Result<Create> {
     let table = table_name(request)?;
-    let (billing, throughput) = (
-        Billing::of(request).unwrap_or_default(),
-        RequestedThroughput::of(request),
-    );
+    let billing = Billing::of(request).unwrap_or_default();
+    let throughput = RequestedThroughput::of(request);
     match (billing, throughput.provisioned) {
         (Billing::OnDemand, Some(_)) => return Err(messages::provisioned_on_demand()),
         (Billing::Provisioned, None) => return Err(messages::not_provisioned()),
@@ -260,7 +258,8 @@ impl CreateTable {
 
 /// A random UUID, version 4.
 fn uuid(high: u64, low: u64) -> String {
-    let (high, low) = (high & !0xf000 | 0x4000, low >> 2 | 1 << 63);
+    let high = high & !0xf000 | 0x4000;
+    let low = low >> 2 | 1 << 63;
     let mut text = format!("{high:016x}{low:016x}");
     [20, 16, 12, 8].into_iter().for_each(|at| text.insert(at, '-'));
     text

@@ -103,12 +103,14 @@ impl NewIndex {
     }
 
     pub(super) fn local(index: &Json<'_>, definitions: &Definitions, of_table: &Keys) -> Result<Self> {
-        let (name, keys) = (index_name(index), definitions.keys(index, 1)?);
+        let name = index_name(index);
+        let keys = definitions.keys(index, 1)?;
         if keys.sort.is_empty() {
             return Err(messages::local_index_without_range(name));
         }
         if keys.partition != of_table.partition {
-            let (own, of_table) = (&keys.partition[0].name, &of_table.partition[0].name);
+            let own = &keys.partition[0].name;
+            let of_table = &of_table.partition[0].name;
             return Err(messages::local_index_with_other_hash(name, own, of_table));
         }
         Self::with_keys(index, keys)

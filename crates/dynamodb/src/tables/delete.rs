@@ -75,7 +75,8 @@ async fn describe(bucket: &Bucket, table: &Table) -> Option<Reply> {
         return None;
     }
     unread.0.borrow_mut().insert(table.number);
-    let (settings, counts) = (Settings::read(bucket, table).await, bucket.counts(table).await);
+    let settings = Settings::read(bucket, table).await;
+    let counts = bucket.counts(table).await;
     unread.0.borrow_mut().remove(&table.number);
     Some(Description::new(bucket, table, &settings.ok()?, counts).without_schema("DELETING"))
 }

@@ -89,7 +89,8 @@ impl Describe {
     }
 
     async fn attachments(&self, bucket: &Bucket, arn: &str) -> Result<Option<Attachments>> {
-        let (arn, table) = (arn.into(), self.table.clone());
+        let arn = arn.into();
+        let table = self.table.clone();
         Attachments::read(bucket, &Resource { arn, table }).await
     }
 }

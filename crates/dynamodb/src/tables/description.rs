@@ -47,7 +47,8 @@ impl<'a> Description<'a> {
     }
 
     pub(super) fn without_schema(&self, status: &str) -> Reply {
-        let (settings, count) = (self.settings, self.count(None));
+        let settings = self.settings;
+        let count = self.count(None);
         // A table that has always been provisioned has no such summary.
         let billing = |member: &str| {
             let since = date(settings.on_demand_since_ms?);
@@ -101,9 +102,10 @@ impl<'a> Description<'a> {
             _ if index.is_backfilling => ("CREATING", Some(true)),
             _ => ("ACTIVE", None),
         };
+        let backfilling = if status == "CREATING" { backfilling } else { None };
         common
             .with("IndexStatus", status)
-            .with_some("Backfilling", backfilling.filter(|_| status == "CREATING"))
+            .with_some("Backfilling", backfilling)
             .and(&throughput.describe(status, self.now_ms))
     }
 

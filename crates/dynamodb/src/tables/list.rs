@@ -51,7 +51,8 @@ impl<'a> Listing<'a> {
     fn new(after: &str, visible: Option<&'a [TableNames]>) -> Self {
         let after = &after.as_bytes()[..after.len().min(TABLE_NAME_BYTES_MAX)];
         let first = names::schema("");
-        let (start, end) = (names::after(&[&first, after].concat()), end_of(&first));
+        let start = names::after(&[&first, after].concat());
+        let end = end_of(&first);
         let schemas = Walk::new(start, end, PAGE_TABLES_MAX as u32 + 1);
         Self { schemas, visible }
     }
@@ -82,7 +83,8 @@ impl Command for ListTables {
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let limit = usize::from(self.limit).clamp(1, PAGE_TABLES_MAX);
-        let (mut listing, mut tables) = (Listing::new(&self.after, self.visible.as_deref()), Vec::new());
+        let mut listing = Listing::new(&self.after, self.visible.as_deref());
+        let mut tables = Vec::new();
         let mut last = None;
         while let Some((table, _)) = listing.next(bucket).await? {
             if tables.len() == limit {
@@ -105,7 +107,8 @@ impl Command for Inventory {
     }
 
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
-        let (mut listing, mut buckets) = (Listing::new("", self.visible.as_deref()), Vec::new());
+        let mut listing = Listing::new("", self.visible.as_deref());
+        let mut buckets = Vec::new();
         while let Some((name, record)) = listing.next(bucket).await? {
             let table = bucket.decode_schema(&name, &record)?;
             // Counts are omitted once the request has used up its budget of work, since a split bucket has to ask every

@@ -132,7 +132,8 @@ pub(crate) fn too_many_tables() -> Error {
 }
 
 pub(crate) fn undefined_keys(keys: &[&str], defined: &[&str]) -> Error {
-    let (keys, defined) = (keys.join(", "), defined.join(", "));
+    let keys = keys.join(", ");
+    let defined = defined.join(", ");
     invalid_parameter(format!(
         "Some index key attributes are not defined in AttributeDefinitions. Keys: [{keys}], \
          AttributeDefinitions: [{defined}]"
@@ -140,7 +141,8 @@ pub(crate) fn undefined_keys(keys: &[&str], defined: &[&str]) -> Error {
 }
 
 pub(crate) fn unused_definitions(defined: &[&str], used: &[&str]) -> Error {
-    let (defined, used) = (defined.join(", "), used.join(", "));
+    let defined = defined.join(", ");
+    let used = used.join(", ");
     invalid_parameter(format!(
         "Some AttributeDefinitions are not used. AttributeDefinitions: [{defined}], keys used: [{used}]"
     ))

@@ -61,7 +61,8 @@ pub(super) async fn take(bucket: &Bucket, table: &str) -> Result<TableNumber> {
         Some(number) => number,
         None => first_free(bucket, FIRST).await.ok_or_else(messages::numbers_used_up)?,
     };
-    let (live, next) = (live + 1, number.0 + 1);
+    let live = live + 1;
+    let next = number.0 + 1;
     Allocator { live, next, salt }.write(bucket);
     let table = Bytes::copy_from_slice(table.as_bytes());
     bucket.tx.put(names::owner(number), table);

@@ -130,7 +130,8 @@ impl Command for Restore {
             return Err(messages::restore_is_over());
         } else if self.number > progress.number {
             discard(bucket).await?;
-            (progress.number, progress.stage) = (self.number, 0);
+            progress.number = self.number;
+            progress.stage = 0;
         }
         match &self.step {
             RestoreStep::Stage { .. } | RestoreStep::Load { .. } if progress.stage == u64::MAX => {}
@@ -163,7 +164,8 @@ async fn stage(bucket: &Bucket, schema: &[u8], name: &str, replaces: bool) -> Re
     }
     replaced(bucket, name, replaces).await?;
     table.first_number.get_or_insert(former);
-    (table.name, table.number) = (name.into(), numbers::take(bucket, name).await?);
+    table.name = name.into();
+    table.number = numbers::take(bucket, name).await?;
     let staged = |number, table, indexes| Staged {
         number,
         table,
@@ -201,7 +203,11 @@ async fn load(bucket: &Bucket, writes: &[u8]) -> Result<()> {
     bucket.check_space()?;
     let mut all = BTreeMap::new();
     for (name, value) in writes_in(&Bytes::copy_from_slice(writes)).ok_or_else(messages::malformed)? {
-        let former = TableNumber::of(&name).filter(|_| torc_txn::names::is_data(&name));
+        let former = if torc_txn::names::is_data(&name) {
+            TableNumber::of(&name)
+        } else {
+            None
+        };
         let former = former.ok_or_else(messages::malformed)?;
         if let Entry::Vacant(unread) = all.entry(former) {
             let staged: Option<Staged> = read(bucket, &name_of(Some(former))).await?;
@@ -274,7 +280,8 @@ async fn discard(bucket: &Bucket) -> Result<()> {
 
 async fn all_staged(bucket: &Bucket) -> Result<Vec<(Name, Staged)>> {
     let end = names::bounds(&names::space(names::SYSTEM, names::RESTORE)).end;
-    let (mut walk, mut all) = (Walk::new(names::after(&name_of(None)), end, 100), Vec::new());
+    let mut walk = Walk::new(names::after(&name_of(None)), end, 100);
+    let mut all = Vec::new();
     while let Some((name, record)) = walk.next(&bucket.tx).await {
         let staged: Staged = serde_json::from_slice(&record).map_err(|_| damaged())?;
         // Only the first Raft group has these records. A rescue (its forced restart after losing its majority) may have

@@ -105,7 +105,8 @@ impl Options {
 
 impl Encryption {
     fn of(asked: &Json<'_>, caller: &Caller<'_>) -> Result<Self> {
-        let (kind, key) = (asked.text("SSEType"), asked.text("KMSMasterKeyId"));
+        let kind = asked.text("SSEType");
+        let key = asked.text("KMSMasterKeyId");
         match asked.bool("Enabled").unwrap_or(kind.is_some() || key.is_some()) {
             false if kind.is_some() => Err(messages::type_without_encryption()),
             false if key.is_some() => Err(messages::key_without_encryption()),

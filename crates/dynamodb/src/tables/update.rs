@@ -105,7 +105,8 @@ fn check_members(request: &Json<'_>, disables_stream: bool) -> Result<()> {
 
 impl UpdateTable {
     fn read_index_updates(&mut self, request: &Json<'_>) -> Result<()> {
-        let (definitions, mut actions) = (Definitions::of(request), Vec::new());
+        let definitions = Definitions::of(request);
+        let mut actions = Vec::new();
         for update in request.list("GlobalSecondaryIndexUpdates").unwrap_or_default() {
             let kinds = ["Update", "Create", "Delete"].into_iter();
             let mut own = kinds.filter_map(|kind| Some((kind, update.get(kind)?)));
@@ -222,7 +223,8 @@ impl Command for UpdateWithStream {
 
 impl UpdateTable {
     async fn update(&self, bucket: &Bucket, view: Option<StreamView>) -> Result<Reply> {
-        let (mut table, now_ms) = (existing(bucket, &self.table).await?, bucket.tx.context().wall_ms);
+        let mut table = existing(bucket, &self.table).await?;
+        let now_ms = bucket.tx.context().wall_ms;
         let mut settings = Settings::read(bucket, &table).await?;
         match (view, self.disables_stream) {
             (Some(view), _) => streams::enable(bucket, &mut table, view, &settings.region).await?,

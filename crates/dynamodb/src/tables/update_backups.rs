@@ -51,7 +51,8 @@ impl Command for UpdateBackups {
     async fn run(&self, bucket: &Bucket) -> Result<Reply> {
         let table = bucket.find(&self.table).await?;
         let table = table.ok_or_else(|| messages::no_table_to_back_up(&self.table))?;
-        let (mut settings, now_ms) = (Settings::read(bucket, &table).await?, bucket.tx.context().wall_ms);
+        let mut settings = Settings::read(bucket, &table).await?;
+        let now_ms = bucket.tx.context().wall_ms;
         let old = settings.recovery;
         settings.recovery = self.is_enabled.then(|| Recovery {
             since_ms: old.map_or(now_ms, |old| old.since_ms),

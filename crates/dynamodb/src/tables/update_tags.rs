@@ -27,7 +27,8 @@ enum TagChange {
 }
 
 pub(super) fn tag(request: &Json<'_>) -> Result<UpdateTags> {
-    let (resource, tags) = (Resource::of(request)?, Tags::of(request)?);
+    let resource = Resource::of(request)?;
+    let tags = Tags::of(request)?;
     if tags.0.is_empty() {
         return Err(messages::no_tags());
     }
@@ -36,7 +37,8 @@ pub(super) fn tag(request: &Json<'_>) -> Result<UpdateTags> {
 }
 
 pub(super) fn untag(request: &Json<'_>) -> Result<UpdateTags> {
-    let (resource, keys) = (Resource::of(request)?, request.list("TagKeys").unwrap_or_default());
+    let resource = Resource::of(request)?;
+    let keys = request.list("TagKeys").unwrap_or_default();
     if keys.is_empty() {
         return Err(messages::no_tag_keys());
     }

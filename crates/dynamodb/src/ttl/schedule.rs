@@ -141,7 +141,8 @@ pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) 
             schedule.note(Slot::of(name), ExpiryCursor::start_of(second));
         }
         let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));
-        (schedule.is_complete, schedule.search_due_ms) = (page.next.is_none(), 0);
+        schedule.is_complete = page.next.is_none();
+        schedule.search_due_ms = 0;
         schedule.search_from = page.next.max(next_slot).unwrap_or_default();
     }
     true

@@ -31,8 +31,11 @@ pub(crate) fn table_of(arn: &str) -> std::result::Result<&str, Rule> {
 /// What follows the account in an ARN of DynamoDB's, such as `table/Orders/index/by-date`.
 pub(crate) fn resource(arn: &str) -> Option<&str> {
     let mut parts = arn.strip_prefix("arn:")?.splitn(5, ':');
-    let (partition, service) = (parts.next()?, parts.next()?);
-    parts
-        .nth(2)
-        .filter(|_| partition.starts_with("aws") && service == "dynamodb")
+    let partition = parts.next()?;
+    let service = parts.next()?;
+    if partition.starts_with("aws") && service == "dynamodb" {
+        parts.nth(2)
+    } else {
+        None
+    }
 }

@@ -139,9 +139,12 @@ impl Found {
     }
 
     fn add(&mut self, rule: Option<Rule>, shape: &Shape, json: &Json<'_>, path: &Path<'_>) {
-        let Some(rule) = rule.filter(|_| self.0.len() < VIOLATIONS_MAX) else {
+        let Some(rule) = rule else {
             return;
         };
+        if self.0.len() >= VIOLATIONS_MAX {
+            return;
+        }
         let style = if rule == Rule::TableKeys {
             echo::Style::Json
         } else {

@@ -47,11 +47,14 @@ impl fmt::Display for Rule {
             Self::AttributeName(None) => write!(out, "{}", value_messages::long_name().message),
             Self::AttributeName(Some(key)) => write!(out, "{} for key {key}", value_messages::long_name().message),
             Self::TableKeys => {
-                let (max, min, pattern) = (Self::LengthMax(255), Self::LengthMin(3), Self::NamePattern);
+                let max = Self::LengthMax(255);
+                let min = Self::LengthMin(3);
+                let pattern = Self::NamePattern;
                 write!(out, "Map keys must satisfy constraint: [{max}, {min}, {pattern}]")
             }
             Self::ListLengths(min, max) => {
-                let (max, min) = (Self::LengthMax(*max), Self::LengthMin(*min));
+                let max = Self::LengthMax(*max);
+                let min = Self::LengthMin(*min);
                 write!(out, "Map value must satisfy constraint: [{max}, {min}]")
             }
             Self::ArnFormat => write!(
@@ -67,7 +70,8 @@ impl fmt::Display for Rule {
 }
 
 pub(crate) fn detected(violations: &[String]) -> Error {
-    let (count, all) = (violations.len(), violations.join("; "));
+    let count = violations.len();
+    let all = violations.join("; ");
     let plural = if count == 1 { "" } else { "s" };
     Error::validation(format!("{count} validation error{plural} detected: {all}"))
 }

@@ -45,7 +45,10 @@ impl<'a> Walk<'a> {
 
     fn value(&mut self, level: usize) -> Option<()> {
         self.values += 1;
-        match self.from.byte().filter(|_| level <= NESTING_MAX)? {
+        if level > NESTING_MAX {
+            return None;
+        }
+        match self.from.byte()? {
             stored::S => _ = self.text()?,
             stored::N => _ = self.decimal()?,
             stored::B => _ = self.binary()?,
@@ -75,7 +78,8 @@ impl<'a> Walk<'a> {
 
     /// Reads a count, and that many elements, of which each must be above the one before. Returns the count.
     fn ascending<T: Ord>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<usize> {
-        let (count, mut last) = (self.number()?, None);
+        let count = self.number()?;
+        let mut last = None;
         for _ in 0..count {
             let next = Some(read(self)?);
             if next <= last {
@@ -101,7 +105,8 @@ impl<'a> Walk<'a> {
     fn decimal(&mut self) -> Option<Number> {
         let front = u16::try_from(self.number()?).ok()?;
         let digits = u128::from(self.number()?) | u128::from(self.number()?) << 64;
-        let (is_negative, exponent) = (front % 2 == 1, i64::from(front / 2) - EXPONENT_BIAS);
+        let is_negative = front % 2 == 1;
+        let exponent = i64::from(front / 2) - EXPONENT_BIAS;
         let number = Number::new(is_negative, digits, exponent).ok()?;
         self.size += number.size();
         // Dropping trailing zeros raises the exponent, so the digits need no comparison.

@@ -98,10 +98,8 @@ impl Reader {
         if typed.any(|(other, _)| other != name) {
             return Err(messages::several_types());
         }
-        let (text, elements) = (
-            content.as_text().unwrap_or_default(),
-            content.as_list().unwrap_or_default(),
-        );
+        let text = content.as_text().unwrap_or_default();
+        let elements = content.as_list().unwrap_or_default();
         Ok(match &**name {
             "S" => Value::S(text.into()),
             "N" => Value::N(self.number(text)?),

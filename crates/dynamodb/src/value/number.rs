@@ -26,7 +26,8 @@ impl Number {
             return Ok(Self::default());
         }
         while digits.is_multiple_of(10) {
-            (digits, exponent) = (digits / 10, exponent + 1);
+            digits /= 10;
+            exponent += 1;
         }
         check(digits.ilog10() as usize + 1, exponent)?;
         let exponent = exponent as i16;
@@ -47,7 +48,7 @@ impl Number {
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all = || whole.bytes().chain(fraction.bytes());
         let is_decimal = all().next().is_some() && all().all(|byte| byte.is_ascii_digit());
-        let exponent = exponent.parse::<i64>().ok().filter(|_| is_decimal);
+        let exponent = if is_decimal { exponent.parse::<i64>().ok() } else { None };
         let exponent = exponent.ok_or_else(|| messages::not_a_number(text))?;
         // Clamping changes no result: no text has enough digits to bring such an exponent back into the range.
         let exponent = exponent.clamp(i32::MIN.into(), i32::MAX.into());
@@ -81,7 +82,8 @@ impl Number {
             let digits = scale.and_then(|scale| scale.checked_mul(number.digits));
             digits.ok_or_else(messages::too_many_digits)
         };
-        let (ours, theirs) = (scaled(self)?, scaled(other)?);
+        let ours = scaled(self)?;
+        let theirs = scaled(other)?;
         let digits = if self.is_negative == other.is_negative {
             ours.checked_add(theirs).ok_or_else(messages::too_many_digits)?
         } else {
@@ -117,7 +119,8 @@ impl Number {
         if self.is_negative {
             out.push(b'-');
         }
-        let (places, count) = (usize::from(self.exponent.unsigned_abs()), self.count() as usize);
+        let places = usize::from(self.exponent.unsigned_abs());
+        let count = self.count() as usize;
         let is_below_one = self.exponent < 0 && count <= places;
         if is_below_one {
             out.resize(out.len() + 1 + places - count, b'0');

@@ -87,7 +87,10 @@ impl StoredItem {
     fn read(&self, members: impl FnOnce(&mut Reader<'_>) -> Option<Item>) -> Result<Item> {
         let mut from = Reader::new(&self.0);
         let item = from.number().and_then(|_| members(&mut from));
-        item.filter(|_| from.is_empty()).ok_or_else(damaged)
+        match item {
+            Some(item) if from.is_empty() => Ok(item),
+            _ => Err(damaged()),
+        }
     }
 }
 
@@ -140,7 +143,10 @@ fn members(from: &mut Reader<'_>, level: usize) -> Option<Item> {
 }
 
 fn value(from: &mut Reader<'_>, level: usize) -> Option<Value> {
-    Some(match from.byte().filter(|_| level <= NESTING_MAX)? {
+    if level > NESTING_MAX {
+        return None;
+    }
+    Some(match from.byte()? {
         S => Value::S(text(from)?.into()),
         N => Value::N(decimal(from)?),
         B => Value::B(from.slice()?.into()),
@@ -157,7 +163,10 @@ fn value(from: &mut Reader<'_>, level: usize) -> Option<Value> {
 }
 
 fn pass(from: &mut Reader<'_>, level: usize) -> Option<()> {
-    match from.byte().filter(|_| level <= NESTING_MAX)? {
+    if level > NESTING_MAX {
+        return None;
+    }
+    match from.byte()? {
         S | B => from.slice().map(drop),
         N => decimal(from).map(drop),
         TRUE | FALSE | NULL => Some(()),
@@ -233,7 +242,8 @@ impl Visitor<'_> for ValueBytes {
     fn visit_bytes<E: Error>(self, bytes: &[u8]) -> std::result::Result<Value, E> {
         let bytes = Bytes::copy_from_slice(bytes);
         let mut from = Reader::new(&bytes);
-        let value = value(&mut from, 1).filter(|_| from.is_empty());
+        let value = value(&mut from, 1);
+        let value = if from.is_empty() { value } else { None };
         value.ok_or_else(|| E::custom("a malformed attribute value"))
     }
 }

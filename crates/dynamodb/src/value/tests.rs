@@ -109,7 +109,8 @@ fn repeated_names_empty_sets_and_deep_nesting_are_not_canonical() {
 proptest! {
     #[test]
     fn a_number_is_read_exactly_or_refused(text in number_text()) {
-        let (ours, exact) = (Number::parse(&text), big(&text));
+        let ours = Number::parse(&text);
+        let exact = big(&text);
         if !exact.is_zero() {
             prop_assert_eq!(ours.is_ok(), is_storable(&exact));
         }
@@ -147,14 +148,16 @@ proptest! {
         for (one, other) in numbers.iter().flat_map(|one| numbers.iter().map(move |other| (one, other))) {
             let order = big(one).cmp(&big(other));
             prop_assert_eq!((one.cmp(other), one == other), (order, order.is_eq()));
-            let (one, other) = (as_key(&Value::N(*one)), as_key(&Value::N(*other)));
+            let one = as_key(&Value::N(*one));
+            let other = as_key(&Value::N(*other));
             prop_assert_eq!((one.cmp(&other), one.starts_with(&other)), (order, order.is_eq()));
         }
     }
 
     #[test]
     fn keys_of_binaries_have_their_order_and_their_prefixes(one in bytes(), other in bytes()) {
-        let (key, other_key) = (as_key(&Value::B(one.clone())), as_key(&Value::B(other.clone())));
+        let key = as_key(&Value::B(one.clone()));
+        let other_key = as_key(&Value::B(other.clone()));
         prop_assert_eq!((key.cmp(&other_key), key.starts_with(&other_key)), (one.cmp(&other), one == other));
         let mut prefix = Vec::new();
         Value::B(other.clone()).push_as_key_prefix(&mut prefix);
@@ -178,7 +181,9 @@ proptest! {
         let sound = StoredItem::new(&item).0.to_vec();
         assert_canonical_is_known([&sound[..], &[byte]].concat());
         for (at, own) in sound.iter().copied().enumerate() {
-            let (less, more, padded) = ([own.wrapping_sub(1)], [own.wrapping_add(1)], [own | 0x80, 0]);
+            let less = [own.wrapping_sub(1)];
+            let more = [own.wrapping_add(1)];
+            let padded = [own | 0x80, 0];
             for edit in [&[own][..], &[], &[0], &[byte], &less, &more, &padded] {
                 assert_canonical_is_known([&sound[..at], edit, &sound[at + 1..]].concat());
             }
@@ -196,14 +201,16 @@ proptest! {
     #[test]
     fn a_name_is_found_among_few_attributes_and_among_many(names in vec("[a-h]", 0..12), sought in "[a-h]") {
         let members = names.into_iter().map(|name| (name.clone(), Value::S(name)));
-        let (item, tree) = (Item::from_iter(members.clone()), BTreeMap::from_iter(members));
+        let item = Item::from_iter(members.clone());
+        let tree = BTreeMap::from_iter(members);
         prop_assert_eq!(item.get(&sought), tree.get(&sought));
     }
 
     #[test]
     fn an_item_has_the_last_value_of_each_name_in_order(members in vec(("[a-d]", any::<bool>()), 0..8)) {
         let members = members.into_iter().map(|(name, value)| (name, Value::Bool(value)));
-        let (item, tree) = (Item::from_iter(members.clone()), BTreeMap::from_iter(members));
+        let item = Item::from_iter(members.clone());
+        let tree = BTreeMap::from_iter(members);
         prop_assert!(item.iter().eq(&tree));
         prop_assert_eq!(item.get("b"), tree.get("b"));
     }

@@ -26,7 +26,10 @@ fn members(from: &mut Reader<'_>, out: &mut Vec<u8>, level: usize) -> Option<()>
 }
 
 fn value(from: &mut Reader<'_>, out: &mut Vec<u8>, level: usize) -> Option<()> {
-    match from.byte().filter(|_| level <= NESTING_MAX)? {
+    if level > NESTING_MAX {
+        return None;
+    }
+    match from.byte()? {
         stored::S => text(from, begin(out, r#"{"S":"#))?,
         stored::N => number(from, begin(out, r#"{"N":"#))?,
         stored::B => binary(from, begin(out, r#"{"B":"#))?,

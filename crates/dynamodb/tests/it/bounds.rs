@@ -69,10 +69,8 @@ fn a_key_that_no_schema_allows_travels_short_and_gets_its_error() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn only_the_items_that_a_request_puts_may_have_very_many_values() {
-    let (many, list) = (
-        "MANY",
-        format!(r#"{{"L":[{}]}}"#, vec![r#"{"SS":["a"]}"#; 175_000].join(",")),
-    );
+    let many = "MANY";
+    let list = format!(r#"{{"L":[{}]}}"#, vec![r#"{"SS":["a"]}"#; 175_000].join(","));
     let plan = |operation: &str, request: Value| {
         let operation = Operation::of_target(&format!("DynamoDB_20120810.{operation}")).unwrap();
         operation
@@ -120,8 +118,10 @@ fn legacy_lists_of_attributes_have_a_limit() {
 
 #[test]
 fn a_job_is_decoded_only_when_it_runs_and_a_malformed_one_writes_nothing() {
-    let (mut db, request) = (db(), json!({"TableName": "plain", "Item": sized("a", 100)}));
-    let (bytes, before) = (job("PutItem", &request).as_bytes().clone(), db.records());
+    let mut db = db();
+    let request = json!({"TableName": "plain", "Item": sized("a", 100)});
+    let bytes = job("PutItem", &request).as_bytes().clone();
+    let before = db.records();
     let type_at = bytes.windows(2).position(|pair| pair == b"vS").unwrap() + 1;
     let mistyped = [&bytes[..type_at], b"?", &bytes[type_at + 1..]].concat();
     for bytes in [bytes.slice(..bytes.len() - 1), mistyped.into()] {
@@ -147,7 +147,8 @@ fn the_items_of_a_batch_are_decoded_between_pauses() {
 fn a_condition_pauses_between_its_tests() {
     let mut db = db();
     put(&mut db, with(key("a"), json!({"v": {"B": "A".repeat(400_000)}})));
-    let (condition, values) = (searches(140, "v", ":v"), json!({":v": {"B": "AQ=="}}));
+    let condition = searches(140, "v", ":v");
+    let values = json!({":v": {"B": "AQ=="}});
     let request = json!({"TableName": "plain", "ExpressionAttributeValues": values});
     let delete = with(
         request.clone(),
@@ -197,7 +198,8 @@ fn a_transaction_or_batch_of_too_much_work_is_refused_and_writes_nothing() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_batch_of_reads_leaves_keys_unprocessed_after_the_work_of_a_page() {
-    let (mut db, keys) = (db(), Vec::from_iter((0..10).map(|number| key(&number.to_string()))));
+    let mut db = db();
+    let keys = Vec::from_iter((0..10).map(|number| key(&number.to_string())));
     (0..10).for_each(|number| put(&mut db, dense(&number.to_string())));
     let request = json!({"RequestItems": {"plain": {"Keys": keys, "ProjectionExpression": "pk"}}});
     let reply = db.ok("BatchGetItem", request);

@@ -81,7 +81,8 @@ fn check(true_ones: &[&str], false_ones: &[&str]) {
 #[track_caller]
 pub fn changes(mut request: Value) -> Value {
     request["ReturnValues"] = "ALL_NEW".into();
-    let (old, new) = (item(), database().ok("UpdateItem", request)["Attributes"].take());
+    let old = item();
+    let new = database().ok("UpdateItem", request)["Attributes"].take();
     let names = old.as_object().unwrap().keys().chain(new.as_object().unwrap().keys());
     let changed = names.filter(|name| old[name] != new[name]);
     changed.map(|name| (name.clone(), new[name].clone())).collect()
@@ -140,7 +141,8 @@ fn not_binds_tighter_than_and_and_that_than_or() {
 
 #[test]
 fn an_update_reads_only_the_old_item() {
-    let (one, two) = (json!({"N": "1"}), json!({"N": "2"}));
+    let one = json!({"N": "1"});
+    let two = json!({"N": "2"});
     assert_eq!(updated("SET n = t, t = n"), json!({"n": {"BOOL": true}, "t": two}));
     assert_eq!(updated("REMOVE n SET a = (n - m.a)"), json!({"n": null, "a": one}));
     let list = json!([{"NULL": true}, {"M": {"b": two}}, one, two]);
@@ -221,10 +223,12 @@ fn an_update_that_does_not_suit_the_item_changes_nothing() {
 
 #[test]
 fn removing_from_a_missing_item_does_nothing_whatever_the_path() {
-    let (mut db, key) = (database(), json!({"pk": {"S": "missing"}}));
+    let mut db = database();
+    let key = json!({"pk": {"S": "missing"}});
     let of_missing = |text| {
         let mut request = with("UpdateExpression", text);
-        (request["Key"], request["ReturnValues"]) = (key.clone(), "ALL_NEW".into());
+        request["Key"] = key.clone();
+        request["ReturnValues"] = "ALL_NEW".into();
         request
     };
     for text in ["REMOVE a", "REMOVE a.b", "REMOVE a[0]", "DELETE a.b :xz REMOVE c[1].d"] {

@@ -257,7 +257,8 @@ fn with_placeholders(condition: &str, names: Value, values: Value) -> Value {
 
 #[test]
 fn placeholders_must_be_well_formed_and_used() {
-    let (none, one) = (|| Value::Null, || json!({"N": "1"}));
+    let none = || Value::Null;
+    let one = || json!({"N": "1"});
     for (names, values, message) in [
         (json!({}), json!({}), "ExpressionAttributeNames must not be empty"),
         (none(), json!({}), "ExpressionAttributeValues must not be empty"),

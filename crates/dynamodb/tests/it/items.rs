@@ -108,7 +108,8 @@ fn an_item_is_put_read_replaced_and_deleted() {
 
 #[test]
 fn an_update_returns_what_was_asked_for() {
-    let (mut db, n) = (db(), |n: &str| json!({"n": {"N": n}}));
+    let mut db = db();
+    let n = |n: &str| json!({"n": {"N": n}});
     for (returns, expected) in [
         ("UPDATED_OLD", Value::Null),
         ("UPDATED_OLD", n("1")),
@@ -127,7 +128,8 @@ fn an_update_returns_what_was_asked_for() {
 
 #[test]
 fn an_update_creates_its_item_unless_it_only_removes() {
-    let (mut db, request) = (db(), json!({"TableName": "plain", "Key": key("a")}));
+    let mut db = db();
+    let request = json!({"TableName": "plain", "Key": key("a")});
     db.ok(
         "UpdateItem",
         with(request.clone(), json!({"UpdateExpression": "REMOVE v"})),
@@ -251,7 +253,8 @@ fn the_limits_hold_for_the_result_of_an_update_too() {
 fn an_index_is_written_and_charged_only_where_its_entry_changes() {
     let mut db = db();
     db.ok("PutItem", json!({"TableName": "indexed", "Item": player(json!({}))}));
-    let (records, text) = (db.records().len(), |text: &str| Some(json!({"S": text})));
+    let records = db.records().len();
+    let text = |text: &str| Some(json!({"S": text}));
     for (expression, value, [keys, include], entries) in [
         ("SET team = :v", text("red"), [1.0, 1.0], 2),
         ("SET team = :v", text("red"), [0.0, 0.0], 2),
@@ -305,10 +308,8 @@ fn a_full_disk_refuses_what_adds_data_and_takes_deletions() {
     let mut db = db();
     put(&mut db, sized("a", 10));
     db.bucket.0.context.is_full = true;
-    let (put, named) = (
-        json!({"TableName": "plain", "Item": key("b")}),
-        json!({"TableName": "plain", "Key": key("a")}),
-    );
+    let put = json!({"TableName": "plain", "Item": key("b")});
+    let named = json!({"TableName": "plain", "Key": key("a")});
     assert_eq!(db.send("PutItem", &put, &CALLER).0, 503);
     assert_eq!(db.send("UpdateItem", &increment("a"), &CALLER).0, 503);
     db.ok(
@@ -346,7 +347,8 @@ impl Db {
 
     /// Aborts the request after one step, after two and so on, until it succeeds. Returns how often it was aborted.
     pub fn send_with_aborts(&mut self, operation: &str, request: &Value, caller: &torc_dynamodb::Caller<'_>) -> usize {
-        let (before, mut steps) = (self.records(), 0);
+        let before = self.records();
+        let mut steps = 0;
         loop {
             self.bucket.0.abort_after = Some(steps + 1);
             match self.send(operation, request, caller) {

@@ -31,7 +31,8 @@ pub fn wide() -> (Db, Value) {
 
 #[test]
 fn batches_write_and_read_several_tables_by_name_or_arn() {
-    let (mut db, arn) = (db(), "arn:aws:dynamodb:eu-west-1:000000000000:table/indexed");
+    let mut db = db();
+    let arn = "arn:aws:dynamodb:eu-west-1:000000000000:table/indexed";
     put(&mut db, key("old"));
     let player = json!({"pk": {"S": "a"}, "sk": {"N": "1"}});
     let writes = json!({arn: [putting(player.clone())], "plain": [putting(sized("a", 5_000)), deleting("old")]});
@@ -59,7 +60,8 @@ fn batches_write_and_read_several_tables_by_name_or_arn() {
 #[test]
 fn one_invalid_write_refuses_the_batch() {
     let mut db = db();
-    let (records, good) = (db.records(), putting(key("a")));
+    let records = db.records();
+    let good = putting(key("a"));
     let many = Value::from_iter((0..25).map(|number| deleting(&number.to_string())));
     for (tables, end) in [
         (json!({"plain": [good, deleting("a")]}), DUPLICATES),

@@ -84,7 +84,8 @@ fn a_cancelled_transaction_writes_nothing_and_has_a_reason_for_each_action() {
 
 #[test]
 fn a_key_of_the_wrong_type_cancels_and_other_faults_are_invalid() {
-    let (mut db, number) = (db(), json!({"pk": {"N": "1"}}));
+    let mut db = db();
+    let number = json!({"pk": {"N": "1"}});
     for (operation, action) in [
         ("TransactWriteItems", putting as fn(_) -> _),
         ("TransactGetItems", getting),

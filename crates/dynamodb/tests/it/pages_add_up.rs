@@ -125,7 +125,8 @@ proptest! {
         items in items(2), operator in 0..6_usize, one in -12_i64..12, other in -12_i64..12,
         limit in 1..5_u32, page_records_max in 1..5_u32,
     ) {
-        let (mut db, test) = (stored(&items, page_records_max), Test::new(operator, one, other));
+        let mut db = stored(&items, page_records_max);
+        let test = Test::new(operator, one, other);
         let passing = || items.iter().filter(|((partition, sort), _)| *partition == 0 && test.holds(sort, i64::eq));
         let found = queried(&mut db, None, json!({"p": equals(s("0")), "s": test.json(|sort| n(sort))}), limit);
         prop_assert_eq!(sort_keys(&found), passing().map(|(key, _)| key.1).collect::<Vec<_>>());
@@ -141,7 +142,8 @@ proptest! {
         items in items(2), operator in 0..7_usize, one in binary(), other in binary(),
         limit in 1..5_u32, page_records_max in 1..5_u32,
     ) {
-        let (mut db, test) = (stored(&items, page_records_max), Test::new(operator, one, other));
+        let mut db = stored(&items, page_records_max);
+        let test = Test::new(operator, one, other);
         let conditions = json!({"p": equals(s("0")), "l": test.json(|bytes| b(bytes))});
         let mut found = sort_keys(&queried(&mut db, Some("local"), conditions, limit));
         prop_assert!(found.is_sorted_by_key(|sort| &items[&(0, *sort)].0));
@@ -178,7 +180,8 @@ pub fn read_over_tombstones(db: &Db, before: &[bytes::Bytes], operation: &str, r
     let Ok(RequestPlan::Call(call)) = operation.plan(request.to_string().as_bytes(), &CALLER) else {
         panic!("{request}")
     };
-    let (mut database, mut given) = (Database::new(Languages::default().with(DynamoDb)), Given::Nothing);
+    let mut database = Database::new(Languages::default().with(DynamoDb));
+    let mut given = Given::Nothing;
     let records = &db.bucket.0.records;
     database.begin(CallId::default(), &call.job, db.bucket.0.context);
     for _ in 0..600 {

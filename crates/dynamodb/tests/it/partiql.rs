@@ -246,7 +246,8 @@ fn each_statement_needs_the_grant_of_its_table() {
     };
     let [select, exists, delete] = ["SELECT * FROM One.two", "EXISTS(SELECT * FROM One)", "DELETE FROM Two"]
         .map(|statement| json!({"Statement": statement}));
-    let (read, write) = ((Access::Read, "One".to_owned()), (Access::Write, "Two".to_owned()));
+    let read = (Access::Read, "One".to_owned());
+    let write = (Access::Write, "Two".to_owned());
     assert_eq!(
         plan("ExecuteStatement", select.clone()),
         (vec![read.clone()], true, false)

@@ -218,7 +218,8 @@ fn the_sweep_reads_no_replies_while_none_is_old() {
 
 #[test]
 fn the_sweep_goes_on_at_once_only_to_keep_up_with_the_writers() {
-    let (mut db, request) = (db(), json!({"TableName": "plain", "Key": key("a")}));
+    let mut db = db();
+    let request = json!({"TableName": "plain", "Key": key("a")});
     let write = |db: &mut Db, ids: std::ops::Range<u32>| {
         ids.for_each(|id| assert_eq!(db.send("DeleteItem", &request, &attempt(id, 1)).0, 200));
     };
@@ -245,7 +246,9 @@ fn a_single_write_does_the_same_with_an_attempt_and_stores_its_reply_where_a_bat
         ("DeleteItem", of_key(key(""))),
         ("DeleteItem", of_key(key("a"))),
     ];
-    let (mut plain, mut tried, mut statuses) = (db(), db(), Vec::new());
+    let mut plain = db();
+    let mut tried = db();
+    let mut statuses = Vec::new();
     for (id, (operation, request)) in (0..).zip(writes) {
         let response = tried.send(operation, &request, &attempt(id, 1));
         assert_eq!(response, plain.send(operation, &request, &CALLER), "{request}");
@@ -256,7 +259,9 @@ fn a_single_write_does_the_same_with_an_attempt_and_stores_its_reply_where_a_bat
     }
     assert_eq!(statuses, [200, 400, 400, 200, 200, 400, 200]);
 
-    let (mut single, mut batched, request) = (db(), db(), put(key("a")));
+    let mut single = db();
+    let mut batched = db();
+    let request = put(key("a"));
     let batch = json!({"RequestItems": {"plain": [{"PutRequest": {"Item": key("a")}}]}});
     single.send("PutItem", &request, &attempt(1, 1));
     batched.send("BatchWriteItem", &batch, &attempt(1, 1));

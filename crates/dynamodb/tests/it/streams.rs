@@ -229,7 +229,8 @@ fn since(db: &mut Db, arn: &Value, wall_ms: u64) -> Value {
 #[test]
 fn an_iterator_at_a_timestamp_begins_with_the_first_record_that_is_not_older() {
     let (mut db, arn) = streamed("NEW_IMAGE");
-    let (began_ms, mut written) = (db.bucket.0.context.wall_ms, Vec::new());
+    let began_ms = db.bucket.0.context.wall_ms;
+    let mut written = Vec::new();
     let read = |db: &mut Db, wall_ms| {
         let request = since(db, &arn, wall_ms);
         let iterator = db.ok("GetShardIterator", request);

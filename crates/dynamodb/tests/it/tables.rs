@@ -289,7 +289,8 @@ fn a_number_is_used_again_only_after_its_records_are_gone() {
 
 #[test]
 fn a_table_whose_settings_are_damaged_can_be_deleted_unless_it_is_protected() {
-    let (mut db, request) = (Db::default(), json!({"TableName": "first"}));
+    let mut db = Db::default();
+    let request = json!({"TableName": "first"});
     crate::items::create(&mut db, "first", json!({}));
     crate::items::create(&mut db, "second", json!({"DeletionProtectionEnabled": true}));
     for name in [b"\0\x02M\0\0\0\0\0", b"\0\x03M\0\0\0\0\0"] {
@@ -307,7 +308,8 @@ fn a_table_whose_settings_are_damaged_can_be_deleted_unless_it_is_protected() {
 
 #[test]
 fn a_deletion_that_was_aborted_at_the_settings_does_without_them_next_time() {
-    let (mut db, request) = (Db::default(), json!({"TableName": "first"}));
+    let mut db = Db::default();
+    let request = json!({"TableName": "first"});
     crate::items::create(&mut db, "first", json!({}));
     let reads = db.bucket.0.reads;
     assert!(db.ok("DeleteTable", request.clone())["TableDescription"]["TableId"].is_string());

@@ -162,7 +162,8 @@ impl Run {
         let indexes = shown["GlobalSecondaryIndexes"].as_array().cloned().unwrap_or_default();
         assert_eq!(indexes.len(), self.indexes.len());
         for index in indexes {
-            let (name, mut filtered) = (index["IndexName"].as_str().unwrap(), self.items.clone());
+            let name = index["IndexName"].as_str().unwrap();
+            let mut filtered = self.items.clone();
             filtered.retain(|_, item| date(item, name).is_some());
             assert_eq!(self.scan(Some(name)), filtered, "the index equals a filtered scan");
             assert_eq!(index["ItemCount"], filtered.len());

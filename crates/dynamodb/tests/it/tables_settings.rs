@@ -186,7 +186,8 @@ fn tags_change_all_or_not_at_all() {
 #[test]
 fn false_promises_are_refused_and_stored_only_for_a_lenient_caller() {
     let mut db = with_table();
-    let (resource, policy) = (json!({"ResourceArn": ARN}), r#"{"Statement": []}"#);
+    let resource = json!({"ResourceArn": ARN});
+    let policy = r#"{"Statement": []}"#;
     let recovery = |db: &mut Db| {
         let mut backups = db.ok("DescribeContinuousBackups", orders(json!({})));
         backups["ContinuousBackupsDescription"]["PointInTimeRecoveryDescription"]["PointInTimeRecoveryStatus"].take()

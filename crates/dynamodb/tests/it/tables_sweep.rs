@@ -347,7 +347,8 @@ fn after_a_rescue_all_records_are_brought_in_line_with_schemas_and_items() {
     let [items, entries] = [b"\0\x02I", b"\0\x03I"].map(|space| names_under(&db, space));
     assert_eq!([items.len(), entries.len()], [300; 2]);
 
-    let (expiries, orphan) = (names_under(&db, EXPIRIES), Bytes::from_static(b"\0\x09I\0\0\0\0\0key"));
+    let expiries = names_under(&db, EXPIRIES);
+    let orphan = Bytes::from_static(b"\0\x09I\0\0\0\0\0key");
     let records = &mut db.bucket.0.records;
     for lost in expiries.iter().chain(&entries[..150]).chain(&items[..100]) {
         records.remove(lost);

@@ -49,7 +49,7 @@ impl Page {
     pub fn of(replies: &Replies, limit: u32) -> Result<Self> {
         let reply = Reply::of(replies)?;
         let Scanned { kvs, rest, .. } = reply.decode()?;
-        let last_of_full_page = kvs.last().filter(|_| kvs.len() >= limit as usize);
+        let last_of_full_page = if kvs.len() >= limit as usize { kvs.last() } else { None };
         let next = (rest.map(|rest| rest.request.key)).or(last_of_full_page.map(|last| successor(&last.key)));
         let revision = reply.revision;
         Ok(Self { kvs, next, revision })

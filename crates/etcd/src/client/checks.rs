@@ -93,7 +93,8 @@ fn writes_of(branch: &[RequestOp]) -> Result<Writes> {
     for operation in operations() {
         if let Operation::Txn(nested) = operation {
             // Only one of the two branches runs, so both may put the same key.
-            let (mut either, other) = (writes_of(&nested.success)?, writes_of(&nested.failure)?);
+            let mut either = writes_of(&nested.success)?;
+            let other = writes_of(&nested.failure)?;
             either.puts.extend(other.puts);
             all.add_puts(either.puts)?;
             all.deletes.extend(either.deletes.into_iter().chain(other.deletes));

@@ -79,7 +79,8 @@ impl Ranging {
         let reply = match reply {
             Err(error) if error == Error::COMPACTED && self.restarts_left > 0 => {
                 self.restarts_left -= 1;
-                (self.scan, self.revision) = (self.request.scan(), None);
+                self.scan = self.request.scan();
+                self.revision = None;
                 self.take_kvs();
                 return Ok(RangingStep::Continue);
             }

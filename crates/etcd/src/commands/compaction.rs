@@ -58,7 +58,8 @@ pub(crate) fn compact(history: &mut History<'_>, revision: i64) -> Result<()> {
 }
 
 pub(crate) async fn sweep(tx: &Tx) -> Result<Swept> {
-    let (term, now_ms) = (tx.memo::<Term>(), tx.context().time_ms);
+    let term = tx.memo::<Term>();
+    let now_ms = tx.context().time_ms;
     let mut history = History::open(tx).await?;
     let mut swept = Swept::default();
     if tx.context().must_free_space() {
@@ -94,7 +95,8 @@ pub(crate) async fn sweep(tx: &Tx) -> Result<Swept> {
 
 /// Raises the floor over a page of events that are older than [`HISTORY_MS`]. Returns when to look again.
 async fn compact_old(history: &mut History<'_>) -> u64 {
-    let (tx, state) = (history.tx, &mut history.state);
+    let tx = history.tx;
+    let state = &mut history.state;
     let now_ms = tx.context().time_ms;
     let start = names::event(Position::first_of(state.floor + 1));
     let range = Range::forwards(start, end_of(names::EVENTS), EVENTS_PER_PIECE);
@@ -112,11 +114,13 @@ async fn compact_old(history: &mut History<'_>) -> u64 {
 
 /// Removes a page of the events below `target`, and returns how many.
 async fn remove_events(history: &mut History<'_>, target: i64) -> Result<u64> {
-    let (tx, end) = (history.tx, Position::first_of(target));
+    let tx = history.tx;
+    let end = Position::first_of(target);
     let range = Range::forwards(names::event(history.state.swept), names::event(end), EVENTS_PER_PIECE);
     let page = tx.scan(range).await;
     let mut next = page.next.map_or(Some(end), |next| names::event_in(&next));
-    let (mut count, mut loads) = (0, 0);
+    let mut count = 0;
+    let mut loads = 0;
     for (name, record) in page.records {
         let position = names::event_in(&name).ok_or(torc_txn::Error::Damaged)?;
         if loads == LOADS_MAX {
@@ -139,7 +143,8 @@ async fn remove_events(history: &mut History<'_>, target: i64) -> Result<u64> {
 }
 
 async fn remove_versions(history: &mut History<'_>, position: Position, event: &EventRecord) -> Result<()> {
-    let (tx, key) = (history.tx, &event.key);
+    let tx = history.tx;
+    let key = &event.key;
     let mut bytes = 0;
     if let Some(previous) = event.previous {
         tx.delete(names::version(key, previous));

@@ -19,7 +19,8 @@ use crate::storage::versions::decoded;
 const LOADS_MAX: usize = 64;
 
 pub(crate) async fn read(history: &History<'_>, request: &EventsRequest) -> Result<EventsPage> {
-    let (tx, last) = (history.tx, history.state.revision);
+    let tx = history.tx;
+    let last = history.state.revision;
     let from = Position {
         revision: request.revision,
         index: request.index,
@@ -35,10 +36,8 @@ pub(crate) async fn read(history: &History<'_>, request: &EventsRequest) -> Resu
             ..page.before(from)
         });
     }
-    let (keys, end) = (
-        KeyRange::new(&request.key, &request.range_end),
-        Position::first_of(last + 1),
-    );
+    let keys = KeyRange::new(&request.key, &request.range_end);
+    let end = Position::first_of(last + 1);
     let range = Range::forwards(names::event(from), names::event(end), PAGE_RECORDS_MAX);
     let stored = tx.scan(range).await;
     let mut next = from;
@@ -81,9 +80,9 @@ impl Page {
     }
 
     async fn add(&mut self, tx: &Tx, position: Position, record: EventRecord, wants_previous: bool) -> Result<()> {
-        let prev_kv = match record.previous.filter(|_| wants_previous) {
-            Some(previous) => Some(self.version(tx, &record.key, previous).await?),
-            None => None,
+        let prev_kv = match record.previous {
+            Some(previous) if wants_previous => Some(self.version(tx, &record.key, previous).await?),
+            _ => None,
         };
         let (kind, kv) = if record.is_deletion {
             self.bytes += record.key.len() + ITEM_BYTES;

@@ -114,7 +114,9 @@ pub(crate) async fn grant(tx: &Tx, request: &LeaseGrantRequest) -> Result<LeaseR
 
 pub(crate) async fn keep_alive(tx: &Tx, id: i64) -> Result<LeaseResponse> {
     let lease = find(tx, id).await?;
-    if let Some(lease) = lease.filter(|_| !active(Mutant::RenewalIgnored)) {
+    if let Some(lease) = lease
+        && !active(Mutant::RenewalIgnored)
+    {
         let deadline_ms = deadline_ms(tx, &lease).max(lease.deadline_ms);
         store(tx, id, &Lease { deadline_ms, ..lease });
     }
@@ -168,7 +170,8 @@ pub(crate) async fn time_to_live(tx: &Tx, request: &LeaseTimeToLiveRequest) -> R
 }
 
 pub(crate) async fn list(tx: &Tx) -> Result<LeaseLeasesResponse> {
-    let (mut records, mut leases) = (Walk::under(names::LEASES, PAGE_RECORDS_MAX), Vec::new());
+    let mut records = Walk::under(names::LEASES, PAGE_RECORDS_MAX);
+    let mut leases = Vec::new();
     while let Some((name, _)) = records.next(tx).await {
         tx.hold(ITEM_BYTES)?;
         leases.extend(names::lease_in(&name).map(|id| LeaseId { id }));
@@ -179,17 +182,25 @@ pub(crate) async fn list(tx: &Tx) -> Result<LeaseLeasesResponse> {
 /// Revokes some of the leases that have ended, each in a revision of its own.
 pub(crate) async fn sweep(tx: &Tx) -> Swept {
     term_began_ms(tx);
-    let (term, now_ms) = (tx.memo::<Term>(), tx.context().time_ms);
+    let term = tx.memo::<Term>();
+    let now_ms = tx.context().time_ms;
     let lag_ms = |name: &Name| names::time_in(name).and_then(|at_ms| now_ms.checked_sub(at_ms));
-    let (start, end) = (term.first_deadline.borrow().clone(), end_of(names::DEADLINES));
+    let start = term.first_deadline.borrow().clone();
+    let end = end_of(names::DEADLINES);
     if !term.may_revoke(now_ms) || lag_ms(&start).is_none() {
         return Swept::default();
     }
     let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_PIECE)).await;
-    let (mut first, mut records) = (page.next.unwrap_or(end), 0);
+    let mut first = page.next.unwrap_or(end);
+    let mut records = 0;
     for (name, _) in page.records {
-        let due = names::lease_in(&name).filter(|_| lag_ms(&name).is_some());
-        let Some(id) = due.filter(|_| records == 0 || !tx.should_yield()) else {
+        let due = if lag_ms(&name).is_some() {
+            names::lease_in(&name)
+        } else {
+            None
+        };
+        let id = if records == 0 || !tx.should_yield() { due } else { None };
+        let Some(id) = id else {
             first = first.min(name);
             break;
         };

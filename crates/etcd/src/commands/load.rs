@@ -18,7 +18,9 @@ const OFFSET_MAX: i64 = 1 << 30;
 
 pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result<()> {
     // A new bucket begins above this, which is 0 unless its name was used before, or the cluster was rescued.
-    let (tx, state, lost) = (history.tx, &mut history.state, history.tx.revision_min() as i64);
+    let tx = history.tx;
+    let state = &mut history.state;
+    let lost = history.tx.revision_min() as i64;
     check(part, lost)?;
     let first = first_revision(part.revision, lost);
     // A leader of 0.4.0 adds no offset, and may ignore the bucket's base revision.
@@ -32,7 +34,9 @@ pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result
         if part.is_empty() {
             return Ok(());
         }
-        (state.revision, state.floor, state.swept) = (first, first, Position::first_of(first));
+        state.revision = first;
+        state.floor = first;
+        state.swept = Position::first_of(first);
         state.is_loading = true;
     } else if is_this_copy && !state.is_loading && part.is_last && part.kvs.is_empty() {
         return Ok(());

@@ -22,7 +22,8 @@ const OLD_VERSIONS_MAX: usize = 64;
 
 /// Reads a whole range within a `Txn`, which has checked its revision.
 pub(crate) async fn whole(history: &History<'_>, request: &RangeRequest) -> Result<RangeResponse> {
-    let (mut scan, mut kvs) = (request.scan(), Vec::new());
+    let mut scan = request.scan();
+    let mut kvs = Vec::new();
     loop {
         let mut part = read(history, scan).await?;
         for kv in &part.kvs {
@@ -76,17 +77,25 @@ async fn read(history: &History<'_>, mut scan: Scan) -> Result<Scanned> {
         read_values(history.tx, &mut taken).await?;
     } else {
         // etcd answers `keys_only` from its index, which has no leases.
-        (taken.iter_mut()).for_each(|found| (found.value, found.metadata.lease) = (None, NO_LEASE));
+        (taken.iter_mut()).for_each(|found| {
+            found.value = None;
+            found.metadata.lease = NO_LEASE;
+        });
     }
     let kvs = taken.into_iter().map(Found::into_key_value).collect();
     if let Some(next_key) = next_key {
-        (scan.request.key, scan.is_continued) = (next_key, true);
-        let (rest, count) = (Some(scan), 0);
+        scan.request.key = next_key;
+        scan.is_continued = true;
+        let rest = Some(scan);
+        let count = 0;
         return Ok(Scanned { kvs, rest, count });
     }
     let count = scan.total.unwrap_or(scan.counted);
     let left = count.saturating_sub(scan.counted_before_next_page);
-    if let Some(counts) = counts.filter(|_| !scan.next_page.is_empty() && left > 0) {
+    if let Some(counts) = counts
+        && !scan.next_page.is_empty()
+        && left > 0
+    {
         counts.remember(scan.request.revision, &scan.next_page, &range.end, left);
     }
     Ok(Scanned { kvs, rest: None, count })
@@ -144,7 +153,8 @@ impl Reading<'_> {
     }
 
     async fn visit(&mut self, key: Bytes, record: KeyRecord) -> Result<()> {
-        let (revision, scan) = (self.scan.request.revision, &mut self.scan);
+        let revision = self.scan.request.revision;
+        let scan = &mut self.scan;
         let is_changed = record.position.revision > revision;
         if scan.wanted == 0 && is_changed && record.metadata.create_revision <= revision {
             // The key was created by then, and deleted later if at all, so a count needs no version of it.
@@ -161,7 +171,8 @@ impl Reading<'_> {
         }
         scan.wanted -= 1;
         if scan.wanted == 0 {
-            (scan.next_page, scan.counted_before_next_page) = (successor(&found.key), scan.counted);
+            scan.next_page = successor(&found.key);
+            scan.counted_before_next_page = scan.counted;
         }
         let value_bytes = if scan.request.needs_values() {
             found.value_bytes

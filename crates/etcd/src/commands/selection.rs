@@ -43,7 +43,8 @@ impl RangeRequest {
 
     pub(crate) fn passes(&self, found: &Found) -> bool {
         let is_within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
-        let (modified, created) = (found.position.revision, found.metadata.create_revision);
+        let modified = found.position.revision;
+        let created = found.metadata.create_revision;
         is_within(modified, self.min_mod_revision, self.max_mod_revision)
             && is_within(created, self.min_create_revision, self.max_create_revision)
     }

@@ -80,7 +80,8 @@ pub(crate) async fn attempt<T>(tx: &Tx, operation: impl Future<Output = Result<T
 }
 
 fn note_failure(tx: &Tx) {
-    let (term, last_ms) = (tx.memo::<Term>(), tx.context().time_ms);
+    let term = tx.memo::<Term>();
+    let last_ms = tx.context().time_ms;
     let first_ms = term.failing.get().map_or(last_ms, |failing| failing.first_ms);
     term.failing.set(Some(Failing { first_ms, last_ms }));
     tx.note_left_due(TimeIndex::OfLanguage, 0, last_ms.saturating_sub(first_ms));

@@ -41,7 +41,7 @@ pub(crate) async fn put(history: &mut History<'_>, put: &PutRequest) -> Result<P
     let value = if put.ignore_value { &kept()?.value } else { &put.value };
     let lease = if put.ignore_lease { kept()?.lease } else { put.lease };
     history.put(&put.key, value.clone(), lease).await?;
-    let prev_kv = old.filter(|_| put.prev_kv);
+    let prev_kv = if put.prev_kv { old } else { None };
     history.tx.hold(prev_kv.as_ref().map_or(0, |old| old.value.len()))?;
     Ok(PutResponse { header: None, prev_kv })
 }
@@ -51,7 +51,8 @@ pub(crate) async fn delete_range(
     request: &DeleteRangeRequest,
 ) -> Result<DeleteRangeResponse> {
     let mut keys = Existing::of(KeyRange::new(&request.key, &request.range_end));
-    let (mut deleted, mut previous) = (0, Vec::new());
+    let mut deleted = 0;
+    let mut previous = Vec::new();
     while let Some((key, record)) = keys.next(history).await? {
         history.delete(&key, record).await?;
         deleted += 1;

@@ -54,7 +54,8 @@ impl<'a> History<'a> {
         // the history before counts as compacted, so that every watcher lists the keys again.
         let lost = tx.revision_min() as i64;
         if state.revision <= lost {
-            (state.revision, state.floor) = (lost + 1, lost + 1);
+            state.revision = lost + 1;
+            state.floor = lost + 1;
         }
         Ok(Self {
             tx,
@@ -227,7 +228,8 @@ impl<'a> History<'a> {
     }
 
     fn write(&mut self, key: &Bytes, record: KeyRecord, value: Bytes, replaced: Option<KeyRecord>) {
-        let (tx, metadata) = (self.tx, record.metadata);
+        let tx = self.tx;
+        let metadata = record.metadata;
         let event = EventRecord {
             time_ms: tx.context().time_ms,
             is_deletion: metadata.is_deleted(),

@@ -107,7 +107,8 @@ impl State {
 
     pub(crate) fn encode(&self) -> Bytes {
         let [revision, floor, swept] = [self.revision, self.floor, self.swept.revision].map(|it| it as u64);
-        let (index, is_loading) = (self.swept.index.into(), self.is_loading.into());
+        let index = self.swept.index.into();
+        let is_loading = self.is_loading.into();
         row(
             &[LAYOUT, revision, floor, swept, index, self.keys, self.bytes, is_loading],
             &[],
@@ -159,9 +160,11 @@ impl Metadata {
 
 impl KeyRecord {
     pub(crate) fn encode(&self) -> Bytes {
-        let (revision, index) = (self.position.revision as u64, self.position.index.into());
+        let revision = self.position.revision as u64;
+        let index = self.position.index.into();
         let [created, version, lease] = self.metadata.numbers();
-        let (value_bytes, is_recreated) = (self.value_bytes, self.is_recreated.into());
+        let value_bytes = self.value_bytes;
+        let is_recreated = self.is_recreated.into();
         row(
             &[revision, index, created, version, lease, value_bytes, is_recreated],
             &[],
@@ -196,8 +199,10 @@ impl Version {
 impl EventRecord {
     pub(crate) fn encode(&self) -> Bytes {
         let previous = self.previous.unwrap_or_default();
-        let (revision, index) = (previous.revision as u64, previous.index.into());
-        let (is_deletion, value_bytes) = (self.is_deletion.into(), self.previous_value_bytes);
+        let revision = previous.revision as u64;
+        let index = previous.index.into();
+        let is_deletion = self.is_deletion.into();
+        let value_bytes = self.previous_value_bytes;
         row(&[self.time_ms, is_deletion, revision, index, value_bytes], &self.key)
     }
 

@@ -30,7 +30,8 @@ pub(crate) async fn read_values(tx: &Tx, keys: &mut [Found]) -> Result<()> {
         }
     }
     wanted.sort_by(|a, b| a.0.cmp(&b.0));
-    let (mut rest, mut hits) = (&mut wanted[..], PAGE_RECORDS_MAX as usize);
+    let mut rest = &mut wanted[..];
+    let mut hits = PAGE_RECORDS_MAX as usize;
     while let [(first, _), .., (last, _)] = &*rest {
         let records_max = (hits.max(1) * RECORDS_PER_HIT).min(PAGE_RECORDS_MAX as usize) as u32;
         let range = Range::forwards(first.clone(), successor(last), records_max);

@@ -60,7 +60,8 @@ fn history_goes_early_once_no_majority_has_room() {
     let mut bucket = InMemory::default();
     let [old, _] = ["1", "2"].map(|value| bucket.put("k", value));
     bucket.put("other", "1");
-    (bucket.0.context.is_full, bucket.0.context.majority_has_room) = (true, true);
+    bucket.0.context.is_full = true;
+    bucket.0.context.majority_has_room = true;
     bucket.pass(7_000);
     assert_eq!(bucket.at("k", old).unwrap(), "k=1");
     bucket.0.context.majority_has_room = false;
@@ -81,7 +82,8 @@ fn a_piece_of_the_sweep_reads_only_a_few_key_records() {
     bucket.0.sweep();
     bucket.0.pass(6_000);
     while bucket.records_in(b'K') > 1 {
-        let (reads, events) = (bucket.0.reads, bucket.records_in(b'W'));
+        let reads = bucket.0.reads;
+        let events = bucket.records_in(b'W');
         bucket.0.sweep_once();
         assert!(bucket.0.reads - reads < 80 && bucket.records_in(b'W') < events);
     }

@@ -51,8 +51,10 @@ fn a_wrong_field_and_a_method_that_is_not_served_are_named() {
 
 #[test]
 fn requests_are_found_wherever_the_body_is_cut() {
-    let (mut frames, mut texts) = (Frames::default(), JsonTexts::default());
-    let (mut messages, mut objects) = (Vec::new(), Vec::new());
+    let mut frames = Frames::default();
+    let mut texts = JsonTexts::default();
+    let mut messages = Vec::new();
+    let mut objects = Vec::new();
     for byte in b"\0\0\0\0\x02ab\0\0\0\0\0" {
         frames.push(&[*byte]);
         messages.extend(frames.pop().unwrap());

@@ -100,7 +100,8 @@ fn a_short_lease_ends_in_time_after_the_sweep_has_seen_a_long_one() {
 fn a_lease_takes_only_the_keys_that_one_job_can_delete_while_the_feed_is_on() {
     let mut bucket = InMemory::default();
     bucket.0.call(&torc_txn::feed::Call::Mark { kept_ms: 3_600_000 }.job());
-    let (lease, name) = (grant(&mut bucket, 60), "k".repeat(1_000));
+    let lease = grant(&mut bucket, 60);
+    let name = "k".repeat(1_000);
     let mut refusals = (0..).map(|number| attach(&mut bucket, &format!("{name}{number:04}"), lease).err());
     let error = refusals.find_map(|refusal| refusal).unwrap();
     assert_eq!(

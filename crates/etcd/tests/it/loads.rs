@@ -38,7 +38,8 @@ fn load(bucket: &mut InMemory, part: &Value) -> Result<i64> {
 
 #[test]
 fn a_copy_serves_only_once_it_is_whole_and_its_leases_wait_for_that() {
-    let (mut bucket, kvs) = (InMemory::default(), [kv("a", 0), kv("b", 7)]);
+    let mut bucket = InMemory::default();
+    let kvs = [kv("a", 0), kv("b", 7)];
     for _ in 0..2 {
         assert_eq!(load(&mut bucket, &part(&kvs, false)), Ok(51));
     }
@@ -101,7 +102,8 @@ fn pages_of_keys_follow_one_another() {
         bucket.put(key, "1");
     }
     bucket.delete_prefix("b").unwrap();
-    let (mut next, mut pages) = (Some(bytes("")), Vec::new());
+    let mut next = Some(bytes(""));
+    let mut pages = Vec::new();
     while let Some(start) = next {
         let Ending::Answered(replies) = bucket.0.call(&Page::job_for_keys(&start, 3)).ending else {
             panic!("a read is answered");

@@ -34,20 +34,19 @@ fn every_revision_shows_the_keys_as_they_were() {
 #[test]
 fn the_pages_of_a_list_have_exact_counts_and_only_the_first_reads_all_keys() {
     let mut bucket = filled(5_000, "v");
-    let (mut request, mut reads) = (
-        RangeRequest {
-            limit: 500,
-            ..prefix("k")
-        },
-        Vec::new(),
-    );
+    let mut request = RangeRequest {
+        limit: 500,
+        ..prefix("k")
+    };
+    let mut reads = Vec::new();
     for page in 0..10 {
         let reads_before = bucket.0.reads;
         let response = bucket.range(&request).unwrap();
         reads.push(bucket.0.reads - reads_before);
         assert_eq!((response.kvs.len(), response.count), (500, 5_000 - 500 * page));
         assert_eq!(response.more, page < 9);
-        (request.key, request.revision) = (successor(&response.kvs[499].key), 5_001);
+        request.key = successor(&response.kvs[499].key);
+        request.revision = 5_001;
         // Writes between the pages change no count.
         bucket.put(&format!("k9{page}"), "new");
     }
@@ -85,7 +84,8 @@ fn the_later_pages_of_a_serializable_list_go_to_the_leader() {
 #[test]
 fn a_long_range_takes_several_jobs_at_one_revision() {
     let mut bucket = filled(40, &"x".repeat(100_000));
-    let (mut ranging, mut jobs) = (Ranging::new(&prefix("k").encode_to_vec().into()).unwrap(), 0);
+    let mut ranging = Ranging::new(&prefix("k").encode_to_vec().into()).unwrap();
+    let mut jobs = 0;
     let (revision, response) = loop {
         let reply = bucket.run(&ranging.call().job);
         assert!(reply.as_ref().unwrap().body.len() < 2 << 20);
@@ -168,7 +168,8 @@ fn sorting_and_filters_come_before_the_limit_and_leave_the_count() {
 
 #[test]
 fn the_longest_key_is_stored_and_longer_bounds_are_read() {
-    let (mut bucket, longest) = (InMemory::default(), "k".repeat(2_048));
+    let mut bucket = InMemory::default();
+    let longest = "k".repeat(2_048);
     bucket.put(&longest, "v");
     let too_long = bucket.ask::<PutResponse>(Method::Put, &putting(&format!("{longest}k"), "v"));
     assert_eq!(
@@ -202,7 +203,8 @@ fn the_last_keys_of_a_streamed_page_come_with_its_count() {
         revision,
         ..prefix("k")
     };
-    let (mut ranging, mut jobs) = (Ranging::streamed(&request.encode_to_vec().into()).unwrap(), 1);
+    let mut ranging = Ranging::streamed(&request.encode_to_vec().into()).unwrap();
+    let mut jobs = 1;
     let last = loop {
         match ranging.on_reply(bucket.run(&ranging.call().job)).unwrap() {
             RangingStep::Done { response, .. } => break response,

@@ -85,14 +85,12 @@ fn a_txn_that_fails_late_has_written_nothing() {
 fn a_txn_that_is_sent_again_to_a_new_leader_runs_once() {
     let mut bucket = InMemory::default();
     let request = doing(vec![put(putting("k", "1"))]).encode_to_vec().into();
-    let (job, call) = (
-        Call::of(Method::Txn, &request).unwrap().job,
-        CallId {
-            caller: 7,
-            lane: 0,
-            number: 1,
-        },
-    );
+    let job = Call::of(Method::Txn, &request).unwrap().job;
+    let call = CallId {
+        caller: 7,
+        lane: 0,
+        number: 1,
+    };
     let first = bucket.0.submit(call, &job).ending;
     bucket.0.change_leader();
     assert_eq!(bucket.0.submit(call, &job).ending, first);

@@ -24,7 +24,10 @@ pub fn unpacked_bytes(headers: &HeaderMap, body: &[u8]) -> Result<Option<usize>>
         (Some(_), _) => return Err(Error::validation("Content-Encoding can be gzip, and nothing else")),
     }
     let is_gzip = body.starts_with(&[0x1f, 0x8b]);
-    let length = body.last_chunk().filter(|_| is_gzip).ok_or_else(malformed)?;
+    if !is_gzip {
+        return Err(malformed());
+    }
+    let length = body.last_chunk().ok_or_else(malformed)?;
     match u32::from_le_bytes(*length) as usize {
         bytes @ ..=REQUEST_BYTES_MAX => Ok(Some(bytes)),
         _ => Err(Refused::TooLarge.into()),
@@ -37,7 +40,8 @@ pub fn unpacked_bytes(headers: &HeaderMap, body: &[u8]) -> Result<Option<usize>>
 /// # Errors
 /// The body is not exactly one gzip member of the declared length.
 pub fn unpack(body: &[u8], unpacked_bytes: usize) -> Result<Vec<u8>> {
-    let (mut decoder, mut unpacked) = (GzDecoder::new(body), vec![0; unpacked_bytes]);
+    let mut decoder = GzDecoder::new(body);
+    let mut unpacked = vec![0; unpacked_bytes];
     decoder.read_exact(&mut unpacked).map_err(|_| malformed())?;
     // The read that finds the end also checks the checksum.
     let is_whole = matches!(decoder.read(&mut [0]), Ok(0)) && decoder.get_ref().is_empty();

@@ -98,7 +98,10 @@ pub fn push_preflight(request: &HeaderMap, response: &mut Headers) {
 /// The exception that a response names, such as `ValidationException`.
 #[must_use]
 pub fn error_name(response: &Response) -> Option<&str> {
-    let rest = (response.body.strip_prefix(br#"{"__type":""#)).filter(|_| response.status != 200)?;
+    let rest = response.body.strip_prefix(br#"{"__type":""#)?;
+    if response.status == 200 {
+        return None;
+    }
     let name = std::str::from_utf8(&rest[..memchr::memchr(b'"', rest)?]).ok()?;
     name.rsplit('#').next()
 }

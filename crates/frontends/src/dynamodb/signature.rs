@@ -148,7 +148,8 @@ impl<'a> Signature<'a> {
             out.push(b':');
             for (at, value) in headers.get_all(*name).iter().enumerate() {
                 out.extend((at > 0).then_some(b','));
-                let value = host.filter(|_| *name == "host").map_or(value.as_bytes(), str::as_bytes);
+                let host = if *name == "host" { host } else { None };
+                let value = host.map_or(value.as_bytes(), str::as_bytes);
                 let words = value.split(u8::is_ascii_whitespace);
                 for (at, word) in words.filter(|word| !word.is_empty()).enumerate() {
                     out.extend((at > 0).then_some(b' '));
@@ -255,9 +256,10 @@ fn parse_date(text: &str) -> Option<i64> {
     let (day, time) = text.strip_suffix('Z')?.split_once('T')?;
     let number = |text: &str, digits| {
         let is_valid = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse::<u32>().ok().filter(|_| is_valid)
+        if is_valid { text.parse::<u32>().ok() } else { None }
     };
-    let (day, time) = (number(day, 8)?, number(time, 6)?);
+    let day = number(day, 8)?;
+    let time = number(time, 6)?;
     let month = Month::try_from((day / 100 % 100) as u8).ok()?;
     let day = Date::from_calendar_date((day / 10_000) as i32, month, (day % 100) as u8).ok()?;
     let time = Time::from_hms((time / 10_000) as u8, (time / 100 % 100) as u8, (time % 100) as u8).ok()?;
@@ -266,7 +268,8 @@ fn parse_date(text: &str) -> Option<i64> {
 
 fn show_date(seconds: i64) -> String {
     let moment = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    let ((year, month, day), (hour, minute, second)) = (moment.to_calendar_date(), moment.to_hms());
+    let (year, month, day) = moment.to_calendar_date();
+    let (hour, minute, second) = moment.to_hms();
     format!(
         "{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z",
         u8::from(month)
@@ -275,7 +278,8 @@ fn show_date(seconds: i64) -> String {
 
 /// Refuses a signature whose date is too far from now. SDKs recognise these error texts, and correct their clocks.
 fn check_skew(signed: i64, now: i64) -> Result<()> {
-    let (earliest, latest) = (now - 60 * SKEW_MINUTES_MAX, now + 60 * SKEW_MINUTES_MAX);
+    let earliest = now - 60 * SKEW_MINUTES_MAX;
+    let latest = now + 60 * SKEW_MINUTES_MAX;
     let (what, relation, bound, sign) = match signed {
         _ if signed < earliest => ("expired", "now earlier", earliest, '-'),
         _ if signed > latest => ("not yet current", "still later", latest, '+'),

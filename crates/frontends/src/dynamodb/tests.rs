@@ -59,7 +59,8 @@ fn the_sdk_for_php_has_other_names_and_that_for_ruby_needs_no_number() {
     assert_eq!(number(&[php, ("aws-sdk-retry", "1/25")]), Some(2));
     assert_eq!(number(&[php, ("amz-sdk-request", "attempt=3; max=4")]), Some(3));
     assert_eq!(number(&[php]), None);
-    let (id, ruby) = (("amz-sdk-invocation-id", "a"), ("user-agent", "aws-sdk-ruby3/3.168.1"));
+    let id = ("amz-sdk-invocation-id", "a");
+    let ruby = ("user-agent", "aws-sdk-ruby3/3.168.1");
     assert_eq!(number(&[id, ruby]), Some(0x8000_0001));
     assert_eq!(number(&[id, ruby, ("amz-sdk-request", "attempt=0")]), Some(0x8000_0001));
     assert_eq!(number(&[ruby]), None);
@@ -175,10 +176,8 @@ fn a_host_may_be_signed_without_its_port() {
 fn a_packed_body_is_unpacked_no_further_than_it_says() {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     encoder.write_all(&[7; 1_000]).expect("in memory");
-    let (packed, all) = (
-        encoder.finish().expect("in memory"),
-        headers(&[("content-encoding", "gzip")]),
-    );
+    let packed = encoder.finish().expect("in memory");
+    let all = headers(&[("content-encoding", "gzip")]);
     let unpack = |body: &[u8]| {
         let bytes = gzip::unpacked_bytes(&all, body).map_err(|error| error.kind)?;
         gzip::unpack(body, bytes.expect("packed")).map_err(|error| error.kind)

@@ -61,7 +61,8 @@ fn read_authorization(value: &[u8]) -> Option<Credentials> {
         .then(|| STANDARD.decode(rest.trim_ascii()));
     let pair = Secret::new(pair?.ok()?);
     let (user, key) = pair.expose().split_at(memchr::memchr(b':', pair.expose())?);
-    let (user, key) = (Some(Secret::new(user)), Secret::new(&key[1..]));
+    let user = Some(Secret::new(user));
+    let key = Secret::new(&key[1..]);
     Some(Credentials { user, key })
 }
 
@@ -189,7 +190,8 @@ mod tests {
             credentials(&all).map_err(|problem| problem.code)
         };
         let some = |user: Option<&str>, key: &str| {
-            let (user, key) = (user.map(Secret::new), Secret::new(key));
+            let user = user.map(Secret::new);
+            let key = Secret::new(key);
             Ok(Some(Credentials { user, key }))
         };
         assert_eq!(read(&[]), Ok(None));

@@ -262,7 +262,8 @@ fn dispatch(
     {
         return Ok(Route::Command(planned));
     }
-    let (user, body) = (bucket, &request.body[..]);
+    let user = bucket;
+    let body = &request.body[..];
     let security = |request| Route::Node(NodeRequest::Security(Box::new(request)));
     let order = |order| Route::Node(NodeRequest::Order(Box::new(order)));
     let backup = |request| Route::Node(NodeRequest::Backup(Box::new(request)));

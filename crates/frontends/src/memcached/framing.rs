@@ -83,7 +83,8 @@ impl Framer {
         } else if end.is_none() {
             return Frame::Incomplete;
         }
-        let (line, start) = (&input[..self.searched], self.searched + 1);
+        let line = &input[..self.searched];
+        let start = self.searched + 1;
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         if line.ends_with(b" HTTP/1.1") || line.ends_with(b" HTTP/1.0") {
             // A web page may have sent this request through a browser, and its body must not run as commands.
@@ -95,7 +96,8 @@ impl Framer {
         };
         let end = start + data_bytes.map_or(0, |bytes| bytes + 2);
         if let Some(bytes) = data_bytes.filter(|bytes| *bytes > data_bytes_max) {
-            (self.searched, self.skipped) = (0, end);
+            self.searched = 0;
+            self.skipped = end;
             return Frame::TooLarge(bytes);
         } else if input.len() < end {
             return Frame::Incomplete;
@@ -124,11 +126,11 @@ fn data_bytes_of(line: &[u8]) -> Result<Option<usize>, Frame> {
     };
     // Refuse extra words: if the key contains a space, the wrong word would be taken for the length.
     let is_valid = words.clone().skip(options).all(|word| word == b"noreply");
-    let bytes = words
-        .clone()
-        .nth(length_index)
-        .and_then(number::<u32>)
-        .filter(|_| is_valid);
+    let bytes = if is_valid {
+        words.clone().nth(length_index).and_then(number::<u32>)
+    } else {
+        None
+    };
     bytes
         .map(|bytes| Some(bytes as usize))
         .ok_or_else(|| Frame::Broken("CLIENT_ERROR bad command line format".into()))

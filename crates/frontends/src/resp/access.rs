@@ -99,9 +99,11 @@ pub(crate) fn audit(spec: &CommandSpec, args: Args<'_>, bucket: &str, host: &mut
 pub(crate) fn caller(bucket: &str, database: Option<u64>, host: &dyn Host) -> Result<Option<Caller>, Refused> {
     let rights = rights_of_caller(bucket, host)?;
     // Older leaders can't read a caller's database.
-    Ok(match database.filter(|_| host.has_feature(features::RELEASE_0_4)) {
-        Some(number) => Some(rights.unwrap_or(Caller::OPEN).in_database(number)),
-        None => rights,
+    Ok(match database {
+        Some(number) if host.has_feature(features::RELEASE_0_4) => {
+            Some(rights.unwrap_or(Caller::OPEN).in_database(number))
+        }
+        _ => rights,
     })
 }
 

@@ -107,7 +107,8 @@ impl Mailbox {
         self.put(&self.has_invalid, |mail| {
             mail.invalid_bytes += keys.iter().flatten().map(|key| KEY_BYTES + key.len()).sum::<usize>();
             if keys.is_none() || mail.invalid_bytes > INVALID_BYTES_MAX {
-                (mail.invalid, mail.invalid_bytes) = (vec![None], 0);
+                mail.invalid = vec![None];
+                mail.invalid_bytes = 0;
             } else {
                 mail.invalid.push(keys);
             }

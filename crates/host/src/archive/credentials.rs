@@ -11,7 +11,8 @@ const FORM: &str = "write the lines `aws_access_key_id = ID` and `aws_secret_acc
 
 /// Parses the file's lines, each with its line number.
 pub(super) fn parse(lines: &[(usize, Secret)]) -> anyhow::Result<Credentials> {
-    let (mut profiles, mut profile) = (BTreeMap::<_, BTreeMap<_, _>>::new(), "default".to_owned());
+    let mut profiles = BTreeMap::<_, BTreeMap<_, _>>::new();
+    let mut profile = "default".to_owned();
     for (number, line) in lines {
         let line = String::from_utf8_lossy(line.expose());
         // No credential has a space.
@@ -33,7 +34,11 @@ pub(super) fn parse(lines: &[(usize, Secret)]) -> anyhow::Result<Credentials> {
             bail!("line {number} has no `=`; {FORM}");
         }
     }
-    let only = profiles.values().next().filter(|_| profiles.len() == 1);
+    let only = if profiles.len() == 1 {
+        profiles.values().next()
+    } else {
+        None
+    };
     let fields = profiles.get("default").or(only);
     let fields =
         fields.with_context(|| format!("it has {} profiles, and none is [default]; {FORM}", profiles.len()))?;

@@ -37,7 +37,8 @@ pub fn open(config: &BackupConfig, time_max: Duration) -> Result<Archive> {
     let Some((bucket, prefix)) = config.s3() else {
         return Archive::open(&Target::Folder(config.to.clone().into()), keys, time_max);
     };
-    let (path, shown) = (&config.credentials_file, secrets::shown(&config.credentials_file));
+    let path = &config.credentials_file;
+    let shown = secrets::shown(&config.credentials_file);
     let credentials = match config.credentials {
         CredentialSource::Role => Ok(Credentials::Role),
         CredentialSource::File => read_credentials(path),
@@ -87,7 +88,8 @@ pub fn block_on<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
 /// # Errors
 /// Those of [`open`], or it hangs.
 pub async fn open_aside(config: &BackupConfig) -> Result<Archive> {
-    let (own, time_max) = (config.clone(), 3 * REQUEST_TIME_MAX);
+    let own = config.clone();
+    let time_max = 3 * REQUEST_TIME_MAX;
     let opening = tokio::task::spawn_blocking(move || open(&own, REQUEST_TIME_MAX));
     match tokio::time::timeout(time_max, opening).await {
         Ok(Ok(opened)) => opened,
@@ -193,9 +195,11 @@ pub async fn list(archive: &Archive, own: Option<&str>) -> Result<BackupsView> {
 pub fn content(manifest: &Manifest) -> BackupContent {
     let mut buckets = Vec::new();
     for bucket in &manifest.buckets {
-        match bucket.content.group().filter(|_| bucket.id == TABLES_BUCKET_ID.0) {
-            Some(group) => buckets.extend(group.tables.iter().map(|table| format!("{TABLE_PREFIX}{table}"))),
-            None => buckets.push(bucket.name.clone()),
+        match bucket.content.group() {
+            Some(group) if bucket.id == TABLES_BUCKET_ID.0 => {
+                buckets.extend(group.tables.iter().map(|table| format!("{TABLE_PREFIX}{table}")))
+            }
+            _ => buckets.push(bucket.name.clone()),
         }
     }
     buckets.sort();

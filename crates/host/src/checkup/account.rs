@@ -31,9 +31,14 @@ impl Account {
     /// The owner of a data directory, if that exists. A volume may belong to root and its data to the service.
     pub fn owning(dir: &Path) -> Option<Self> {
         let top = dir.metadata().ok()?;
-        let data = dir.join("identity").metadata().ok().filter(|_| top.uid() == 0);
+        let data = if top.uid() == 0 {
+            dir.join("identity").metadata().ok()
+        } else {
+            None
+        };
         let found = data.unwrap_or(top);
-        let (uid, groups) = (found.uid(), vec![found.gid()]);
+        let uid = found.uid();
+        let groups = vec![found.gid()];
         Some(Self::named(&uid.to_string()).unwrap_or(Self { uid, groups }))
     }
 
@@ -61,10 +66,8 @@ impl Account {
     #[cfg(target_os = "linux")]
     fn take_rights(&self) -> anyhow::Result<()> {
         use rustix::thread::{Gid, Uid, set_thread_groups, set_thread_res_gid, set_thread_res_uid};
-        let (uid, groups) = (
-            Uid::from_raw(self.uid),
-            Vec::from_iter(self.groups.iter().map(|it| Gid::from_raw(*it))),
-        );
+        let uid = Uid::from_raw(self.uid);
+        let groups = Vec::from_iter(self.groups.iter().map(|it| Gid::from_raw(*it)));
         set_thread_groups(&groups)?;
         set_thread_res_gid(groups[0], groups[0], groups[0])?;
         Ok(set_thread_res_uid(uid, uid, uid)?)

@@ -12,7 +12,8 @@ use crate::config::{Config, Storage};
 use crate::data_dir::owners;
 
 pub(super) fn check(config: &Config) -> Vec<Finding> {
-    let (dir, there) = (config.dir.display(), nearest_existing(&config.dir));
+    let dir = config.dir.display();
+    let there = nearest_existing(&config.dir);
     let unwritable = || {
         let error = tempfile::tempfile_in(there).and_then(|file| file.sync_all()).err()?;
         let cause = format!(
@@ -24,7 +25,11 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
     let problem = owners::barred_file(config).or_else(|| config.migration_problem(None, None));
     let problem = problem.or_else(|| config.directory_problem());
     let unopened = problem.map(|problem| table::DIRECTORY_UNUSABLE.found(problem.to_string()));
-    let kind = unsuitable_kind(there).filter(|_| config.storage == Storage::Disk);
+    let kind = if config.storage == Storage::Disk {
+        unsuitable_kind(there)
+    } else {
+        None
+    };
     let unsuitable = kind.map(|kind| table::DISK_UNSUITABLE.found(format!("{dir} is on {kind}")));
     let findings = [unopened.or_else(unwritable), unsuitable, check_backup_disk(config)];
     findings.into_iter().flatten().collect()
@@ -32,7 +37,10 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
 
 /// A finding if the folder of backups is on the data's file system, as it also is when its own is not mounted.
 fn check_backup_disk(config: &Config) -> Option<Finding> {
-    let folder = Some(Path::new(&config.backup.to)).filter(|_| config.backup.s3().is_none())?;
+    let folder = Some(Path::new(&config.backup.to))?;
+    if config.backup.s3().is_some() {
+        return None;
+    }
     let device = |path: &Path| Some(path.metadata().ok()?.dev());
     let is_shared = device(folder)? == device(nearest_existing(&config.dir.join("store")))?;
     let cause = format!("the backups in {} are on the same disk as the data", folder.display());
@@ -42,7 +50,8 @@ fn check_backup_disk(config: &Config) -> Option<Finding> {
 /// Checks the free disk space for a node that is not running. A running node knows its needs better.
 pub(super) fn check_space(config: &Config) -> Option<Finding> {
     let disk = rustix::fs::statvfs(nearest_existing(&config.dir)).ok()?;
-    let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), config.free_space_min.0);
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let needed = config.free_space_min.0;
     match low_space(free, needed, 0)? {
         low if free < needed => Some(table::DISK_FULL.found(low.cause)),
         low => Some(low),
@@ -51,7 +60,8 @@ pub(super) fn check_space(config: &Config) -> Option<Finding> {
 
 /// A finding if the free space is less than twice `needed_bytes` plus a tenth of the data.
 pub fn low_space(free_bytes: u64, needed_bytes: u64, data_bytes: u64) -> Option<Finding> {
-    let (free, needed) = (free_bytes >> 20, needed_bytes >> 20);
+    let free = free_bytes >> 20;
+    let needed = needed_bytes >> 20;
     let cause = format!("{free} MiB are free on the disk, and below {needed} MiB values are refused");
     // A store that has not measured its disk yet reports a need of 0.
     let is_low = needed_bytes > 0 && free_bytes < needed_bytes.saturating_mul(2).saturating_add(data_bytes / 10);

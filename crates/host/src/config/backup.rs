@@ -85,7 +85,8 @@ impl BackupConfig {
                 Err(why) => problems.push(Problem::new(format!("`backup.{field}`"), why, "write the whole path")),
             }
         }
-        (self.to, self.endpoint) = (to.display().to_string(), self.endpoint.trim_end_matches('/').into());
+        self.to = to.display().to_string();
+        self.endpoint = self.endpoint.trim_end_matches('/').into();
     }
 
     pub(super) fn validate(&self, problems: &mut Vec<Problem>) {

@@ -41,11 +41,16 @@ impl Unit {
     /// # Errors
     /// A message that says what is accepted.
     pub fn parse(self, text: &str) -> Result<Duration, String> {
-        let ((name, length), text) = (self.name_and_length(), text.trim());
+        let (name, length) = self.name_and_length();
+        let text = text.trim();
         let duration = if let Ok(count) = text.parse::<f64>() {
             // The largest integer, which scripts give for "never", rounds up as a float, and so is clamped.
             let seconds = (count * length.as_secs_f64()).min(i64::MAX as f64);
-            Duration::try_from_secs_f64(seconds).ok().filter(|_| count.is_finite())
+            if count.is_finite() {
+                Duration::try_from_secs_f64(seconds).ok()
+            } else {
+                None
+            }
         } else if text
             .split(|character: char| !character.is_alphabetic())
             .any(|unit| unit == "M")
@@ -68,8 +73,13 @@ impl Unit {
             return Ok(count);
         }
         let (name, length) = self.name_and_length();
-        let (nanos, each) = (self.parse(text)?.as_nanos(), length.as_nanos());
-        let count = u64::try_from(nanos / each).ok().filter(|_| nanos % each == 0);
+        let nanos = self.parse(text)?.as_nanos();
+        let each = length.as_nanos();
+        let count = if nanos % each == 0 {
+            u64::try_from(nanos / each).ok()
+        } else {
+            None
+        };
         count.ok_or_else(|| format!("it must be a whole number of {name}"))
     }
 }

@@ -138,7 +138,8 @@ impl Layers {
             let legal: Table = entry
                 .into_iter()
                 .filter_map(|(name, value)| {
-                    let (path, told) = (format!("{list}.{name}"), format!("`{name}` of {place}"));
+                    let path = format!("{list}.{name}");
+                    let told = format!("`{name}` of {place}");
                     Some((name, self.legal(LISTED_FIELDS, &path, &told, value)?))
                 })
                 .collect();

@@ -86,7 +86,9 @@ impl Config {
             entry.machine.clone_from(&self.machine);
         }
         for ((field, own), (_, listed)) in self.as_member().settings().into_iter().zip(entry.settings()) {
-            if let Some(origin) = origins.get(field).filter(|_| own != listed) {
+            if let Some(origin) = origins.get(field)
+                && own != listed
+            {
                 problems.push(Problem::new(
                     format!("`{field}` is {own} ({origin}) and {listed} in [[members]]"),
                     "only one can hold",

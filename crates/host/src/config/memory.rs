@@ -119,7 +119,8 @@ fn inherited_limit(group: &Path) -> Option<u64> {
 /// The `memory_max` of a node that may use `limit_bytes`: half, since the kernel's page cache counts against a limit
 /// too. Where the usual default fits, it is never less than that, or memory buckets might not fit after an upgrade.
 pub fn share_of(limit_bytes: u64) -> ByteSize {
-    let (fitting, usual) = (limit_bytes.saturating_sub(ON_TOP_BYTES), Config::default().memory_max.0);
+    let fitting = limit_bytes.saturating_sub(ON_TOP_BYTES);
+    let usual = Config::default().memory_max.0;
     let bytes = if fitting >= usual {
         usual.max(limit_bytes / 2)
     } else {

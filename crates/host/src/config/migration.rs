@@ -31,7 +31,11 @@ impl Config {
         let is_of_file = file.is_some() && dir_flag.is_none() && std::env::var_os("TORC_DIR").is_none();
         let command = migration_command(file, (!is_of_file).then_some(&self.dir));
         let is_relative = self.dir.is_relative() || file.is_some_and(Path::is_relative);
-        let here = std::env::current_dir().ok().filter(|_| is_relative);
+        let here = if is_relative {
+            std::env::current_dir().ok()
+        } else {
+            None
+        };
         let place = here.map_or(String::new(), |here| format!(" in {}", here.display()));
         Some(Problem::new(
             format!("{} has format 1, of Torc 0.1.0", self.dir.display()),

@@ -382,7 +382,11 @@ impl Config {
             .collect();
         layers.environment(&variables);
         flags(&mut layers);
-        let sized = memory::default_max().filter(|_| !layers.origins.contains_key("memory_max"));
+        let sized = if layers.origins.contains_key("memory_max") {
+            None
+        } else {
+            memory::default_max()
+        };
         let mut config = Self::from_layers(layers)?;
         config.memory_max = sized.unwrap_or(config.memory_max);
         Ok(config)

@@ -132,7 +132,8 @@ impl Config {
         let mut refuse = |is_so: bool, what: &str, why: &str, remedy: &str| {
             problems.extend(is_so.then(|| Problem::new(what, why, remedy)));
         };
-        let (tls, has) = (&self.tls, |path: &PathBuf| given(path).is_some());
+        let tls = &self.tls;
+        let has = |path: &PathBuf| given(path).is_some();
         refuse(
             self.is_secured() && self.insecure,
             "`insecure` is set beside a token, a peer certificate or a password",

@@ -19,12 +19,14 @@ pub struct Account {
 impl Account {
     /// The account that owns a file; `None` if that is root.
     pub fn owning(file: &Metadata) -> Option<Self> {
-        let (uid, gid) = (file.uid(), file.gid());
+        let uid = file.uid();
+        let gid = file.gid();
         (uid != 0).then_some(Self { uid, gid })
     }
 
     pub fn of_process() -> Self {
-        let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+        let uid = geteuid().as_raw();
+        let gid = getegid().as_raw();
         Self { uid, gid }
     }
 
@@ -75,7 +77,8 @@ pub const FOLDER: Access = WRITTEN.union(Access::EXEC_OK);
 
 /// Says who owns a file that this process may not read, and what to do; `None` if its folder is inaccessible too.
 pub fn why_unreadable(path: &Path) -> Option<String> {
-    let (rights, uid) = (rights_of(&fs::metadata(path).ok()?), geteuid().as_raw());
+    let rights = rights_of(&fs::metadata(path).ok()?);
+    let uid = geteuid().as_raw();
     let path = shell_word(&path.to_string_lossy());
     Some(format!(
         "it {rights}, and this is uid {uid}; if this account is to read it, run `sudo chown {uid} {path}`"
@@ -86,7 +89,10 @@ pub fn why_unreadable(path: &Path) -> Option<String> {
 /// unasked, because that account may be untrusted.
 pub fn advice_for_secret(path: &Path) -> Option<String> {
     let folder = fs::metadata(path.canonicalize().ok()?.parent()?).ok()?;
-    let uid = Account::owning(&folder).filter(|_| geteuid().is_root())?.uid;
+    if !geteuid().is_root() {
+        return None;
+    }
+    let uid = Account::owning(&folder)?.uid;
     let path = shell_word(&path.to_string_lossy());
     Some(format!(
         "only root can read {path}; if it is for the owner of its folder, run `sudo chown {uid} {path}`"

@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn a_file_gives_the_same_keys_however_it_was_saved() {
-        let (first, second) = ("correct horse battery", "0123456789abcdef");
+        let first = "correct horse battery";
+        let second = "0123456789abcdef";
         let utf16 = format!("\u{feff}{first}\r\n{second}\r\n");
         for saved in [
             format!("{first}\n{second}").into_bytes(),

@@ -103,7 +103,8 @@ impl Connection {
                 Self::over(stream, address, credentials.key_in_plain_text(peer.ip())?).await
             }
             Endpoint::Tls(address) => {
-                let (connector, name) = (TlsConnector::from(credentials.tls()?), server_name(address)?);
+                let connector = TlsConnector::from(credentials.tls()?);
+                let name = server_name(address)?;
                 let stream = connector.connect(name, tcp(address).await?).await;
                 Self::over(stream.map_err(ConnectError::Handshake)?, address, credentials.key()).await
             }
@@ -139,7 +140,8 @@ impl Connection {
 
     /// The next line of a stream of events; `None` at its end. Waits for each part of it for up to `silence_max`.
     pub async fn next_line(&mut self, silence_max: Duration) -> Option<BytesMut> {
-        let ((incoming, text), mut searched) = (self.events.as_mut()?, 0);
+        let (incoming, text) = self.events.as_mut()?;
+        let mut searched = 0;
         loop {
             if let Some(length) = memchr::memchr(b'\n', &text[searched..]) {
                 return Some(text.split_to(searched + length + 1).split_to(searched + length));

@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn a_trusted_self_signed_certificate_holds_for_its_name_and_its_time_alone() {
-        let (trusted, mut roots) = (self_signed(), RootCertStore::empty());
+        let trusted = self_signed();
+        let mut roots = RootCertStore::empty();
         roots.add(trusted.clone()).expect("a root");
         let verifier = Verifier::new(roots);
         let accepts = |shown, name: &str, year: u64| {

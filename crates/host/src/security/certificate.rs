@@ -53,7 +53,9 @@ impl ClientCertificate {
     }
 
     pub fn issue(authority: &Authority, node: &str, names: &[String]) -> anyhow::Result<Self> {
-        let (at, by, names) = (now_seconds(), authority.certificate.clone(), names.to_vec());
+        let at = now_seconds();
+        let by = authority.certificate.clone();
+        let names = names.to_vec();
         let certificate = Self::own(clients::issue(authority, node, &names, at)?)?;
         Ok(Self {
             chain: [certificate.chain[0].clone(), by.to_vec().into()].into(),

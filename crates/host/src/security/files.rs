@@ -81,10 +81,11 @@ impl PeerTrust {
         let tokens = Token::read_all(path).with_context(|| format!("`token_file` ({})", path.display()))?;
         let fingerprints: Vec<String> = tokens.iter().map(Token::fingerprint).collect();
         if fingerprints != self.fingerprints {
-            let old = self
-                .of_tokens
-                .as_ref()
-                .filter(|_| fingerprints.first() == self.fingerprints.first());
+            let old = if fingerprints.first() == self.fingerprints.first() {
+                self.of_tokens.as_ref()
+            } else {
+                None
+            };
             self.of_tokens = Some(Realm::of_tokens(&tokens, old.map(|old| Arc::clone(&old.own)))?.into());
             self.fingerprints = fingerprints;
         }
@@ -113,7 +114,8 @@ impl Files {
     pub fn read(config: &Config, before: &PeerTrust) -> Self {
         let mut peers = before.clone();
         let of_peers = [peers.read_tokens(config), peers.read_certificates(config)];
-        let (passwords, certificate) = (read_passwords(config, &peers), read_certificate(config));
+        let passwords = read_passwords(config, &peers);
+        let certificate = read_certificate(config);
         let authorities = given(&config.etcd.client_ca_file)
             .map(ClientAuthorities::read)
             .transpose();

@@ -57,7 +57,8 @@ pub fn for_grpc(base: &ServerConfig, authorities: Option<ClientAuthorities>) -> 
     let verifier = authorities.map_or_else(WebPkiClientVerifier::no_client_auth, |authorities| authorities.verifier);
     let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     let mut config = (builder.with_client_cert_verifier(verifier)).with_cert_resolver(Arc::clone(&base.cert_resolver));
-    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }
@@ -74,7 +75,8 @@ pub fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let mut names = Vec::new();
     let mut read_attribute = |reader: BERReader| {
         reader.read_sequence(|reader| {
-            let (kind, value) = (reader.next().read_oid()?, reader.next().read_tagged_der()?);
+            let kind = reader.next().read_oid()?;
+            let value = reader.next().read_tagged_der()?;
             names.extend((kind.components()[..] == COMMON_NAME).then(|| value.value().to_vec()));
             Ok(())
         })

@@ -61,7 +61,8 @@ pub fn config(certificate: CertifiedKey) -> anyhow::Result<Arc<ServerConfig>> {
     let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions()?;
     let resolver = Arc::new(SingleCertAndKey::from(certificate));
     let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
-    (config.session_storage, config.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
 }
 

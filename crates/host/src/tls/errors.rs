@@ -19,7 +19,8 @@ pub fn is_authority_as_server(why: &CertificateError) -> bool {
 pub fn why_link_failed(error: &Error, realm: &Realm) -> String {
     use AlertDescription::{BadCertificate, CertificateExpired, DecryptError, UnknownCA};
     use CertificateError::{BadSignature, NotValidForNameContext, UnknownIssuer};
-    let (name, is_of_tokens) = (realm.name.to_str(), realm.is_of_tokens());
+    let name = realm.name.to_str();
+    let is_of_tokens = realm.is_of_tokens();
     let same_token = "give all nodes the same `token_file`; each logs its tokens' fingerprints when it reads them";
     match error {
         Error::InvalidCertificate(UnknownIssuer | BadSignature) if is_of_tokens => {

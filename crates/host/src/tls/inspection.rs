@@ -49,7 +49,8 @@ pub fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
 
 /// True if a client that calls a server by this name takes the certificate for it. `*.zone` stands for any name there.
 pub fn is_valid_for(certificate: &CertificateDer<'_>, name: &str) -> bool {
-    let (name, parsed) = (name.replace('*', "any"), ParsedCertificate::try_from(certificate));
+    let name = name.replace('*', "any");
+    let parsed = ParsedCertificate::try_from(certificate);
     let both = ServerName::try_from(&*name).ok().zip(parsed.ok());
     both.is_some_and(|(name, parsed)| rustls::client::verify_server_name(&parsed, &name).is_ok())
 }

@@ -70,7 +70,8 @@ impl Realm {
     }
 
     fn new(name: &str, roots: RootCertStore, own: Arc<CertifiedKey>) -> anyhow::Result<Self> {
-        let (name, roots) = (ServerName::try_from(name.to_owned())?, Arc::new(roots));
+        let name = ServerName::try_from(name.to_owned())?;
+        let roots = Arc::new(roots);
         let verifier = Arc::new(NamedCaller {
             chains: WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build()?,
             name: name.clone(),
@@ -85,7 +86,8 @@ impl Realm {
             .with_root_certificates(Arc::clone(&roots))
             .with_client_cert_resolver(resolver);
         // A resumed session would outlive the token that it rests on.
-        (server.session_storage, server.send_tls13_tickets) = (Arc::new(NoServerSessionStorage {}), 0);
+        server.session_storage = Arc::new(NoServerSessionStorage {});
+        server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
         Ok(Self {
             name,
@@ -112,7 +114,8 @@ impl Realm {
     /// Why not.
     pub fn verify(&self, chain: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
         let (leaf, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-        let (now, algorithms) = (UnixTime::now(), provider().signature_verification_algorithms.all);
+        let now = UnixTime::now();
+        let algorithms = provider().signature_verification_algorithms.all;
         self.verifier.verify_client_cert(leaf, intermediates, now)?;
         let leaf = ParsedCertificate::try_from(leaf)?;
         rustls::client::verify_server_cert_signed_by_trust_anchor(&leaf, &self.roots, intermediates, now, algorithms)

@@ -89,8 +89,10 @@ impl Token {
         let name = SanType::DnsName(PEER_NAME.try_into().map_err(|error| anyhow!("{error}"))?);
         let mut params = leaf_params("Torc node".into(), vec![name]);
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
-        (params.not_before, params.not_after) = (date(0)?, date(END_OF_TIME)?);
-        let (own, key) = (KeyPair::generate_for(&PKCS_ED25519)?, self.key());
+        params.not_before = date(0)?;
+        params.not_after = date(END_OF_TIME)?;
+        let own = KeyPair::generate_for(&PKCS_ED25519)?;
+        let key = self.key();
         let issuer = Issuer::new(authority_params("peer", &key), key);
         certified(&params.signed_by(&own, &issuer)?, &own)
     }

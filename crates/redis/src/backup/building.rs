@@ -67,7 +67,8 @@ async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<
     stream.sequence.is_changed = true;
     match element {
         Element::Entry(id, fields) if id.0 > stream.serial && are_pairs(&fields) => {
-            (stream.serial, stream.history.added) = (id.0, stream.history.added.max(stream.len() + 1));
+            stream.history.added = stream.history.added.max(stream.len() + 1);
+            stream.serial = id.0;
             stream
                 .sequence
                 .insert(stream.len(), id.entry(stream.parts.keep("entry", &fields)?))
@@ -95,7 +96,8 @@ async fn add_to_stream(stream: &mut Collection<'_>, element: Element) -> Result<
                 return Ok(());
             };
             let mut consumer = stream.join(&group, &name).await?;
-            (consumer.seen_ms, consumer.active_ms) = (seen_ms, active_ms);
+            consumer.seen_ms = seen_ms;
+            consumer.active_ms = active_ms;
             stream.put_consumer(&group, &consumer).await?;
         }
         Element::Pending {

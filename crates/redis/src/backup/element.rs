@@ -129,10 +129,8 @@ impl Element {
             _ => None,
         };
         let width = if matches!(kind, Kind::List | Kind::Set) { 1 } else { 2 };
-        let last_id = last_id
-            .iter()
-            .filter(|_| is_last)
-            .map(|id| StreamId::from_bytes(id).map(Self::LastId));
+        let last_id = if is_last { last_id } else { &[] };
+        let last_id = last_id.iter().map(|id| StreamId::from_bytes(id).map(Self::LastId));
         words.chunks(width).map(element).chain(last_id).collect()
     }
 

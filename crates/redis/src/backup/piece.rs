@@ -92,7 +92,11 @@ impl Piece {
 
     /// The value, if the key is a string.
     pub fn value(&self) -> Option<&Bytes> {
-        self.words.get(1).filter(|_| self.kind == Some(Kind::String))
+        if self.kind == Some(Kind::String) {
+            self.words.get(1)
+        } else {
+            None
+        }
     }
 
     /// Encodes the piece as `TORC.IMPORT` takes it.

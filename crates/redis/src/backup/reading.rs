@@ -54,7 +54,8 @@ pub(crate) async fn all_elements(tx: &Tx, key: &Bytes, head: &Head) -> Result<Ve
     if head.kind == Kind::SortedSet && has_external_body(head) {
         return by_score(&mut Collection::open(tx, key, head.kind).await?).await;
     }
-    let (mut all, mut next) = (Vec::new(), Some(PiecePosition::default()));
+    let mut all = Vec::new();
+    let mut next = Some(PiecePosition::default());
     while let Some(position) = next {
         let batch = read_batch(tx, key, head, position).await?;
         tx.hold(size_of_val(&batch.elements[..]))?;
@@ -78,7 +79,8 @@ async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
 /// Reads the elements of the piece that begins at `from`.
 pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePosition) -> Result<Batch> {
     if head.kind == Kind::String {
-        let (content_type, value) = (head.content_type.clone(), head.body.clone());
+        let content_type = head.content_type.clone();
+        let value = head.body.clone();
         let elements = vec![Element::String { content_type, value }];
         return Ok(Batch { elements, next: None });
     }
@@ -97,7 +99,8 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
     entries.sort_by_key(|entry| entry.note);
     let mut elements = Vec::with_capacity(entries.len());
     for entry in entries {
-        let (name, value) = (all.parts.hold(&entry.key).await?, all.parts.hold(&entry.value).await?);
+        let name = all.parts.hold(&entry.key).await?;
+        let value = all.parts.hold(&entry.value).await?;
         elements.push(match all.kind {
             Kind::List | Kind::String => Element::Item(value),
             Kind::Set => Element::Item(name),
@@ -144,7 +147,9 @@ async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Op
         Kind::Stream => all.sequence.rank(&StreamId(from).before()).await?..all.len(),
         _ => all.members.rank(&Side::Before.of_order(from as u64)).await?..all.members.len(),
     };
-    let (mut entries, mut bytes, mut last) = (Vec::new(), 0, None);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
+    let mut last = None;
     for (passed, rank) in ranks.enumerate() {
         let entry = match all.kind {
             Kind::List | Kind::Stream => all.sequence.at(rank).await?,
@@ -179,7 +184,8 @@ async fn rows(stream: &mut Collection<'_>, first: RowList, from: &Bytes) -> Resu
         }
     }
     lists.sort_by_key(|(list, _)| *list);
-    let (mut elements, start) = (Vec::new(), Bytes::new());
+    let mut elements = Vec::new();
+    let start = Bytes::new();
     for (list, group) in lists.into_iter().filter(|(list, _)| *list >= first) {
         for rank in stream.listed(list, if list == first { from } else { &start }).await? {
             let (name, element) = row(stream, list, group.as_ref(), rank).await?;
@@ -214,8 +220,11 @@ async fn row(stream: &mut Collection<'_>, list: RowList, group: Option<&Group>, 
             )
         }
         Some(group) if list == group.consumers() => {
-            let (group, consumer) = (group.name.clone(), stream.consumer_at(rank).await?);
-            let (name, seen_ms, active_ms) = (consumer.name, consumer.seen_ms, consumer.active_ms);
+            let group = group.name.clone();
+            let consumer = stream.consumer_at(rank).await?;
+            let name = consumer.name;
+            let seen_ms = consumer.seen_ms;
+            let active_ms = consumer.active_ms;
             (
                 name.clone(),
                 Element::Consumer {
@@ -227,8 +236,11 @@ async fn row(stream: &mut Collection<'_>, list: RowList, group: Option<&Group>, 
             )
         }
         Some(group) => {
-            let (pending, group) = (stream.pending_at(group, rank).await?, group.name.clone());
-            let (id, delivered_ms, deliveries) = (pending.id, pending.delivered_ms, pending.deliveries);
+            let pending = stream.pending_at(group, rank).await?;
+            let group = group.name.clone();
+            let id = pending.id;
+            let delivered_ms = pending.delivered_ms;
+            let deliveries = pending.deliveries;
             (
                 id.to_bytes(),
                 Element::Pending {

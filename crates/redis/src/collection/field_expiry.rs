@@ -95,7 +95,8 @@ impl ExpiryRow {
 
     /// The expiry, converted from the clock of the fields to the clock by which keys expire.
     fn expiry(&self, tx: &Tx, clock: Clock) -> Expiry {
-        let (context, wall_ms) = (tx.context(), self.wall_ms);
+        let context = tx.context();
+        let wall_ms = self.wall_ms;
         let at_ms = if self.is_restored(clock) {
             translated(wall_ms, context.wall_ms, context.time_ms)
         } else {
@@ -214,7 +215,8 @@ impl<'a> Collection<'a> {
 
     /// Removes the fields that are due, and saves that.
     pub(super) async fn without_expired_fields(mut self) -> Result<Self> {
-        let (due_ms, length) = (self.clock().due_ms, self.len());
+        let due_ms = self.clock().due_ms;
+        let length = self.len();
         for _ in 0..EXPIRED_FIELDS_MAX {
             if self.first_expiry_ms().await?.is_none_or(|at_ms| at_ms >= due_ms) {
                 break;
@@ -226,7 +228,8 @@ impl<'a> Collection<'a> {
     }
 
     async fn without_due_among(mut self, fields: &[Bytes]) -> Result<Self> {
-        let (due_ms, length) = (self.clock().due_ms, self.len());
+        let due_ms = self.clock().due_ms;
+        let length = self.len();
         for field in fields {
             if self.expiry_row(field).await?.is_some_and(|row| row.at_ms < due_ms) {
                 self.expire(field).await?;
@@ -239,7 +242,8 @@ impl<'a> Collection<'a> {
     /// outage. If its date has not come, it gets a new expiry for the time that is left.
     async fn expire(&mut self, field: &Bytes) -> Result<()> {
         if self.tx.is_split() {
-            let (row, clock) = (self.expiry_row(field).await?.ok_or(Error::DAMAGED)?, self.clock());
+            let row = self.expiry_row(field).await?.ok_or(Error::DAMAGED)?;
+            let clock = self.clock();
             if row.is_restored(clock) && self.tx.context().is_wall_clock_skewed {
                 let at_ms = clock.now_ms + SKEWED_CLOCK_RETRY_MS;
                 return self.set_row(field, ExpiryRow { at_ms, ..row }).await;
@@ -270,7 +274,8 @@ impl<'a> Collection<'a> {
     /// Enters the hash in the sweep's index under its earliest expiry. Call it after putting a whole hash at a key.
     pub(crate) fn enter_in_index(&self) {
         if let Some(at_ms) = self.indexed_ms {
-            let (name, swept) = (name_of(at_ms, self.key), self.tx.memo::<Swept>());
+            let name = name_of(at_ms, self.key);
+            let swept = self.tx.memo::<Swept>();
             swept.0.replace_with(|from| from.clone().min(name.clone()));
             self.tx.put(name, Bytes::new());
         }
@@ -279,12 +284,14 @@ impl<'a> Collection<'a> {
 
 /// Does one bounded step of the sweep of expired fields. Returns true if more is due.
 pub(crate) async fn sweep(tx: &Tx) -> bool {
-    let (prefix, swept) = (lasting(TIMED_KEYS, b""), tx.memo::<Swept>());
+    let prefix = lasting(TIMED_KEYS, b"");
+    let swept = tx.memo::<Swept>();
     if let Some(brought) = tx.take_lowest_timed_key() {
         swept.0.replace_with(|from| from.clone().min(brought));
     }
     let due_ms = Clock::of(tx, b"").due_ms;
-    let (from, now) = (swept.0.borrow().clone().max(prefix.clone()), name_of(due_ms, b""));
+    let from = swept.0.borrow().clone().max(prefix.clone());
+    let now = name_of(due_ms, b"");
     if from >= now || tx.keeps_expired() {
         tx.note_swept(TimeIndex::OfLanguage, 0, None);
         return false;
@@ -295,12 +302,11 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     let first = page.records.first().map(|(name, _)| name.clone());
     let from = first.or(page.next).unwrap_or_else(|| end_of(&prefix));
     swept.0.replace(from.clone());
-    let lag_ms = time_in(&from)
-        .filter(|_| from < now)
-        .map(|at_ms| due_ms.saturating_sub(at_ms));
-    match lag_ms.filter(|_| !page.records.is_empty()) {
-        Some(lag_ms) => tx.note_left_due(TimeIndex::OfLanguage, 0, lag_ms),
-        None => tx.note_swept(TimeIndex::OfLanguage, 0, lag_ms),
+    let due_at_ms = if from < now { time_in(&from) } else { None };
+    let lag_ms = due_at_ms.map(|at_ms| due_ms.saturating_sub(at_ms));
+    match lag_ms {
+        Some(lag_ms) if !page.records.is_empty() => tx.note_left_due(TimeIndex::OfLanguage, 0, lag_ms),
+        _ => tx.note_swept(TimeIndex::OfLanguage, 0, lag_ms),
     }
     for (name, _) in page
         .records

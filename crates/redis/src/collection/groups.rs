@@ -68,7 +68,8 @@ impl Group {
 
     fn decode(name: Bytes, value: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(value);
-        let (number, last) = (reader.counter()?, StreamId::new(reader.number()?, reader.number()?));
+        let number = reader.counter()?;
+        let last = StreamId::new(reader.number()?, reader.number()?);
         let entries_read = reader.number()?.checked_sub(1);
         Some(Self {
             name,
@@ -86,7 +87,9 @@ impl Consumer {
 
     fn decode(name: Bytes, value: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(value);
-        let (number, seen_ms, active_ms) = (reader.counter()?, reader.number()?, reader.number()?.checked_sub(1));
+        let number = reader.counter()?;
+        let seen_ms = reader.number()?;
+        let active_ms = reader.number()?.checked_sub(1);
         Some(Self {
             name,
             seen_ms,
@@ -100,7 +103,9 @@ impl Pending {
     /// Returns the pending entry, and the list of pending entries of its consumer.
     fn decode(id: StreamId, value: &Bytes) -> Option<(Self, RowList)> {
         let mut reader = Reader::new(value);
-        let (owner, delivered_ms, deliveries) = (reader.counter()?, reader.number()?, reader.number()?);
+        let owner = reader.counter()?;
+        let delivered_ms = reader.number()?;
+        let deliveries = reader.number()?;
         let consumer = Bytes::copy_from_slice(reader.left());
         Some((
             Self {
@@ -142,7 +147,8 @@ impl Collection<'_> {
     /// Adds a group. The caller has checked that the stream has none of this name.
     pub(crate) async fn add_group(&mut self, name: &Bytes, last: StreamId, entries_read: Option<u64>) -> Result<()> {
         self.tx.check_upgraded("consumer groups")?;
-        let (name, number) = (name.clone(), self.next_number_for(name)?);
+        let number = self.next_number_for(name)?;
+        let name = name.clone();
         self.put_group(&Group {
             name,
             last,
@@ -187,7 +193,8 @@ impl Collection<'_> {
         if let Some(consumer) = self.consumer(group, name).await? {
             return Ok(consumer);
         }
-        let (number, seen_ms) = (self.next_number_for(name)?, self.tx.context().wall_ms);
+        let number = self.next_number_for(name)?;
+        let seen_ms = self.tx.context().wall_ms;
         let consumer = Consumer {
             name: name.clone(),
             seen_ms,

@@ -38,7 +38,8 @@ impl Collection<'_> {
             && self.is_trimmed(entry).await?
             && !active(Mutant::TrimmedMemberFound)
         {
-            (found.entry, found.is_trimmed) = (None, true);
+            found.entry = None;
+            found.is_trimmed = true;
         }
         Ok(found)
     }

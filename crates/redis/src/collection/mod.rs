@@ -228,7 +228,8 @@ impl<'a> Collection<'a> {
         let head = self
             .head
             .get_or_insert_with(|| self.tx.new_head(self.kind, Bytes::new()));
-        (head.id, head.body) = (self.parts.id.get(), body.into());
+        head.id = self.parts.id.get();
+        head.body = body.into();
         self.tx.put_head(self.key, head).await?;
         if self.sequence.len() > self.length_before {
             blocking::wake(self.tx, self.kind, self.key);
@@ -336,8 +337,10 @@ impl<'a> Collection<'a> {
             return Ok(false);
         }
         let new = Box::pin(self.copy(kept, self.key)).await?;
-        (self.parts, self.sequence, self.members, self.sweep_tasks) =
-            (new.parts, new.sequence, new.members, new.sweep_tasks);
+        self.parts = new.parts;
+        self.sequence = new.sequence;
+        self.members = new.members;
+        self.sweep_tasks = new.sweep_tasks;
         Ok(true)
     }
 
@@ -356,7 +359,8 @@ impl<'a> Collection<'a> {
         'a: 'k,
     {
         let mut new = Collection::replacing(self.tx, key, self.kind);
-        (new.serial, new.history) = (self.serial, self.history);
+        new.serial = self.serial;
+        new.history = self.history;
         for rank in 0..self.row_count() {
             let row = self.members.row(rank).await?;
             new.members.set(row.order, &row.key, &row.value).await?;
@@ -409,8 +413,10 @@ impl History {
 impl Body {
     pub(crate) fn decode(reader: &mut Reader) -> Option<Body> {
         let wide = |reader: &mut Reader| Some(u128::from(reader.number()?) << 64 | u128::from(reader.number()?));
-        let (last_part, serial) = (reader.number()?, wide(reader)?);
-        let (sequence, members) = (Node::decode(reader)?, Node::decode(reader)?);
+        let last_part = reader.number()?;
+        let serial = wide(reader)?;
+        let sequence = Node::decode(reader)?;
+        let members = Node::decode(reader)?;
         let history = if reader.is_empty() {
             History::of_length(sequence.count())
         } else {

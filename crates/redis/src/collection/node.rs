@@ -221,7 +221,8 @@ impl Node {
     /// the last child.
     pub(super) fn child_at(&self, rank: u64) -> usize {
         let rows = self.rows_and_cells().0.as_chunks::<INNER_ROW_BYTES>().0;
-        let (mut low, mut high) = (0, rows.len().saturating_sub(1));
+        let mut low = 0;
+        let mut high = rows.len().saturating_sub(1);
         while low < high {
             let middle = (low + high) / 2;
             if u64::from_le_bytes(rows[middle]) >> COUNT_SHIFT <= rank {
@@ -240,7 +241,8 @@ impl Node {
         let rows = rows.as_chunks::<INNER_ROW_BYTES>().0;
         let row = u64::from_le_bytes(*rows.get(at)?);
         let previous = if at == 0 { 0 } else { u64::from_le_bytes(rows[at - 1]) };
-        let (first_rank, end_rank) = (previous >> COUNT_SHIFT, row >> COUNT_SHIFT);
+        let first_rank = previous >> COUNT_SHIFT;
+        let end_rank = row >> COUNT_SHIFT;
         if first_rank >= end_rank || end_rank > self.count() {
             return None;
         }
@@ -249,7 +251,8 @@ impl Node {
             HAS_ORDER => {}
             fields => skip_back(fields, &mut cell)?,
         }
-        let (part, count) = (take_number(&mut cell)?, end_rank - first_rank);
+        let part = take_number(&mut cell)?;
+        let count = end_rank - first_rank;
         Some((first_rank, Subtree { part, count }))
     }
 
@@ -297,7 +300,8 @@ impl Node {
 
     /// Puts a cell with its count, or nothing, in the place of some entries.
     fn splice(&mut self, entries: Range<usize>, new: Option<(&[u8], u64)>) -> Option<()> {
-        let (shape, (rows, cells)) = (self.shape, self.rows_and_cells());
+        let shape = self.shape;
+        let (rows, cells) = self.rows_and_cells();
         let old_cells = shape.cell_start(rows, entries.start)?..shape.cell_start(rows, entries.end)?;
         let old_cells_bytes = cells.get(old_cells.clone())?.len();
         let ranks = self.ranks(entries.clone())?;
@@ -337,7 +341,8 @@ impl Node {
             _ if at == 0 || self.height() == 0 => Some(at as u64),
             _ => Some(u64::from_le_bytes(*rows.get(at - 1)?) >> COUNT_SHIFT),
         };
-        let (start, end) = (before(entries.start)?, before(entries.end)?);
+        let start = before(entries.start)?;
+        let end = before(entries.end)?;
         (start <= end && end <= self.count()).then_some(start..end)
     }
 

@@ -107,7 +107,8 @@ mod tests {
                 assert!(!node.is_changed());
             }
         }
-        let (leaf, inner) = (load(LEAF[1]).unwrap(), load(INNER[1]).unwrap());
+        let leaf = load(LEAF[1]).unwrap();
+        let inner = load(INNER[1]).unwrap();
         let second = leaf.entry(1).unwrap();
         assert_eq!((second.order, second.key), (300, Text::Long { part: 9, length: 200 }));
         let children = inner.subtrees().unwrap().into_iter();

@@ -27,7 +27,8 @@ pub(super) fn packed(numbers: &[u64], rest: &[u8]) -> Bytes {
 impl Tree<'_> {
     pub(super) async fn row(&mut self, rank: u64) -> Result<Row> {
         let Entry { order, key, value, .. } = self.at(rank).await?;
-        let (key, value) = (self.parts().read(&key).await?, self.parts().read(&value).await?);
+        let key = self.parts().read(&key).await?;
+        let value = self.parts().read(&value).await?;
         Ok(Row { order, key, value })
     }
 

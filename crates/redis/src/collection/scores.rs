@@ -58,7 +58,8 @@ impl Collection<'_> {
         let mut by_hash = BTreeMap::new();
         for (rank, (member, score)) in (0..).zip(sorted) {
             self.tx.work(1 + member.len() / 1024).await;
-            let (order, key) = (order_of(score), self.parts.keep("member", &member)?);
+            let order = order_of(score);
+            let key = self.parts.keep("member", &member)?;
             by_hash.insert((hash_of(&member), rank), (order, key.clone()));
             self.sequence
                 .insert(

@@ -154,7 +154,8 @@ impl<'a> Tree<'a> {
             self.make_room().await;
         }
         self.forget_path();
-        let (mut index, mut first_rank) = (ROOT, 0);
+        let mut index = ROOT;
+        let mut first_rank = 0;
         loop {
             let node = &self.nodes[index];
             let open = gap.narrow(node, 0..node.len())?;
@@ -309,7 +310,8 @@ impl<'a> Tree<'a> {
     /// Loads the path to a rank.
     async fn descend(&mut self, rank: u64) -> Result<Leaf> {
         self.forget_path();
-        let (mut index, mut first_rank) = (ROOT, 0);
+        let mut index = ROOT;
+        let mut first_rank = 0;
         while self.nodes[index].height() > 0 {
             let at = self.nodes[index].child_at(rank - first_rank);
             let (skipped, child) = self.nodes[index].subtree(at).ok_or(Error::DAMAGED)?;
@@ -362,7 +364,8 @@ impl<'a> Tree<'a> {
     /// or deletes nodes.
     fn mend(&mut self, edited: Step, growth: i64, split: Split) -> Option<()> {
         self.is_changed = true;
-        let (mut child, mut has_new_first) = (edited.index, edited.at == 0);
+        let mut child = edited.index;
+        let mut has_new_first = edited.at == 0;
         if growth == 0 && !has_new_first && !self.nodes[child].is_overfull(self.leaf_bytes_max) {
             return Some(());
         }
@@ -422,7 +425,8 @@ impl<'a> Tree<'a> {
         let whole = if node.height() == 0 {
             ranks.start as usize..ranks.end as usize
         } else {
-            let (first, last) = (node.child_at(ranks.start), node.child_at(ranks.end - 1));
+            let first = node.child_at(ranks.start);
+            let last = node.child_at(ranks.end - 1);
             // The last child goes first, because cutting a child changes the ranks of those after it.
             let last_stays = self.detach_part_of(Step { index, at: last }, &ranks, subtrees)?;
             let first_stays = if first < last {
@@ -434,7 +438,8 @@ impl<'a> Tree<'a> {
         };
         if !whole.is_empty() {
             let cut = self.nodes[index].cut_out(whole)?;
-            let (count, cut) = (cut.count(), self.nodes.add(cut));
+            let count = cut.count();
+            let cut = self.nodes.add(cut);
             let part = self.nodes.part(cut);
             subtrees.push(Subtree { part, count });
         }
@@ -449,7 +454,10 @@ impl<'a> Tree<'a> {
         if shared == all {
             return Some(false);
         }
-        let child = self.nodes.find(parent.index, child).filter(|_| !shared.is_empty())?;
+        let child = self.nodes.find(parent.index, child)?;
+        if shared.is_empty() {
+            return None;
+        }
         self.detach_from(child, shared.start - all.start..shared.end - all.start, subtrees)?;
         self.update_separator(parent, child)?;
         self.nodes[parent.index].grow(parent.at, -((shared.end - shared.start) as i64));
@@ -459,7 +467,8 @@ impl<'a> Tree<'a> {
     /// Makes a new node a child. `bound` is as for [`Tree::encode_separator`].
     fn adopt(&mut self, parent: usize, at: usize, node: Node, bound: u128) -> Option<()> {
         self.leaf = None;
-        let (count, child) = (node.count(), self.nodes.add(node));
+        let count = node.count();
+        let child = self.nodes.add(node);
         self.encode_separator(child, bound)?;
         self.nodes[parent].insert(at, &self.cell, count)
     }

@@ -88,7 +88,8 @@ impl Body {
     pub(crate) fn decode_external(record: &Bytes) -> Option<(Kind, Self)> {
         let mut reader = Reader::new(record);
         let kind = *Kind::ALL.get(usize::from(reader.byte()?))?;
-        let (last_trim, sweep_tasks) = (reader.number()?, Node::decode(&mut reader)?);
+        let last_trim = reader.number()?;
+        let sweep_tasks = Node::decode(&mut reader)?;
         let body = Self {
             last_trim,
             sweep_tasks,
@@ -191,7 +192,8 @@ impl Collection<'_> {
         if !self.has_trimmed_members() || self.len() > count_max {
             return Ok(None);
         }
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         for rank in 0..self.len() {
             let entry = self.member_at(rank).await?;
             bytes += entry.bytes();

@@ -19,7 +19,8 @@ impl End {
     /// Up to `count` of the ranks (positions in a collection), after skipping `skipped` of them from this end.
     pub(crate) fn part(self, ranks: Range<u64>, skipped: u64, count: u64) -> Range<u64> {
         let length = ranks.end - ranks.start;
-        let (near, far) = (skipped.min(length), skipped.saturating_add(count).min(length));
+        let near = skipped.min(length);
+        let far = skipped.saturating_add(count).min(length);
         match self {
             End::Low => ranks.start + near..ranks.start + far,
             End::High => ranks.end - far..ranks.end - near,

@@ -36,7 +36,8 @@ impl<'a> CommandReader<'a> {
 
     /// The next command, if `is_wanted` says so. Otherwise it stays the next.
     pub(crate) fn next_if(&mut self, is_wanted: impl FnOnce(&[Bytes]) -> bool) -> Option<Vec<Bytes>> {
-        let (mut ahead, mut words) = (self.clone(), Vec::new());
+        let mut ahead = self.clone();
+        let mut words = Vec::new();
         (ahead.read(&mut words) && is_wanted(&words)).then(|| {
             *self = ahead;
             words

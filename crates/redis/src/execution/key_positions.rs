@@ -13,7 +13,8 @@ pub fn are_movable(name: &str) -> bool {
 /// The indexes of the keys among a command's words; `None` if the command is malformed. It must have as many words as
 /// its arity says. `name` and `fixed` are the fields `name` and `keys` of its [`Spec`](crate::Spec).
 pub fn key_positions(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<Vec<usize>> {
-    let (words, mut keys) = (args.len(), fixed_keys(fixed, args.len()));
+    let words = args.len();
+    let mut keys = fixed_keys(fixed, args.len());
     match name {
         "xread" | "xreadgroup" => {
             // After STREAMS come as many ids as keys.

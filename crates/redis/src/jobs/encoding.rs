@@ -71,7 +71,8 @@ impl RedisJob for Job {
         let mut reader = open(self, |_, _| {});
         std::iter::from_fn(move || {
             let reader = reader.as_mut()?;
-            let (words, name) = (reader.number()?, reader.slice()?);
+            let words = reader.number()?;
+            let name = reader.slice()?;
             (1..words).try_for_each(|_| reader.slice().map(drop))?;
             Some(Caller::name_in(name))
         })
@@ -91,7 +92,8 @@ impl RedisJob for Job {
     }
 
     fn only(&self, is_wanted: impl Fn(usize) -> bool) -> Self {
-        let (mut commands, mut writer) = (Commands::new(self.body()), JobWriter::new(Redis::ID));
+        let mut commands = Commands::new(self.body());
+        let mut writer = JobWriter::new(Redis::ID);
         let mut position = 0;
         while let Some(command) = commands.read() {
             if is_wanted(position) {
@@ -156,13 +158,17 @@ fn first_key(job: &Job) -> Option<&[u8]> {
 
 /// The keys to prefetch: those with fixed positions, except the job's first key and any that repeats the one before it.
 pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
-    let (mut keys, mut last) = (Vec::new(), None::<&[u8]>);
+    let mut keys = Vec::new();
+    let mut last = None::<&[u8]>;
     let mut read_all = || {
-        let (mut reader, mut words_left) = (open(job, |_, _| {})?, PREFETCH_WORDS_MAX);
+        let mut reader = open(job, |_, _| {})?;
+        let mut words_left = PREFETCH_WORDS_MAX;
         loop {
             let words = count(&mut reader).filter(|words| *words > 0)? as i64;
             let positions = key_range_of(&mut reader)?;
-            let (first, end, step) = (i64::from(positions.0), i64::from(positions.1), i64::from(positions.2));
+            let first = i64::from(positions.0);
+            let end = i64::from(positions.1);
+            let step = i64::from(positions.2);
             let end = if end < 0 { words + end } else { end };
             words_left = words_left.checked_sub(1)?;
             for position in 1..words {
@@ -185,7 +191,8 @@ pub(crate) fn later_keys(job: &Job) -> Vec<&[u8]> {
 /// For a bucket of several Raft groups: passes the keys of each command to `visit` until that returns false. Returns
 /// the job up to there, if it differs from `job`. See [`Language::declare`].
 pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bool) -> Option<Job> {
-    let (mut keys, mut may_write) = (Vec::new(), false);
+    let mut keys = Vec::new();
+    let mut may_write = false;
     let mut commands = Commands::new(open(job, |key, _| keys.push(key))?);
     while let Some(command) = commands.read() {
         commands.add_keys(&command, &mut keys);
@@ -209,7 +216,9 @@ pub(crate) fn declare<'a>(job: &'a Job, visit: &mut dyn FnMut(&[&'a [u8]]) -> bo
 /// Divides a pipeline into jobs that may run in parallel; `part_of` maps a command's keys to the index of its job. See
 /// [`Language::divide`].
 pub(crate) fn divide<'a>(job: &'a Job, part_of: &mut dyn FnMut(&[&'a [u8]]) -> Option<usize>) -> Vec<Job> {
-    let (mut commands, mut keys, mut parts) = (Commands::new(job.body()), Vec::new(), Vec::new());
+    let mut commands = Commands::new(job.body());
+    let mut keys = Vec::new();
+    let mut parts = Vec::new();
     while let Some(command) = commands.read().filter(|command| !command.computes_keys()) {
         keys.clear();
         commands.add_keys(&command, &mut keys);

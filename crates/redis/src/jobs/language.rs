@@ -112,7 +112,9 @@ fn notify_of_deletions(tx: &Tx) {
 }
 
 async fn pipeline(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
-    let (mut commands, mut words, mut encoder) = (encoding::commands_of(job), Vec::new(), Encoder::default());
+    let mut commands = encoding::commands_of(job);
+    let mut words = Vec::new();
+    let mut encoder = Encoder::default();
     // The commands of a failed batch of additions (consecutive LPUSH, SADD and the like on one key). They run again one
     // by one.
     let mut singles = Vec::new().into_iter();
@@ -168,7 +170,8 @@ async fn transaction(tx: &Tx, job: &Job) -> torc_txn::Result<()> {
         encoder.begin_array(out, job.count());
         true
     })?;
-    let (mut commands, mut words) = (encoding::commands_of(job), Vec::new());
+    let mut commands = encoding::commands_of(job);
+    let mut words = Vec::new();
     while commands.read(&mut words) {
         tx.begin(&mut words);
         answer(tx, &mut encoder, &dispatch::call(tx, &words).await, 1)?;
@@ -183,7 +186,10 @@ fn answer(tx: &Tx, encoder: &mut Encoder, reply: &Reply, depth: usize) -> torc_t
 /// [`Language::listed_page`] for a pipeline: only a single SCAN or `TORC.KEYSPACE` lists a page.
 fn page_of_pipeline(job: &Job) -> Option<ListedPage> {
     let mut commands = job.commands();
-    let words = commands.next().filter(|_| commands.next().is_none())?;
+    let words = commands.next()?;
+    if commands.next().is_some() {
+        return None;
+    }
     let (name, arguments) = words.split_first()?;
     match (Caller::name_in(name), arguments) {
         (name, [cursor, ..]) if name.is("scan") => scans::slot_of_cursor(cursor).map(ListedPage::Scan),

@@ -265,7 +265,8 @@ impl Output for Changes {
             Reply::Array(keys) => Some(keys.into_iter().map(Bytes::of_reply).collect::<Option<_>>()?),
             _ => None,
         };
-        let (list, number) = (u64::of_reply(list)?, u64::of_reply(number)?);
+        let list = u64::of_reply(list)?;
+        let number = u64::of_reply(number)?;
         Some(Self {
             keys,
             next: ChangeCursor { list, number },

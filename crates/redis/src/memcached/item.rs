@@ -91,7 +91,7 @@ impl Item {
         let is_current = value("revision=").is_none_or(|revision| revision == head.revision);
         Self {
             flags: value("flags=").unwrap_or(0),
-            chosen_cas: value("cas=").filter(|_| is_current),
+            chosen_cas: if is_current { value("cas=") } else { None },
             is_stale: value("stale=").is_some(),
             is_claimed: value("claimed=").is_some(),
             is_over: false,
@@ -111,7 +111,8 @@ impl Item {
 
     /// Takes memcached's `exptime`: 0 for none, seconds from now, or a date.
     pub(super) fn set_time(&mut self, tx: &Tx, time: i64) {
-        let (context, ms) = (tx.context(), time.saturating_mul(1_000));
+        let context = tx.context();
+        let ms = time.saturating_mul(1_000);
         let ttl_ms = match time {
             0 => context.default_ttl_ms.map(u64::cast_signed),
             ..=TTL_SECONDS_MAX => Some(ms),
@@ -124,7 +125,8 @@ impl Item {
     /// Writes the item with a new CAS value.
     pub(super) async fn write(&mut self, tx: &Tx, key: &[u8], chosen_cas: Option<u64>) -> Result<()> {
         tx.check_value(self.head.body.len())?;
-        (self.chosen_cas, self.head.revision) = (chosen_cas, tx.revision());
+        self.chosen_cas = chosen_cas;
+        self.head.revision = tx.revision();
         self.describe();
         if self.is_over {
             return Ok(tx.remove(key).await.map(drop)?);
@@ -189,7 +191,9 @@ impl Store<'_> {
         match (old, self.compare, self.mode) {
             (Some(_), _, Mode::Add) => return Ok(Err(NotWritten::NotStored)),
             (Some(old), Some(compare), _) if compare < old.cas() && self.may_be_stale && !is_addition => {
-                (item.is_stale, item.is_claimed, item.head.expiry) = (true, old.is_claimed, old.head.expiry);
+                item.is_stale = true;
+                item.is_claimed = old.is_claimed;
+                item.head.expiry = old.head.expiry;
             }
             (Some(old), Some(compare), _) if compare != old.cas() => return Ok(Err(NotWritten::Exists)),
             (Some(old), _, Mode::Append | Mode::Prepend) => {

@@ -133,7 +133,9 @@ impl<'a> Request<'a> {
 
 /// Runs `mg`. The first client to find an item missing, stale or about to expire wins the right to recompute it.
 async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> {
-    let (key, time, recache) = (&request.key, request.number(b'T')?, request.number::<i64>(b'R')?);
+    let key = &request.key;
+    let time = request.number(b'T')?;
+    let recache = request.number::<i64>(b'R')?;
     let (mut item, is_new) = match (Item::find(tx, key).await?, request.number(b'N')?) {
         (Some(item), _) => (item, false),
         (None, Some(time)) if tx.head(key).await?.is_none() => (Item::new(tx, Bytes::new(), time)?, true),
@@ -223,10 +225,12 @@ async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<()
         Err(reason) => return Ok(Err(reason)),
     };
     if request.has(b'x') {
-        (item.head.body, item.flags) = (Bytes::new(), 0);
+        item.head.body = Bytes::new();
+        item.flags = 0;
     }
     if request.has(b'I') {
-        (item.is_stale, item.is_claimed) = (true, false);
+        item.is_stale = true;
+        item.is_claimed = false;
         request.number(b'T')?.inspect(|time| item.set_time(tx, *time));
     }
     if request.has(b'x') || request.has(b'I') {
@@ -243,10 +247,8 @@ async fn count(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<Ite
         b"D" | b"d" | b"-" => false,
         _ => return Err(Error::fixed("CLIENT_ERROR invalid mode for ma M token")),
     };
-    let (step, first) = (
-        request.number(b'D')?.unwrap_or(1),
-        request.number::<u64>(b'J')?.unwrap_or(0),
-    );
+    let step = request.number(b'D')?.unwrap_or(1);
+    let first = request.number::<u64>(b'J')?.unwrap_or(0);
     if Item::find(tx, &request.key)
         .await?
         .is_some_and(|item| item.head.body.is_empty())

@@ -94,7 +94,9 @@ impl Answer {
 
 /// `TORC.MCREAD line data` or `TORC.MCWRITE line data`: answers the bytes for the client, and the counts for `stats`.
 async fn run(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (line, data, mut answer) = (&words[1], &words[2], Answer::default());
+    let line = &words[1];
+    let data = &words[2];
+    let mut answer = Answer::default();
     if writes(line) && !words[0].eq_ignore_ascii_case(b"torc.mcwrite") {
         return Err(UNKNOWN);
     }

@@ -78,7 +78,8 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
             ));
         }
         (b"touch", [key, time]) => {
-            let (time, mut item) = (time_in(time)?, Item::find(tx, checked(key)?).await?);
+            let time = time_in(time)?;
+            let mut item = Item::find(tx, checked(key)?).await?;
             if let Some(item) = &mut item {
                 item.set_time(tx, time);
                 item.amend(tx, key).await?;
@@ -112,7 +113,8 @@ async fn change(tx: &Tx, name: &[u8], words: &[&[u8]], data: &Bytes, answer: &mu
                 (b"cas", [compare]) => (Mode::Set, Some(field(compare)?)),
                 _ => return Err(UNKNOWN),
             };
-            let (flags, time) = (field::<u32>(flags)?.into(), field(time)?);
+            let flags = field::<u32>(flags)?.into();
+            let time = field(time)?;
             let store = Store {
                 mode,
                 data,

@@ -50,7 +50,8 @@ impl ScanOptions {
     /// An unknown or incomplete option, or a COUNT that is no positive integer.
     pub fn parse(words: &(impl Words + ?Sized), scanned: Scanned) -> Result<Self> {
         let first = if scanned == Scanned::Keys { 2 } else { 3 };
-        let (mut options, mut indexes) = (Self::default(), first..words.word_count());
+        let mut options = Self::default();
+        let mut indexes = first..words.word_count();
         while let Some(name) = indexes.next().map(|at| words.word(at)) {
             if scanned == Scanned::Fields && name.is("novalues") {
                 options.omits_values = true;

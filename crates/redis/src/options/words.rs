@@ -38,7 +38,8 @@ pub(crate) fn signed(word: &[u8]) -> Result<i64> {
 pub(crate) fn subcommand(words: &(impl Words + ?Sized), known: &[(&'static str, i8)]) -> Result<&'static str> {
     let command = words.word(0);
     let Some(&(name, arity)) = known.iter().find(|(name, _)| words.word(1).is(name)) else {
-        let (word, command) = (words.word(1).shown(), command.shown().to_uppercase());
+        let word = words.word(1).shown();
+        let command = command.shown().to_uppercase();
         return Err(Error::new(format!(
             "ERR unknown subcommand '{word}'. Try {command} HELP."
         )));

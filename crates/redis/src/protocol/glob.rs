@@ -43,7 +43,8 @@ impl Matching {
             if pattern.get(self.at) == Some(&b'*') {
                 self.at += 1;
                 // What follows the last star can only match the end of the text.
-                let (rest, unread) = (&pattern[self.at..], text.len() - self.read);
+                let rest = &pattern[self.at..];
+                let unread = text.len() - self.read;
                 if rest.len() < unread && !rest.contains(&b'*') {
                     self.read = text.len() - rest.len();
                 }
@@ -59,14 +60,16 @@ impl Matching {
             };
             *steps = steps.saturating_sub((next - self.at).saturating_sub(1));
             if is_match {
-                (self.at, self.read) = (next, self.read + 1);
+                self.at = next;
+                self.read += 1;
                 continue;
             }
             let Some(Star { after, swallowed }) = &mut self.last_star else {
                 return Some(false);
             };
             *swallowed += 1;
-            (self.at, self.read) = (*after, *swallowed);
+            self.at = *after;
+            self.read = *swallowed;
         }
         None
     }

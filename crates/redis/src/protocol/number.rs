@@ -77,7 +77,9 @@ pub(crate) fn float_sum(left: &[u8], right: &[u8]) -> Option<String> {
     let Some(sum) = exact() else {
         return rough.is_finite().then(|| rough.to_string());
     };
-    let (sign, size, one) = (if sum < 0 { "-" } else { "" }, sum.unsigned_abs(), 10_u128.pow(PLACES));
+    let sign = if sum < 0 { "-" } else { "" };
+    let size = sum.unsigned_abs();
+    let one = 10_u128.pow(PLACES);
     let text = format!("{sign}{}.{:017}", size / one, size % one);
     Some(text.trim_end_matches('0').trim_end_matches('.').to_owned())
 }

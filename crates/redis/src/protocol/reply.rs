@@ -106,7 +106,8 @@ pub trait RedisReplies {
 
 impl RedisReplies for Replies {
     fn of(replies: &[Reply]) -> Self {
-        let (mut encoder, mut out) = (Encoder::default(), Vec::new());
+        let mut encoder = Encoder::default();
+        let mut out = Vec::new();
         for reply in replies {
             let before = out.len();
             if encoder
@@ -221,7 +222,10 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn reply(&mut self, depth: usize) -> Option<Reply> {
-        self.items_left = self.items_left.checked_sub(1).filter(|_| depth <= REPLY_DEPTH_MAX)?;
+        if depth > REPLY_DEPTH_MAX {
+            return None;
+        }
+        self.items_left = self.items_left.checked_sub(1)?;
         let reader = &mut self.reader;
         Some(match reader.byte()? {
             b'_' => Reply::Nil,

@@ -103,7 +103,8 @@ fn read<E: From<Damage>>(
     let input = &mut Input::new(source, STRING_BYTES_MAX);
     input.held_bytes_max = HELD_BYTES_MAX;
     input.version = version_in(&input.array()?).ok_or_else(|| input.damage("this is no RDB file"))?;
-    let (mut database, mut expires_ms) = (0, None);
+    let mut database = 0;
+    let mut expires_ms = None;
     loop {
         // What was skipped of notes and of modules is no loss.
         input.excess = None;
@@ -117,18 +118,22 @@ fn read<E: From<Damage>>(
                 type_name: values::skip_module(input)?,
             })?,
             NOTE => {
-                let (name, value) = (input.string()?, input.string()?);
+                let name = input.string()?;
+                let value = input.string()?;
                 if (name == "aof-base" || name == "aof-preamble") && value == "1" && !may_be_base {
                     let why = "it is the start of an append-only file, and lacks the later writes; name its folder";
                     return Err(input.damage(why).into());
                 }
-                if let Some(first) = number::cursor(&value).filter(|_| name == "repl-stream-db") {
+                if let Some(first) = number::cursor(&value)
+                    && name == "repl-stream-db"
+                {
                     visit(Found::FirstDatabase(first))?;
                 }
             }
             opcode @ (KEY_METADATA | SLOT_SIZES | IDLE_TIME | FREQUENCY | SIZES) => skip(opcode, input)?,
             values::MODULE => {
-                let (key, type_name) = (input.string()?, values::skip_module(input)?);
+                let key = input.string()?;
+                let type_name = values::skip_module(input)?;
                 visit(Found::Foreign {
                     database,
                     key,
@@ -137,10 +142,12 @@ fn read<E: From<Damage>>(
                 expires_ms = None;
             }
             encoding => {
-                let (key, expires_ms) = (input.string()?, expires_ms.take());
+                let key = input.string()?;
+                let expires_ms = expires_ms.take();
                 input.key = Some(key.clone());
                 read_key(encoding, input, &mut |number, piece| {
-                    let (key, piece) = (key.clone(), piece.placed(number, stamp, expires_ms));
+                    let key = key.clone();
+                    let piece = piece.placed(number, stamp, expires_ms);
                     visit(Found::Key { database, key, piece })
                 })?;
                 if let Some(why) = input.excess.take() {
@@ -153,7 +160,8 @@ fn read<E: From<Damage>>(
     }
     if input.version >= CHECKSUM_VERSION_MIN {
         // A server with `rdbchecksum no` writes 0.
-        let (right, said) = (input.checksum(), u64::from_le_bytes(input.array()?));
+        let right = input.checksum();
+        let said = u64::from_le_bytes(input.array()?);
         if said != right && said != 0 {
             return Err(input
                 .damage("the checksum does not match, so some byte before it is damaged")
@@ -200,7 +208,9 @@ fn read_key<E: From<Damage>>(
     give: &mut dyn FnMut(u64, Piece) -> Result<(), E>,
 ) -> Result<(), E> {
     let kind = values::kind_of(encoding, input)?;
-    let (mut elements, mut bytes, mut number) = (Vec::new(), 0, 0);
+    let mut elements = Vec::new();
+    let mut bytes = 0;
+    let mut number = 0;
     let mut is_too_long = input.excess.is_some();
     values::read(encoding, input, &mut |element| {
         is_too_long |= element.bytes() as u64 > HELD_BYTES_MAX;
@@ -209,7 +219,8 @@ fn read_key<E: From<Damage>>(
         }
         if elements.len() >= PIECE_ELEMENTS || (bytes + element.bytes() > PIECE_BYTES && !elements.is_empty()) {
             give(number, Piece::of(kind, &std::mem::take(&mut elements), false))?;
-            (bytes, number) = (0, number + 1);
+            bytes = 0;
+            number += 1;
         }
         bytes += element.bytes();
         elements.push(element);

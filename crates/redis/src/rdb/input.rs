@@ -102,8 +102,10 @@ impl<R: Read> Input<R> {
             0xc1 => i16::from_le_bytes(self.array()?).into(),
             0xc2 => i32::from_le_bytes(self.array()?),
             0xc3 => {
-                let (packed_bytes, bytes) = (self.length()?, self.length()?);
-                let (left, limit) = (self.unpacked_bytes_left.checked_sub(bytes), self.string_bytes_max);
+                let packed_bytes = self.length()?;
+                let bytes = self.length()?;
+                let left = self.unpacked_bytes_left.checked_sub(bytes);
+                let limit = self.string_bytes_max;
                 self.unpacked_bytes_left =
                     left.ok_or_else(|| self.damage(format!("it unpacks to more than the limit of {limit} bytes")))?;
                 let length = self.checked(bytes)?;
@@ -122,7 +124,8 @@ impl<R: Read> Input<R> {
         if length > self.held_bytes_max {
             return self.skip_string(length);
         }
-        let (length, mut bytes) = (self.checked(length)?, Vec::new());
+        let length = self.checked(length)?;
+        let mut bytes = Vec::new();
         while bytes.len() < length {
             let start = bytes.len();
             bytes.resize(length.min(start + start.max(TRUSTED_BYTES_MAX as usize)), 0);
@@ -186,7 +189,9 @@ impl<R: Read> Input<R> {
 fn unpack_lzf(mut packed: &[u8], length: usize) -> Option<Bytes> {
     let mut out = Vec::with_capacity(length.min(4 * packed.len()));
     let next = |packed: &mut &[u8]| packed.split_off_first().copied().map(usize::from);
-    while let Some(code) = next(&mut packed).filter(|_| out.len() <= length) {
+    while let Some(code) = next(&mut packed)
+        && out.len() <= length
+    {
         if code < 32 {
             out.extend_from_slice(packed.split_off(..=code)?);
             continue;

@@ -37,7 +37,8 @@ pub(super) struct Items<'a> {
 impl<'a> Items<'a> {
     pub(super) fn new(layout: Layout, whole: &'a Bytes) -> Option<Self> {
         let field = |at: usize| Some(u32::from_le_bytes(*whole.get(at..)?.first_chunk()?) as usize);
-        let (first, start) = (field(0)?, [6, 10, 8][layout as usize]);
+        let first = field(0)?;
+        let start = [6, 10, 8][layout as usize];
         let rest = whole.get(start..)?;
         let rest = match layout {
             Layout::Intset if [2, 4, 8].contains(&first) && first * field(4)? == rest.len() => rest,
@@ -81,7 +82,8 @@ impl<'a> Items<'a> {
             first @ 0xf1..=0xf4 => self.integer_of([2, 3, 4, 8][first - 0xf1])?,
             _ => return None,
         };
-        let (length, mut said) = (before - self.rest.len(), 0);
+        let length = before - self.rest.len();
+        let mut said = 0;
         for _ in 0..BACKWARD_BYTES_MAX {
             said = said << 7 | self.byte()? & 0x7f;
             if said == length {
@@ -159,10 +161,8 @@ impl Listpack {
     }
 
     pub(super) fn finish(self) -> Vec<u8> {
-        let (bytes, count) = (
-            self.items.len() as u32 + 7,
-            u16::try_from(self.count).unwrap_or(u16::MAX),
-        );
+        let bytes = self.items.len() as u32 + 7;
+        let count = u16::try_from(self.count).unwrap_or(u16::MAX);
         [&bytes.to_le_bytes()[..], &count.to_le_bytes(), &self.items, &[END]].concat()
     }
 

@@ -103,8 +103,11 @@ pub(crate) fn dump_libraries<'a>(texts: impl Iterator<Item = &'a Bytes>) -> Byte
 
 impl Output {
     fn stream(&mut self, elements: &[Element]) -> Result<()> {
-        let (mut entries, mut groups, mut states) = (Vec::new(), Vec::new(), BTreeMap::<&Bytes, GroupState>::new());
-        let (mut last_id, mut history) = (StreamId(0), None);
+        let mut entries = Vec::new();
+        let mut groups = Vec::new();
+        let mut states = BTreeMap::<&Bytes, GroupState>::new();
+        let mut last_id = StreamId(0);
+        let mut history = None;
         for element in elements {
             match element {
                 Element::Entry(id, fields) => entries.push((*id, fields)),
@@ -223,7 +226,8 @@ fn node(entries: &[(StreamId, &Bytes)]) -> Result<Vec<u8>> {
         let mut reader = Reader::new(fields);
         std::iter::from_fn(|| reader.slice()).collect()
     }
-    let (mut list, (first, fields)) = (Listpack::default(), entries[0]);
+    let mut list = Listpack::default();
+    let (first, fields) = entries[0];
     let names = Vec::from_iter(words(fields).into_iter().step_by(2));
     [entries.len(), 0, names.len()]
         .into_iter()

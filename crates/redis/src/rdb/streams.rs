@@ -53,7 +53,8 @@ pub(super) fn read<E: From<Damage>>(revision: usize, input: &mut Input<impl Read
 }
 
 fn read_node<E: From<Damage>>(input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
-    let (first, whole) = (input.string()?, input.string()?);
+    let first = input.string()?;
+    let whole = input.string()?;
     if input.excess.is_some() {
         return Ok(());
     }
@@ -80,9 +81,11 @@ fn names<'a>(items: &mut Items<'a>) -> Option<(Items<'a>, i64)> {
 }
 
 fn entry(items: &mut Items, first: StreamId, (names, count): &(Items, i64)) -> Option<(i64, Element)> {
-    let (flags, ms) = (items.integer()?, first.ms().wrapping_add_signed(items.integer()?));
+    let flags = items.integer()?;
+    let ms = first.ms().wrapping_add_signed(items.integer()?);
     let id = StreamId::new(ms, first.sequence().wrapping_add_signed(items.integer()?));
-    let (mut names, mut fields) = ((flags & SAME_NAMES != 0).then(|| names.clone()), Vec::new());
+    let mut names = (flags & SAME_NAMES != 0).then(|| names.clone());
+    let mut fields = Vec::new();
     for _ in 0..if names.is_some() { *count } else { items.integer()? } {
         let name = names.as_mut().map_or_else(|| items.text(), Items::text)?;
         let value = items.text()?;
@@ -95,7 +98,8 @@ fn entry(items: &mut Items, first: StreamId, (names, count): &(Items, i64)) -> O
 }
 
 fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
-    let (group, last) = (input.string()?, input.id()?);
+    let group = input.string()?;
+    let last = input.id()?;
     let entries_read = if revision >= WITH_COUNTS {
         Some(input.length()?)
     } else {
@@ -130,7 +134,8 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
             let known = pending
                 .remove(&id)
                 .ok_or_else(|| input.damage("a consumer has an entry that is not pending"));
-            let (id, (delivered_ms, deliveries)) = (StreamId(u128::from_be_bytes(id)), known?);
+            let id = StreamId(u128::from_be_bytes(id));
+            let (delivered_ms, deliveries) = known?;
             take(Element::Pending {
                 group: group.clone(),
                 consumer: consumer.clone(),
@@ -142,7 +147,8 @@ fn read_group<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, ta
         Ok::<_, E>(())
     };
     for _ in 0..input.length()? {
-        let (name, seen_ms) = (input.string()?, input.time()?.unwrap_or(0));
+        let name = input.string()?;
+        let seen_ms = input.time()?.unwrap_or(0);
         let active_ms = if revision >= WITH_ACTIVE_TIMES {
             input.time()?
         } else {

@@ -140,7 +140,8 @@ fn compact<E: From<Damage>>(encoding: u8, input: &mut Input<impl Read>, take: Ta
                 expires_ms: None,
             },
             EXPIRING_HASH_LISTPACK => {
-                let (value, ms) = (items.text()?, u64::try_from(items.integer()?).ok()?);
+                let value = items.text()?;
+                let ms = u64::try_from(items.integer()?).ok()?;
                 Element::Field {
                     name,
                     value,

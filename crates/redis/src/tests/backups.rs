@@ -25,7 +25,8 @@ fn run(memory: &mut Memory, line: &str) -> Reply {
 }
 
 fn export(memory: &mut Memory, mut between_pages: impl FnMut(&mut Memory)) -> Vec<[Bytes; 2]> {
-    let (mut words, mut all) = (vec![Bytes::from("TORC.EXPORT"), "2".into()], Vec::new());
+    let mut words = vec![Bytes::from("TORC.EXPORT"), "2".into()];
+    let mut all = Vec::new();
     loop {
         let Reply::Array(page) = memory.run(&words) else {
             panic!("no page")
@@ -72,7 +73,8 @@ fn filled(element_bytes: usize) -> Memory {
 #[test]
 fn every_type_comes_back_whole_even_if_each_piece_is_sent_twice() {
     for (element_bytes, count) in [(1, 7), (400_000, 16)] {
-        let (mut old, mut new) = (filled(element_bytes), Memory::new(None));
+        let mut old = filled(element_bytes);
+        let mut new = Memory::new(None);
         for line in ["XDEL stream 5-4", "XADD empty MAXLEN 0 7-7 f v", "PEXPIRE list 5000"] {
             run(&mut old, line);
         }
@@ -113,7 +115,8 @@ fn every_type_comes_back_whole_even_if_each_piece_is_sent_twice() {
 
 #[test]
 fn an_import_leaves_out_what_exists_has_expired_is_damaged_or_lacks_a_piece() {
-    let (mut old, mut new) = (filled(400_000), Memory::new(None));
+    let mut old = filled(400_000);
+    let mut new = Memory::new(None);
     run(&mut old, "PEXPIRE hash 5");
     run(&mut new, "SET set newer");
     new.pass(6);
@@ -142,7 +145,8 @@ fn a_key_that_is_written_between_its_pieces_says_so() {
 
 #[test]
 fn a_field_that_is_too_large_for_an_import_is_not_stored() {
-    let (mut memory, half) = (Memory::new(None), "x".repeat((8 << 20) - 100));
+    let mut memory = Memory::new(None);
+    let half = "x".repeat((8 << 20) - 100);
     memory.context.value_bytes_max = 8 << 20;
     let reply = memory.run(&["HSET", "h", &half, &half]);
     assert!(format!("{reply:?}").contains("bytes together"), "{reply:?}");
@@ -155,7 +159,8 @@ proptest! {
         expires_ms in prop_oneof![0..1_u64, any::<u64>()],
         words in vec(prop_oneof![vec(0..2_u8, 0..4), vec(254..=255_u8, 8), vec(0..2_u8, 16)], 0..6),
     ) {
-        let (mut memory, words) = (Memory::new(None), words.into_iter().map(Bytes::from).collect());
+        let mut memory = Memory::new(None);
+        let words = words.into_iter().map(Bytes::from).collect();
         let piece = Piece { kind: Some(Kind::ALL[kind]), number: 0, is_last: true, has_changed: false, stamp: 0,
             expires_ms, is_extended: false, words };
         let is_used = import(&mut memory, &["@".into(), piece.encode()]) == Reply::Integer(1);

@@ -185,7 +185,9 @@ fn each(texts: &[String], words: impl Fn(&String) -> String) -> String {
 }
 
 fn list_step(bucket: &mut Bucket, list: &mut Vec<String>, (choice, a, b, texts): Step) {
-    let (at, count, new) = (a % list.len().max(1), texts.len().min(list.len()), texts[0].clone());
+    let at = a % list.len().max(1);
+    let count = texts.len().min(list.len());
+    let new = texts[0].clone();
     match if list.is_empty() { 0 } else { choice } {
         0 | 1 => {
             bucket.run(format!("rpush k {}", texts.join(" ")));
@@ -268,7 +270,8 @@ fn set_step(bucket: &mut Bucket, set: &mut BTreeSet<String>, (choice, a, _, memb
 }
 
 fn sorted_set_step(bucket: &mut Bucket, set: &mut Vec<(i64, String)>, (choice, a, b, members): Step) {
-    let (low, high) = (a as i64 % 7 - 4, b as i64 % 7 - 2);
+    let low = a as i64 % 7 - 4;
+    let high = b as i64 % 7 - 2;
     match choice {
         0..6 => {
             bucket.run(format!("zadd k {}", each(&members, |member| format!("{low} {member}"))));
@@ -318,7 +321,8 @@ fn check_members(bucket: &mut Bucket, set: &[(i64, String)]) {
     let all = Vec::from_iter(scores.clone());
     assert_eq!(pairs(bucket.run("zrandmember k 999 withscores")), all);
     assert_eq!(pairs(bucket.run("zunion 1 k withscores")), all);
-    let (mut cursor, mut scanned) = (None, Vec::new());
+    let mut cursor = None;
+    let mut scanned = Vec::new();
     while cursor.as_deref() != Some("0") {
         let mut page = bucket.run(format!("zscan k {} count 40", cursor.as_deref().unwrap_or("0")));
         cursor = Some(page.remove(0));
@@ -370,7 +374,8 @@ fn follow_with<Model: Default>(
     take: fn(&mut Bucket, &mut Model, Step),
 ) {
     let has_trims = ![Kind::Hash, Kind::Set].contains(&kind);
-    let (mut bucket, mut model) = (Bucket::new(), Model::default());
+    let mut bucket = Bucket::new();
+    let mut model = Model::default();
     // In some runs the last member is upgraded only half way.
     let upgrade_at = if steps[0].1.is_multiple_of(3) {
         steps.len() / 2
@@ -515,7 +520,9 @@ fn a_scan_gives_each_lasting_member_once_while_others_come_and_go() {
     let mut bucket = Bucket::new();
     let mut lasting: Vec<String> = (0..200).map(text).collect();
     bucket.run(format!("sadd k {}", lasting.join(" ")));
-    let (mut cursor, mut seen, mut pages) = ("0".to_owned(), Vec::new(), 0);
+    let mut cursor = "0".to_owned();
+    let mut seen = Vec::new();
+    let mut pages = 0;
     while pages == 0 || cursor != "0" {
         let mut page = bucket.run(format!("sscan k {cursor} count 3 match x*"));
         cursor = page.remove(0);

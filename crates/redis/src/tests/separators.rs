@@ -14,7 +14,8 @@ proptest! {
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn searches_are_right_where_separators_have_no_keys(steps in vec((0..4u8, 0..12i64, 0..40usize), 300)) {
-        let (mut bucket, mut scores) = (Bucket::new(), BTreeMap::new());
+        let mut bucket = Bucket::new();
+        let mut scores = BTreeMap::new();
         bucket.set_row_nodes(true);
         for (choice, score, number) in steps {
             let member = if number < 4 { String::new() } else { text(number) };

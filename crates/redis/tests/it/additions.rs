@@ -13,7 +13,8 @@ fn job(lines: &[String]) -> Job {
 
 /// Runs the lines as a pipeline. As a connection does, it sends again what a job has left undone.
 fn pipelined(memory: &mut Memory, lines: &[String]) -> Vec<Reply> {
-    let (whole, mut replies) = (job(lines), Vec::new());
+    let whole = job(lines);
+    let mut replies = Vec::new();
     while replies.len() < lines.len() {
         replies.extend(memory.replies(&whole.after(replies.len())));
     }
@@ -65,7 +66,9 @@ proptest! {
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_pipeline_answers_and_leaves_what_single_commands_do(lines in prop::collection::vec(commands(), 1..12)) {
-        let (lines, mut together, mut alone) = (lines.concat(), Memory::new(None), Memory::new(None));
+        let lines = lines.concat();
+        let mut together = Memory::new(None);
+        let mut alone = Memory::new(None);
         let singly: Vec<_> = lines.chunks(1).flat_map(|line| alone.replies(&job(line))).collect();
         prop_assert_eq!(pipelined(&mut together, &lines), singly);
         prop_assert_eq!(everything(&mut together), everything(&mut alone));

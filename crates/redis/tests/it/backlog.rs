@@ -12,7 +12,8 @@ fn both_kinds() -> [Memory; 2] {
     let slots = SlotRange::ALL;
     [None, Some(Split { salt: 1, slots })].map(|split| {
         let mut memory = Memory::new(None);
-        (memory.context.split, memory.context.has_split_recovery) = (split, true);
+        memory.context.split = split;
+        memory.context.has_split_recovery = true;
         memory.sweep();
         memory
     })

@@ -87,7 +87,8 @@ fn import(memory: &mut Memory, file: &[u8]) -> Result<Vec<String>, Damage> {
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn every_type_comes_back_from_a_dump_from_a_file_and_from_an_export() {
     for count in [3, 2_500] {
-        let (mut old, [mut restored, mut loaded, mut imported]) = (filled(count), [(); 3].map(|()| Memory::new(None)));
+        let mut old = filled(count);
+        let [mut restored, mut loaded, mut imported] = [(); 3].map(|()| Memory::new(None));
         for key in KEYS {
             assert_eq!(restore(&mut restored, key, &dump(&mut old, key)), "OK");
         }
@@ -173,7 +174,8 @@ fn the_start_of_an_append_only_file_is_refused_since_its_data_is_old() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_payload_unpacks_to_a_bounded_size_also_where_nothing_of_it_is_kept() {
-    let (copies, length) = (40_000_u32, |bytes: u32| [&[0x80][..], &bytes.to_be_bytes()].concat());
+    let copies = 40_000_u32;
+    let length = |bytes: u32| [&[0x80][..], &bytes.to_be_bytes()].concat();
     let packed = [&b"\x00a"[..], &b"\xe0\xff\x00".repeat(copies as usize)].concat();
     let string = [
         &b"\x05\xc3"[..],
@@ -203,7 +205,8 @@ proptest! {
         at in any::<usize>(),
         byte in any::<u8>(),
     ) {
-        let (payload, mut memory) = (dump(&mut filled(4), KEYS[key]), Memory::new(None));
+        let payload = dump(&mut filled(4), KEYS[key]);
+        let mut memory = Memory::new(None);
         let mut forged = payload[..payload.len() - 8].to_vec();
         forged[at % (payload.len() - 8)] = byte;
         if restore(&mut memory, "k", &sealed(&forged)) == "OK" {

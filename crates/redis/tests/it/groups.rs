@@ -54,7 +54,8 @@ fn a_consumer_that_waits_is_known_and_writes_nothing_when_it_is_woken_in_vain() 
 
 #[test]
 fn groups_outlast_a_trim_that_rebuilds_the_stream_and_leave_no_record_behind() {
-    let (long, mut memory) = ("c".repeat(200), with_entries(2_000, &"v".repeat(200)));
+    let long = "c".repeat(200);
+    let mut memory = with_entries(2_000, &"v".repeat(200));
     ask(&mut memory, &format!("XREADGROUP GROUP g {long} COUNT 30 STREAMS s >"));
     tell(
         &mut memory,

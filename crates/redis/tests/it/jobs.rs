@@ -15,7 +15,8 @@ fn call(number: u64) -> CallId {
 
 #[test]
 fn a_repeated_call_gets_its_first_answer_from_every_leader() {
-    let (mut memory, job) = (Memory::new(None), pipeline("incr a; publish news hello"));
+    let mut memory = Memory::new(None);
+    let job = pipeline("incr a; publish news hello");
     let first = memory.submit(call(5), &job);
     assert_eq!(first.published, [("news".into(), "hello".into())]);
     for _ in 0..2 {
@@ -33,7 +34,8 @@ fn a_repeated_call_gets_its_first_answer_from_every_leader() {
 
 #[test]
 fn a_refusal_is_repeated_too() {
-    let (mut memory, job) = (Memory::new(None), pipeline("set a 2 nx"));
+    let mut memory = Memory::new(None);
+    let job = pipeline("set a 2 nx");
     ask(&mut memory, "set a 1");
     memory.submit(call(1), &job);
     ask(&mut memory, "del a");
@@ -79,7 +81,8 @@ fn only_keys_that_keep_their_type_wake_waiting_clients() {
 
 #[test]
 fn a_long_pipeline_ends_early_and_the_rest_can_follow() {
-    let (mut memory, job) = (Memory::new(None), pipeline("incr n; setrange a 1048575 x; incr n"));
+    let mut memory = Memory::new(None);
+    let job = pipeline("incr n; setrange a 1048575 x; incr n");
     assert_eq!(shown(&memory.replies(&job)), "1 1048576");
     assert_eq!(shown(&memory.replies(&job.after(2))), "2");
     assert!(memory.replies(&pipeline(&["ping"; 11_000].join("; "))).len() < 11_000);
@@ -167,7 +170,8 @@ fn a_job_declares_its_first_key_at_every_node() {
 /// Disks and other nodes hold these bytes. A change needs a new version in the root.
 #[test]
 fn jobs_and_records_keep_their_bytes() {
-    let (mut memory, job) = (Memory::new(None), pipeline("set k v px 5"));
+    let mut memory = Memory::new(None);
+    let job = pipeline("set k v px 5");
     assert_eq!(job.as_bytes()[..], *b"\x01\x05\x03set\x01k\x01v\x02px\x015");
     assert_eq!(job.first_key().unwrap(), "k");
     memory.submit(call(9), &job);

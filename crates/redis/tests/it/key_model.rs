@@ -137,7 +137,8 @@ proptest! {
         events in vec((event(), 2..12_usize), 1..30),
         page_records_max in 1..5_u32,
     ) {
-        let (mut memory, mut model) = (Memory::new(None), Model::default());
+        let mut memory = Memory::new(None);
+        let mut model = Model::default();
         memory.page_records_max = page_records_max;
         memory.context.value_bytes_max = LONG.len() as u32 - 1;
         for (event, steps) in events {

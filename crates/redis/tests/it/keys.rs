@@ -52,7 +52,8 @@ fn the_default_ttl_is_for_values_that_are_written_whole_without_one() {
 
 #[test]
 fn keys_have_from_0_to_2048_bytes() {
-    let (mut memory, long) = (Memory::new(None), "k".repeat(2048));
+    let mut memory = Memory::new(None);
+    let long = "k".repeat(2048);
     tell(
         &mut memory,
         &format!("set  1 ex 5; rename  {long}; get {long}; get {long}{long} -> OK OK 1 nil"),
@@ -122,7 +123,8 @@ fn watch_ignores_other_keys_and_earlier_expiry() {
 
 /// All keys that SCAN names, sorted.
 fn scanned(memory: &mut Memory, options: &str, meanwhile: impl Fn(&mut Memory)) -> Vec<String> {
-    let (mut cursor, mut keys) = ("0".to_owned(), Vec::new());
+    let mut cursor = "0".to_owned();
+    let mut keys = Vec::new();
     loop {
         let reply = ask(memory, &format!("scan {cursor} {options}")).replace(['[', ']'], "");
         let mut words = reply.split_whitespace().map(str::to_owned);

@@ -18,7 +18,8 @@ fn told(done: &Done) -> String {
 
 fn notifying(letters: &str) -> Memory {
     let mut memory = Memory::new(None);
-    (memory.context.events, memory.context.databases) = (parse_events(letters.as_bytes()).unwrap(), 1 << 3);
+    memory.context.events = parse_events(letters.as_bytes()).unwrap();
+    memory.context.databases = 1 << 3;
     memory
 }
 
@@ -91,7 +92,8 @@ fn expiry_and_eviction_are_published_once_whoever_deletes_the_key() {
 
 #[test]
 fn a_reader_of_changes_gets_each_key_or_is_told_that_it_has_lost_the_thread() {
-    let (mut memory, mut cursor) = (Memory::new(None), ChangeCursor::default());
+    let mut memory = Memory::new(None);
+    let mut cursor = ChangeCursor::default();
     let mut next = |memory: &mut Memory| {
         let (Ending::Answered(replies) | Ending::TimedOut(replies)) =
             memory.call(&Operation::Changed(0, cursor).job()).ending

@@ -32,7 +32,10 @@ fn run<T: Output>(memory: &mut Memory, operation: Operation<'_>) -> Result<T, Re
 /// Leaders of earlier releases know these words and no others.
 #[test]
 fn operations_keep_their_words() {
-    let (name, owner, token, ttl_ms) = (&b"k"[..], &b"me"[..], 3, 40);
+    let name = &b"k"[..];
+    let owner = &b"me"[..];
+    let token = 3;
+    let ttl_ms = 40;
     for (operation, words) in [
         (Operation::Get(name), "TORC.KVGET k"),
         (Operation::Put(WRITE, VALUE), "TORC.KVPUT k  7,8, id text/x 5000 v"),
@@ -53,7 +56,8 @@ fn operations_keep_their_words() {
 fn results_come_back_typed() {
     let mut memory = Memory::new(None);
     assert_eq!(run(&mut memory, Operation::Get(b"k")), Ok(None::<Found>));
-    let (is_done, revision) = (true, 1);
+    let is_done = true;
+    let revision = 1;
     assert_eq!(
         run(&mut memory, Operation::Put(WRITE, VALUE)),
         Ok(Written { is_done, revision })
@@ -65,7 +69,8 @@ fn results_come_back_typed() {
         data: DATA.clone(),
     };
     assert_eq!(run(&mut memory, Operation::Get(b"k")), Ok(Some(found)));
-    let (items, next) = (vec![Bytes::from("k")], None);
+    let items = vec![Bytes::from("k")];
+    let next = None;
     assert_eq!(run(&mut memory, Operation::List(9, None)), Ok(Listing { items, next }));
     assert_eq!(
         run::<Written>(&mut memory, Operation::Delete(WRITE)),

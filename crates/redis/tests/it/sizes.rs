@@ -43,9 +43,12 @@ proptest! {
         steps in proptest::collection::vec(any::<(u8, u8, u8)>(), 1..300),
     ) {
         let mut memory = cache(0, Eviction::Never);
-        (memory.page_records_max, memory.context.has_split_recovery) = (3, true);
+        memory.page_records_max = 3;
+        memory.context.has_split_recovery = true;
         for (what, key, length) in steps {
-            let (key, other, text) = (key % 3, key / 3 % 3, format!("{key}{}", VALUE.repeat(usize::from(length % 5))));
+            let text = format!("{key}{}", VALUE.repeat(usize::from(length % 5)));
+            let other = key / 3 % 3;
+            let key = key % 3;
             let command = match what % 32 {
                 0..3 => format!("SET s{key} {text} PX {}", 1 + u32::from(length)),
                 3..8 => format!("RPUSH l{key} {text} {text} {text} {text} {length}"),
@@ -71,7 +74,8 @@ proptest! {
             };
             ask(&mut memory, &command);
         }
-        (memory.abort_after, memory.context.size.bytes_max) = (None, 1 << 30);
+        memory.abort_after = None;
+        memory.context.size.bytes_max = 1 << 30;
         memory.sweep();
         assert_eq!(counted(&mut memory), Some(Reply::unsigned(stored(&memory))));
     }

@@ -94,7 +94,8 @@ fn answers_are_kept_for_an_hour() {
 #[test]
 fn randomkey_makes_do_with_the_keys_of_a_few_short_pages() {
     let mut memory = filled("v");
-    (memory.page_records_max, memory.reads) = (1, 0);
+    memory.page_records_max = 1;
+    memory.reads = 0;
     ask(&mut memory, "randomkey");
     assert!((1..=6).contains(&memory.reads), "{} reads", memory.reads);
 }

@@ -13,7 +13,8 @@ use crate::node_forms::records_of;
 
 pub fn upgraded() -> Memory {
     let mut memory = Memory::new(None);
-    (memory.context.has_split_recovery, memory.context.has_row_nodes) = (true, true);
+    memory.context.has_split_recovery = true;
+    memory.context.has_row_nodes = true;
     memory
 }
 
@@ -81,7 +82,8 @@ fn bytes_of_keys(memory: &Memory) -> u64 {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_trim_touches_only_the_paths_to_its_ends() {
-    let (length, records_max) = (10_000, 15);
+    let length = 10_000;
+    let records_max = 15;
     let [low, high] = [length / 5 + 7, length / 5 * 4 + 7];
     let of_sorted_set = [
         (format!("ZREMRANGEBYSCORE k -inf ({high}"), length - high),
@@ -116,7 +118,8 @@ fn a_trim_touches_only_the_paths_to_its_ends() {
                 reads.max(writes) <= records_max,
                 "{trim}: {reads} reads, {writes} writes"
             );
-            let (before, mut swept) = (records_in(&memory, b'E'), 0);
+            let before = records_in(&memory, b'E');
+            let mut swept = 0;
             loop {
                 let done = memory.sweep_once();
                 assert!(done.writes.len() < 2_000, "{trim}: {} writes", done.writes.len());
@@ -305,9 +308,11 @@ fn a_bucket_at_its_size_sweeps_a_trim_before_it_evicts_or_refuses() {
 
 #[test]
 fn a_cache_keeps_its_size_while_large_writes_outrun_the_sweep_of_a_trim() {
-    let (mut memory, value) = (sorted_set(20_000), "v".repeat(200_000));
+    let mut memory = sorted_set(20_000);
+    let value = "v".repeat(200_000);
     (0..20).for_each(|number| drop(memory.run(&["SET", &format!("old{number}"), &value])));
-    let (bytes_max, eviction) = (bytes_of_keys(&memory), Eviction::AllKeysLru);
+    let bytes_max = bytes_of_keys(&memory);
+    let eviction = Eviction::AllKeysLru;
     memory.context.size = Size { bytes_max, eviction };
     memory.sweep();
     ask(&mut memory, "ZREMRANGEBYRANK k 0 14999");
@@ -390,7 +395,8 @@ fn a_long_trim_holds_up_no_other_note() {
 
 /// Sweeps until no note is left. Answers how often records were left behind, and how often for a malformed one.
 fn unswept_by_sweep(memory: &mut Memory) -> (u32, u32) {
-    let (mut unswept, mut malformed) = (0, 0);
+    let mut unswept = 0;
+    let mut malformed = 0;
     for _ in 0..1_000 {
         let deleted = memory.sweep_once().deleted;
         unswept += deleted.unswept_trims;

@@ -205,7 +205,8 @@ fn select(call: &Call) -> Results {
     if matches!(call.value(1), Value::Text(text) if text.starts_with(b"#")) {
         return one(call.count() - 1);
     }
-    let (index, count) = (call.integer(1)?, call.count() as i64);
+    let index = call.integer(1)?;
+    let count = call.count() as i64;
     let index = if index < 0 { count + index } else { index.min(count) };
     call.check(index >= 1, 1, "index out of range")?;
     Ok(call.arguments[index as usize..].to_vec())
@@ -215,7 +216,11 @@ fn to_number(call: &Call) -> Results {
     let number = match call.integer_or(2, 10)? {
         10 => call.any(1)?.to_number(),
         base @ 2..=36 => number::unsigned(&call.text(1)?).and_then(|(digits, sign)| {
-            let digits = number::without_0x(digits).filter(|_| base == 16).unwrap_or(digits);
+            let digits = if base == 16 {
+                number::without_0x(digits).unwrap_or(digits)
+            } else {
+                digits
+            };
             // C's `strtoul` stops at the highest number, and wraps negative ones around.
             let number = number::in_base(digits.chars(), base as u32)? as u64;
             Some(if sign < 0.0 { number.wrapping_neg() } else { number } as f64)
@@ -235,7 +240,8 @@ fn to_string(call: &Call) -> Results {
 
 fn unpack(call: &Call) -> Results {
     let table = call.table(1)?;
-    let (first, last) = (call.integer_or(2, 1)?, call.integer_or(3, table.border() as i64)?);
+    let first = call.integer_or(2, 1)?;
+    let last = call.integer_or(3, table.border() as i64)?;
     call.check_results((last - first + 1).max(0) as usize, "too many results to unpack")?;
     (first..=last)
         .map(|position| call.vm.tick().map(|()| table.at(position)))

@@ -34,7 +34,8 @@ fn shift(call: &Call, shift: fn(i32, u32) -> i32) -> Results {
 }
 
 fn to_hex(call: &Call) -> Results {
-    let (number, digits) = (bits(call, 1)?, call.optional(2, bits)?.unwrap_or(8));
+    let number = bits(call, 1)?;
+    let digits = call.optional(2, bits)?.unwrap_or(8);
     let text = if digits < 0 {
         format!("{number:08X}")
     } else {

@@ -66,10 +66,12 @@ impl Writer<'_> {
     }
 
     fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
-        let (mut count, mut highest) = (0, 0);
+        let mut count = 0;
+        let mut highest = 0;
         for (key, _) in table.pairs() {
             self.vm.tick()?;
-            (count, highest) = (count + 1, key.to_position().unwrap_or(usize::MAX).max(highest));
+            count += 1;
+            highest = key.to_position().unwrap_or(usize::MAX).max(highest);
         }
         let (short, long) = if highest == count { (0x90, 0xdb) } else { (0x80, 0xdd) };
         match count {
@@ -96,7 +98,9 @@ impl Writer<'_> {
 
 /// With a limit or an offset, the first result is the next offset, or -1 at the end.
 fn unpack(call: &Call, limit: i64, offset: i64) -> Results {
-    let (data, is_whole, mut values) = (call.text(1)?, limit == 0 && offset == 0, Vec::new());
+    let data = call.text(1)?;
+    let is_whole = limit == 0 && offset == 0;
+    let mut values = Vec::new();
     if limit < 0 || offset < 0 {
         return Err(call.error(format!(
             "Invalid request to unpack with offset of {offset} and limit of {limit}."

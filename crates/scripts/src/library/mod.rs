@@ -25,7 +25,8 @@ use crate::vm::value::Value;
 
 /// Builds the libraries, once for all scripts of a node.
 pub(crate) fn build() -> Libraries {
-    let (running, string) = (base::library(), library(string::FUNCTIONS));
+    let running = base::library();
+    let string = library(string::FUNCTIONS);
     for (name, library) in [
         ("string", string.clone()),
         ("table", library(table::FUNCTIONS)),

@@ -68,7 +68,8 @@ fn command(call: &Call) -> Result<Reply> {
             "ERR Please specify at least one argument for this redis lib call",
         ));
     }
-    let (mut words, mut held) = (Vec::with_capacity(call.count()), Held::list::<Bytes>(call.count()));
+    let mut words = Vec::with_capacity(call.count());
+    let mut held = Held::list::<Bytes>(call.count());
     for argument in call.arguments {
         words.push(match argument {
             Value::Number(number) => number::general(*number, 17).into(),

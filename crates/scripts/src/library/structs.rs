@@ -139,7 +139,9 @@ impl<'a> Format<'a> {
 }
 
 fn pack(call: &Call) -> Results {
-    let (mut format, mut out, mut index) = (Format::new(call)?, Buffer::new(call.vm), 1);
+    let mut format = Format::new(call)?;
+    let mut out = Buffer::new(call.vm);
+    let mut index = 1;
     while let Some(field) = format.next(out.bytes().len())? {
         out.repeat(&[0], field.gap)?;
         index += usize::from(field.letter != b'x');
@@ -158,7 +160,9 @@ fn pack(call: &Call) -> Results {
 }
 
 fn unpack(call: &Call) -> Results {
-    let (mut format, data, mut values) = (Format::new(call)?, call.text(2)?, Vec::<Value>::new());
+    let mut format = Format::new(call)?;
+    let data = call.text(2)?;
+    let mut values = Vec::<Value>::new();
     let mut at = usize::try_from(call.integer_or(3, 1)? - 1).map_err(|_| call.bad(3, "offset must be 1 or greater"))?;
     let too_short = || call.bad(2, "data string too short");
     while let Some(Field { letter, size, gap }) = format.next(at)? {
@@ -185,7 +189,8 @@ fn unpack(call: &Call) -> Results {
 }
 
 fn size(call: &Call) -> Results {
-    let (mut format, mut size) = (Format::new(call)?, 0);
+    let mut format = Format::new(call)?;
+    let mut size = 0;
     while let Some(field) = format.next(size)? {
         call.check(field.letter != b's', 1, "option 's' has no fixed size")?;
         call.check(

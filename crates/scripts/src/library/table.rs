@@ -21,8 +21,10 @@ pub(crate) const FUNCTIONS: Functions = &[
 ];
 
 fn concat(call: &Call) -> Results {
-    let (separator, table) = (call.optional(2, Call::text)?, call.table(1)?);
-    let (first, last) = (call.integer_or(3, 1)?, call.integer_or(4, table.border() as i64)?);
+    let separator = call.optional(2, Call::text)?;
+    let table = call.table(1)?;
+    let first = call.integer_or(3, 1)?;
+    let last = call.integer_or(4, table.border() as i64)?;
     let mut out = Buffer::new(call.vm);
     for position in first..=last {
         let item = table.at(position);
@@ -33,7 +35,8 @@ fn concat(call: &Call) -> Results {
             ))
         };
         out.push(&*item.to_text().ok_or_else(invalid)?)?;
-        out.push(separator.as_deref().filter(|_| position < last).unwrap_or_default())?;
+        let gap = if position < last { separator.as_deref() } else { None };
+        out.push(gap.unwrap_or_default())?;
     }
     one(out)
 }
@@ -99,7 +102,9 @@ fn remove(call: &Call) -> Results {
 
 /// Sorts a copy, so the order function may do anything to the table.
 fn sort(call: &Call) -> Results {
-    let (vm, table, order) = (call.vm, call.table(1)?, call.optional(2, Call::function)?);
+    let vm = call.vm;
+    let table = call.table(1)?;
+    let order = call.optional(2, Call::function)?;
     let count = table.border();
     let _held = Held::list::<Value>(count + count / 2);
     let mut items = (1..=count)
@@ -117,7 +122,8 @@ fn sort(call: &Call) -> Results {
 
 /// A sort whose comparison may fail. Rust's own sorts don't allow that, and may panic if the order contradicts itself.
 fn merge_sort(items: &mut [Value], is_less: &impl Fn(&Value, &Value) -> Result<bool>) -> Result<()> {
-    let (mut free, mut right) = (0, items.len() / 2);
+    let mut free = 0;
+    let mut right = items.len() / 2;
     if right == 0 {
         return Ok(());
     }
@@ -126,7 +132,8 @@ fn merge_sort(items: &mut [Value], is_less: &impl Fn(&Value, &Value) -> Result<b
     for left in items[..right].iter_mut().map(std::mem::take).collect::<Vec<_>>() {
         while right < items.len() && is_less(&items[right], &left)? {
             items.swap(free, right);
-            (free, right) = (free + 1, right + 1);
+            free += 1;
+            right += 1;
         }
         items[free] = left;
         free += 1;

@@ -55,7 +55,8 @@ pub(crate) fn free_garbage(garbage: Garbage) {
 
 /// Drops the contents of an object with a bounded amount of stack.
 pub(crate) fn free(contents: impl IntoIterator + 'static) {
-    let (depth, mut contents) = (DEPTH.get(), contents.into_iter().map(drop));
+    let depth = DEPTH.get();
+    let mut contents = contents.into_iter().map(drop);
     DEPTH.set(depth + 1);
     if depth == DEPTH_MAX || !drain(&mut contents) {
         WAITING.with_borrow_mut(|waiting| waiting.push(Box::new(contents)));

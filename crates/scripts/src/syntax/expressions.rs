@@ -95,11 +95,14 @@ impl Parser<'_> {
                 Token::Fixed("[") => self.between("[", "]").map(|key| self.add(Expression::Index(id, key)))?,
                 Token::Fixed(":") => {
                     self.lexer.advance()?;
-                    let (name, line, arguments) = (self.name()?, self.lexer.line, self.arguments()?);
+                    let name = self.name()?;
+                    let line = self.lexer.line;
+                    let arguments = self.arguments()?;
                     self.add_on(line, Expression::Method(id, name, arguments))
                 }
                 Token::Fixed("(" | "{") | Token::Text(_) => {
-                    let (line, arguments) = (self.lexer.line, self.arguments()?);
+                    let line = self.lexer.line;
+                    let arguments = self.arguments()?;
                     self.add_on(line, Expression::Call(id, arguments))
                 }
                 _ => return Ok(id),
@@ -148,7 +151,8 @@ impl Parser<'_> {
     }
 
     fn constructor(&mut self) -> Result<ExpressionId> {
-        let (line, mut fields) = (self.lexer.line, Vec::new());
+        let line = self.lexer.line;
+        let mut fields = Vec::new();
         self.expect("{")?;
         while self.lexer.fixed() != "}" {
             let key = match self.lexer.token {

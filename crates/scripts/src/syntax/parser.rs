@@ -178,7 +178,8 @@ impl Parser<'_> {
             is_more = !body.is_variadic && self.accept(",")?;
         }
         self.expect(")")?;
-        (body.parameters, body.needs_arg) = (names.len(), body.is_variadic);
+        body.parameters = names.len();
+        body.needs_arg = body.is_variadic;
         names.extend(body.is_variadic.then(|| Text::new("arg")));
         self.scopes.push(Scope {
             body,

@@ -42,7 +42,8 @@ impl Parser<'_> {
     }
 
     fn statement(&mut self) -> Result<Statement> {
-        let (keyword, line) = (self.lexer.fixed(), self.lexer.line);
+        let keyword = self.lexer.fixed();
+        let line = self.lexer.line;
         if !matches!(
             keyword,
             "if" | "while" | "do" | "for" | "repeat" | "function" | "local" | "return" | "break"
@@ -141,7 +142,8 @@ impl Parser<'_> {
     }
 
     fn named_function(&mut self, line: u32) -> Result<Statement> {
-        let (mut target, mut names) = (self.variable()?, Vec::new());
+        let mut target = self.variable()?;
+        let mut names = Vec::new();
         while self.accept(".")? {
             target = self.field(target)?;
         }

@@ -30,7 +30,8 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(libraries: Rc<Libraries>, seed: u64, caller: Option<Caller>) -> Context {
-        let (globals, cycle_candidates) = (Table::new().frozen(), CycleCandidates::default());
+        let globals = Table::new().frozen();
+        let cycle_candidates = CycleCandidates::default();
         cycle_candidates.add(&globals);
         Context {
             libraries,

@@ -137,7 +137,8 @@ impl Frame<'_> {
     #[inline(never)] // Its variables would enlarge the stack frame of every expression.
     fn table(&mut self, fields: &[(Option<ExpressionId>, ExpressionId)]) -> Result<Value> {
         let _held = Held::list::<(Value, Value)>(fields.len());
-        let (mut items, mut pairs) = (Vec::new(), Vec::new());
+        let mut items = Vec::new();
+        let mut pairs = Vec::new();
         for (index, &(key, id)) in fields.iter().enumerate() {
             match key {
                 None if index + 1 == fields.len() => self.push_all(id, &mut items)?,

@@ -143,18 +143,18 @@ impl Frame<'_> {
 
     #[inline(never)]
     fn count(&mut self, slot: usize, range: [ExpressionId; 3], block: BlockId) -> Result<Flow> {
-        let (start, limit, step) = (self.value(range[0])?, self.value(range[1])?, self.value(range[2])?);
+        let start = self.value(range[0])?;
+        let limit = self.value(range[1])?;
+        let step = self.value(range[2])?;
         self.vm.at.set(range[2]);
         let number = |value: Value, what| {
             value
                 .to_number()
                 .ok_or_else(|| self.vm.error(format!("'for' {what} must be a number")))
         };
-        let (start, limit, step) = (
-            number(start, "initial value")?,
-            number(limit, "limit")?,
-            number(step, "step")?,
-        );
+        let start = number(start, "initial value")?;
+        let limit = number(limit, "limit")?;
+        let step = number(step, "step")?;
         let mut counter = start - step;
         self.repeat(block, |frame| {
             counter += step;
@@ -214,7 +214,8 @@ impl Frame<'_> {
 
     fn assign(&mut self, ids: &[ExpressionId], values: &[ExpressionId]) -> Result<()> {
         if let (&[id], &[value]) = (ids, values) {
-            let (target, value) = (self.target(id)?, self.value(value)?);
+            let target = self.target(id)?;
+            let value = self.value(value)?;
             return self.store(id, target, value);
         }
         self.assign_many(ids, values)

@@ -115,7 +115,10 @@ impl Vm<'_> {
             self.tick()?;
             match flow? {
                 Flow::Return(values) => return Ok(values),
-                Flow::TailCall(next, values) => (callee, arguments) = (Value::Function(next), values),
+                Flow::TailCall(next, values) => {
+                    callee = Value::Function(next);
+                    arguments = values;
+                }
                 Flow::Next | Flow::Break => return Ok(Vec::new()),
             }
         }

@@ -51,7 +51,10 @@ impl Vm<'_> {
             }
             match self.handler(&object, "__index") {
                 Some(handler @ Value::Function(_)) => return self.apply(&handler, &[&object, key]),
-                Some(next) => (object, origin) = (next, None),
+                Some(next) => {
+                    object = next;
+                    origin = None;
+                }
                 None if matches!(object, Value::Table(_)) => return Ok(Value::Nil),
                 None => return Err(self.wrong_type("index", &object, origin)),
             }
@@ -75,7 +78,10 @@ impl Vm<'_> {
                 (_, Some(handler @ Value::Function(_))) => {
                     return self.apply(&handler, &[&object, &key, &value]).map(drop);
                 }
-                (_, Some(next)) => (object, origin) = (next, None),
+                (_, Some(next)) => {
+                    object = next;
+                    origin = None;
+                }
                 (_, None) => return Err(self.wrong_type("index", &object, origin)),
             }
             self.tick()?;

@@ -83,7 +83,8 @@ impl Table {
 
     /// Replaces its contents and its metatable by those of `other`.
     pub(crate) fn copy_from(&self, other: &Table) {
-        let (mut parts, other) = (self.parts.borrow_mut(), other.parts.borrow());
+        let mut parts = self.parts.borrow_mut();
+        let other = other.parts.borrow();
         parts.array.clone_from(&other.array);
         parts.make_room(other.chains.len());
         parts.entries.extend_from_slice(&other.entries);
@@ -112,7 +113,8 @@ impl Table {
     }
 
     pub(crate) fn field(&self, name: &str) -> Value {
-        let (parts, name) = (self.parts.borrow(), name.as_bytes());
+        let parts = self.parts.borrow();
+        let name = name.as_bytes();
         if parts.entries.is_empty() {
             return Value::Nil;
         }
@@ -141,14 +143,17 @@ impl Table {
             meter::work(1);
             !self.at(position).is_nil()
         };
-        let (mut set, mut unset) = (0, self.parts.borrow().array.len());
+        let mut set = 0;
+        let mut unset = self.parts.borrow().array.len();
         if unset == 0 || is_set(unset) {
-            (set, unset) = (unset, unset + 1);
+            set = unset;
+            unset += 1;
             while is_set(unset) {
                 if unset > 1 << 30 {
                     return (1..).take_while(|&position| is_set(position)).count();
                 }
-                (set, unset) = (unset, unset * 2);
+                set = unset;
+                unset *= 2;
             }
         }
         while unset - set > 1 {
@@ -298,7 +303,9 @@ impl Parts {
 
     /// The size of the array, and the number of other keys to make room for, if this key is added.
     fn sizes_with(&self, key: &Value, tick: impl Fn() -> Result<()>) -> Result<(usize, usize)> {
-        let (mut by_power, mut count, mut has_removed) = ([0; 27], 0, false);
+        let mut by_power = [0; 27];
+        let mut count = 0;
+        let mut has_removed = false;
         let mut note = |position: Option<usize>| {
             count += 1;
             if let Some(position) = position.filter(|&position| position <= 1 << 26) {
@@ -348,7 +355,8 @@ fn bytes_of(size: usize, keys: usize) -> usize {
 /// The size for the array: the largest power of two n for which more than half of the keys 1 to n are in use. Returns
 /// it with the number of those keys. `by_power[i]` counts the integer keys whose next power of two is 2^i.
 fn array_size(by_power: [usize; 27]) -> (usize, usize) {
-    let (mut best, mut inside) = ((0, 0), 0);
+    let mut best = (0, 0);
+    let mut inside = 0;
     for (power, count) in by_power.into_iter().enumerate() {
         inside += count;
         if inside * 2 > 1 << power {

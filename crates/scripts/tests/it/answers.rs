@@ -17,7 +17,8 @@ pub fn recorded() -> Vec<(String, &'static str)> {
 
 #[test]
 fn scripts_answer_as_they_do_in_redis() {
-    let (mut bucket, mut differences) = (bucket(), String::new());
+    let mut bucket = bucket();
+    let mut differences = String::new();
     for (script, expected) in recorded() {
         bucket.run(&["FLUSHDB"]);
         let answer = run(&mut bucket, &["EVAL", &script, "1", "key", "one", "2"]).replace(&sha(&script), "SHA");

@@ -103,7 +103,8 @@ fn a_script_can_be_aborted_at_each_step() {
 
 #[test]
 fn read_only_forms_write_nothing() {
-    let (mut bucket, script) = (bucket(), "return redis.call('incr', 'n')");
+    let mut bucket = bucket();
+    let script = "return redis.call('incr', 'n')";
     bucket.run(&["FUNCTION", "LOAD", COUNTER]);
     assert!(run(&mut bucket, &["EVAL_RO", script, "0"]).starts_with("-ERR Write commands are not allowed"));
     assert!(run(&mut bucket, &["EVALSHA_RO", &sha(script), "0"]).starts_with("-ERR Write commands are not allowed"));
@@ -209,7 +210,8 @@ fn a_script_that_scans_and_deletes_reads_long_pages_and_no_key_twice() {
     for (page_records_max, reads_max) in [(1_000, 30), (7, 2_000)] {
         let mut bucket = bucket();
         eval(&mut bucket, "for key = 1, 3000 do redis.call('set', key, 'v') end");
-        (bucket.page_records_max, bucket.reads) = (page_records_max, 0);
+        bucket.page_records_max = page_records_max;
+        bucket.reads = 0;
         assert_eq!(eval(&mut bucket, sweep), "[300, 2700, 1]");
         assert!(bucket.reads < reads_max, "{}", bucket.reads);
     }

@@ -35,7 +35,8 @@ fn endless_scripts_pause_and_can_be_aborted() {
         "load(function() return ' ' end)",
         "cjson.encode_sparse_array(false, 0) cjson.encode{[2^30] = 1}",
     ] {
-        (bucket.abort_after, bucket.pauses) = (Some(8), 0);
+        bucket.abort_after = Some(8);
+        bucket.pauses = 0;
         assert_eq!(eval(&mut bucket, script), shown(&Memory::aborted()), "{script}");
         assert!(bucket.pauses >= 2, "{script}");
     }

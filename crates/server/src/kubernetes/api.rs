@@ -83,7 +83,8 @@ impl Api {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> anyhow::Result<(Answer, Connection)> {
-        let (server, (credentials, namespace)) = (&self.server, self.read_account()?);
+        let server = &self.server;
+        let (credentials, namespace) = self.read_account()?;
         let connection = Connection::open(server, &credentials).await;
         let mut connection = connection.with_context(|| format!("cannot connect to the API server at {server}"))?;
         let target = format!("/{group}/namespaces/{namespace}/{object}");

@@ -67,7 +67,9 @@ async fn follow(stream: impl AsyncRead + AsyncWrite + Unpin) -> anyhow::Result<E
     let limit = Some(OUTPUT_BYTES_MAX);
     let config = WebSocketConfig::default().max_message_size(limit).max_frame_size(limit);
     let mut socket = WebSocketStream::from_raw_socket(stream, Role::Client, Some(config)).await;
-    let (mut stdout, mut stderr, mut status) = (Vec::new(), Vec::new(), Vec::new());
+    let mut stdout = Vec::new();
+    let mut stderr = Vec::new();
+    let mut status = Vec::new();
     // Runtimes close the connection in several ways, so only a whole status tells that the command has ended.
     while let Some(Ok(message)) = socket.next().await {
         match message {

@@ -29,7 +29,8 @@ impl Queue {
         loop {
             let waited = self.changed.wait_while(self.state(), |state| state.lines.is_empty());
             let mut state = waited.unwrap_or_else(PoisonError::into_inner);
-            let (lines, dropped) = (std::mem::take(&mut state.lines), state.dropped);
+            let lines = std::mem::take(&mut state.lines);
+            let dropped = state.dropped;
             state.is_writing = true;
             drop(state);
             // One call a line: others may write to the same pipe or file.
@@ -92,7 +93,8 @@ mod tests {
         }
         assert_eq!(queue.dropped(), 7);
         assert!(!queue.await_empty(Duration::ZERO));
-        let ((lines, written), (losses, lost)) = (mpsc::channel(), mpsc::channel());
+        let (lines, written) = mpsc::channel();
+        let (losses, lost) = mpsc::channel();
         let writer = Arc::clone(&queue);
         std::thread::spawn(move || {
             let write = |line: &[u8]| lines.send(line.len()).expect("the test listens");

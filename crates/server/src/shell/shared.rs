@@ -114,11 +114,12 @@ impl SharedState {
             slow: SlowRequests::default(),
             hash_cursors: HashCursors::default(),
             local_names: facts.is_local.then(|| {
-                [config.host.clone()]
-                    .into_iter()
-                    .chain(config.http_hosts.clone())
-                    .chain(config.host_names().into_iter().filter(|_| config.is_secured()))
-                    .collect()
+                let mut names = vec![config.host.clone()];
+                names.extend(config.http_hosts.clone());
+                if config.is_secured() {
+                    names.extend(config.host_names());
+                }
+                names
             }),
             config,
             ring: watch::Sender::new(ring),

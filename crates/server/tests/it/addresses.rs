@@ -49,7 +49,8 @@ fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export()
         .stderr(Stdio::piped())
         .spawn()
         .expect("torc starts");
-    let (mut pipe, mut lines) = (BufReader::new(export.stdout.take().expect("a pipe")), String::new());
+    let mut pipe = BufReader::new(export.stdout.take().expect("a pipe"));
+    let mut lines = String::new();
     pipe.read_line(&mut lines).expect("a line");
     cluster[0].kill();
     pipe.read_to_string(&mut lines).expect("text");
@@ -109,7 +110,8 @@ fn another_port_of_the_node_is_named_and_torc_config_finds_the_right_one() {
         nodes: 1,
         ..Settings::default()
     });
-    let (node, http) = (&cluster[0], cluster[0].http_address());
+    let node = &cluster[0];
+    let http = cluster[0].http_address();
     let base_port = http
         .rsplit_once(':')
         .and_then(|parts| parts.1.parse::<u16>().ok())

@@ -29,7 +29,8 @@ impl Writers {
         for node in nodes {
             node.faults(r#"{"running_max":1,"fsync":"slow","fsync_ms":10}"#);
             for (client, database) in [AVAILABLE, AVAILABLE, AVAILABLE, database].into_iter().enumerate() {
-                let (mut resp, is_over) = (node.database(database), Arc::clone(&is_over));
+                let mut resp = node.database(database);
+                let is_over = Arc::clone(&is_over);
                 let set = command(&[b"SET", format!("{}-{client}", node.name).as_bytes(), b"v"]);
                 std::thread::spawn(move || {
                     while !is_over.load(Ordering::Relaxed) && resp.send_raw(&set).is_ok() && resp.reply().is_ok() {}
@@ -71,7 +72,8 @@ fn await_time_left(nodes: &[Node]) {
 
 /// Its keys expire in a day.
 fn fill(node: &Node, database: u8, value_bytes: usize) {
-    let (mut resp, value) = (node.database(database), vec![b'v'; value_bytes]);
+    let mut resp = node.database(database);
+    let value = vec![b'v'; value_bytes];
     let keys = Vec::from_iter((0..KEYS).map(|key| key.to_string()));
     for keys in keys.chunks(50) {
         let set = |key: &String| command(&[b"SET", key.as_bytes(), &value, b"EX", b"86400"]);

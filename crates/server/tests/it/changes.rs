@@ -531,10 +531,8 @@ fn a_data_centre_of_two_is_lost_with_its_disks_and_comes_back_empty() {
         ..Settings::default()
     });
     for (at, node) in cluster.nodes.iter().enumerate() {
-        let (dc, rest) = (
-            if at < 3 { "east" } else { "west" },
-            std::fs::read_to_string(&node.config),
-        );
+        let dc = if at < 3 { "east" } else { "west" };
+        let rest = std::fs::read_to_string(&node.config);
         std::fs::write(&node.config, format!("dc = '{dc}'\n{}", rest.expect("readable"))).expect("writable");
     }
     cluster.start_all();

@@ -107,7 +107,8 @@ fn a_tilde_is_the_home_directory_unless_the_data_lie_in_a_folder_of_that_name() 
         std::fs::create_dir_all(dir).expect("a directory");
         dir.join("data")
     };
-    let (in_home, in_folder) = (place(&root.join("home")), place(&root.join("~")));
+    let in_home = place(&root.join("home"));
+    let in_folder = place(&root.join("~"));
     std::fs::write(root.join("home/torc.toml"), "name = 'other'\ndir = '~/data'").expect("a file");
     // The directory is refused for its node's name wherever it is found.
     let check = || {

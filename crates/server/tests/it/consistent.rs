@@ -69,7 +69,8 @@ fn wipe(node: &mut Node) {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
-    let (mut cluster, mut count) = (start(3), 0);
+    let mut cluster = start(3);
+    let mut count = 0;
     let token = run(&cluster, 0, "lock acquire job --ttl 600");
 
     let [leader, second, third] = cluster.roles("strong");
@@ -121,7 +122,8 @@ fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
-    let (mut cluster, mut count) = (start(3), 0);
+    let mut cluster = start(3);
+    let mut count = 0;
     let token = |cluster: &Cluster| {
         run(cluster, 3, "lock acquire job --owner me --wait 30")
             .parse::<u64>()

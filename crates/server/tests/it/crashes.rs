@@ -54,7 +54,8 @@ fn assert_all_there(node: &Node, keys: &[String]) {
 fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
     let mut cluster = Cluster::of_three();
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::http_address).collect();
-    let (stop, acknowledged) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let stop = AtomicBool::new(false);
+    let acknowledged = AtomicUsize::new(0);
     let started = Instant::now();
     let mut keys = Vec::new();
     std::thread::scope(|scope| {
@@ -127,7 +128,8 @@ fn killing_all_three_nodes_ten_times_under_load_loses_no_acknowledged_write() {
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::http_address).collect();
     let mut keys: Vec<String> = Vec::new();
     for round in 0..ROUNDS {
-        let (stop, acknowledged) = (AtomicBool::new(false), AtomicUsize::new(0));
+        let stop = AtomicBool::new(false);
+        let acknowledged = AtomicUsize::new(0);
         let mut fresh = Vec::new();
         std::thread::scope(|scope| {
             let writers: Vec<_> = (0..6)

@@ -148,7 +148,8 @@ pub fn lists_batches_and_inspection_show_what_is_there(cluster: &Cluster) {
     assert_eq!((sorts(&rest), &rest["next"]), (vec!["zip".to_owned()], &Value::Null));
 
     // Keys are paged by cursor; a page may be empty before the end.
-    let (mut found, mut start) = (Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut start = String::new();
     for _ in 0..20 {
         let page = curl(one, &[], &format!("/v1/keys/people?limit=1{start}"))
             .expect(200)

@@ -244,7 +244,8 @@ fn data_that_can_be_opened_are_set_aside_if_that_is_asked_for() {
     assert!(!files_with(&cluster[1].dir, "/damaged-1/store/").is_empty());
     // A rebuild is not sent what anti-entropy has brought first.
     let repaired = (0..3).map(|node| metric(&cluster, node, "torc_anti_entropy_keys_repaired_total"));
-    let (rebuilt, repaired) = (metric(&cluster, 1, "torc_rebuilt_records_total"), repaired.sum::<f64>());
+    let rebuilt = metric(&cluster, 1, "torc_rebuilt_records_total");
+    let repaired = repaired.sum::<f64>();
     assert!(
         rebuilt > 0.0 && rebuilt + repaired >= COUNT as f64,
         "{rebuilt} and {repaired}"

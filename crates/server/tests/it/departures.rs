@@ -21,9 +21,11 @@ static FIELDS: AtomicUsize = AtomicUsize::new(0);
 /// were set, and what else was answered.
 fn while_updating(cluster: &mut Cluster, happens: impl FnOnce(&mut Cluster, &AtomicUsize)) -> Vec<String> {
     let addresses = [cluster[0].resp_address(), cluster[1].resp_address()];
-    let (done, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let done = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let (done, is_over) = (&done, &is_over);
+        let done = &done;
+        let is_over = &is_over;
         let update = move |number: usize, address: &str| {
             let mut client = Resp::connect(address).expect("the node takes clients");
             let mut errors = Vec::new();
@@ -59,7 +61,8 @@ fn while_updating(cluster: &mut Cluster, happens: impl FnOnce(&mut Cluster, &Ato
 
 /// The longest time in which nothing was done.
 fn longest_gap_within(time: Duration, done: &AtomicUsize) -> Duration {
-    let (began, mut last) = (Instant::now(), (done.load(Ordering::Relaxed), Instant::now()));
+    let began = Instant::now();
+    let mut last = (done.load(Ordering::Relaxed), Instant::now());
     let mut longest = Duration::ZERO;
     while began.elapsed() < time {
         std::thread::sleep(Duration::from_millis(5));
@@ -152,7 +155,8 @@ fn clients_pass_a_node_that_stands_still_before_it_is_suspected() {
 
 fn is_passed_in_time() -> bool {
     let mut cluster = Cluster::of_three();
-    let (mut longest_gap, mut log) = (Duration::ZERO, String::new());
+    let mut longest_gap = Duration::ZERO;
+    let mut log = String::new();
     let errors = while_updating(&mut cluster, |cluster, done| {
         cluster[2].signal(Signal::STOP);
         longest_gap = longest_gap_within(Duration::from_secs(3), done);

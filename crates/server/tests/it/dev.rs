@@ -31,7 +31,8 @@ fn fails(dir: &Path, base_port: u16) -> Output {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cluster_in_a_directory_is_found_again_with_its_data() {
     let turn = Turn::take();
-    let (parent, base) = (folder(), turn.base_port());
+    let parent = folder();
+    let base = turn.base_port();
     let dir: PathBuf = parent.path().join("cluster");
     let dev = Dev::start(&dir, base, &[]);
     assert_eq!(dev.nodes.len(), 3);
@@ -73,7 +74,8 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_directory_keeps_its_storage_and_says_so() {
-    let (turn, parent) = (Turn::take(), folder());
+    let turn = Turn::take();
+    let parent = folder();
     let told = |name: &str, flags: &[&str]| {
         let dir = parent.path().join(name);
         Dev::start(&dir, turn.base_port(), &[&["--nodes", "1"], flags].concat()).end(Signal::TERM);
@@ -89,7 +91,8 @@ fn a_directory_keeps_its_storage_and_says_so() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
-    let (turn, parent) = (Turn::take(), folder());
+    let turn = Turn::take();
+    let parent = folder();
     let dir = parent.path().join("cluster");
     let told = |flags: &[&str]| {
         let dev = Dev::start(&dir, turn.base_port(), &[&["--nodes", "1"], flags].concat());
@@ -131,8 +134,10 @@ fn a_database_without_its_bucket_is_refused_with_the_commands_that_make_it() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with() {
-    let (turn, parent) = (Turn::take(), folder());
-    let (dir, base) = (parent.path().join("c"), turn.base_port());
+    let turn = Turn::take();
+    let parent = folder();
+    let dir = parent.path().join("c");
+    let base = turn.base_port();
     let run = |flags: &[&str]| {
         let mut command = Command::new(TORC);
         command.args(["dev", "--base-port", &base.to_string(), "--dir"]);
@@ -158,7 +163,8 @@ fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with()
 /// It printed its table for people all the same.
 #[test]
 fn in_json_it_prints_its_nodes_and_then_ready() {
-    let (turn, parent) = (Turn::take(), folder());
+    let turn = Turn::take();
+    let parent = folder();
     let dev = Dev::start(&parent.path().join("c"), turn.base_port(), &["--nodes", "1", "--json"]);
     let nodes = serde_json::from_str::<Value>(&dev.lines[0]).expect("JSON")["nodes"].take();
     assert_eq!((nodes.as_array(), dev.lines.len()), (Some(&dev.nodes), 2));
@@ -222,7 +228,8 @@ fn a_cluster_under_load_stops_cleanly() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_killed_node_stays_dead_is_started_by_hand_and_comes_back_by_itself_if_asked() {
     let turn = Turn::take();
-    let (parent, base) = (folder(), turn.base_port());
+    let parent = folder();
+    let base = turn.base_port();
     let dir = parent.path().join("cluster");
     let dev = Dev::start(&dir, base, &[]);
     let put = dev.http(0).send("PUT", "/v1/kv/default/k?w=3", &[], b"v");
@@ -282,7 +289,8 @@ fn names(dir: &Path) -> Vec<Value> {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
     let turn = Turn::take();
-    let (parent, base) = (folder(), turn.base_port());
+    let parent = folder();
+    let base = turn.base_port();
     let dir = parent.path().join("cluster");
     let torc = |words: &[&str]| Command::new(TORC).args(words).output().expect("torc starts");
     let add = ["dev", "--add", "--dir", dir.to_str().expect("text")];
@@ -360,7 +368,8 @@ fn a_cluster_in_memory_forgets_everything_when_it_stops() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key() {
-    let (turn, parent) = (Turn::take(), folder());
+    let turn = Turn::take();
+    let parent = folder();
     let dir = parent.path().join("cluster");
     let with_profile = |words: &[&str]| {
         let mut command = Command::new(TORC);
@@ -401,7 +410,8 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
-    let (turn, parent) = (Turn::take(), folder());
+    let turn = Turn::take();
+    let parent = folder();
     let dir = parent.path().join("cluster");
     let refusal = |flags: &[&str]| {
         let mut command = Command::new(TORC);

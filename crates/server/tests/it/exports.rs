@@ -166,7 +166,8 @@ fn an_export_that_fails_leaves_the_older_file_and_nothing_else() {
     let mut cluster = Cluster::of_three();
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
     let folder = folder();
-    let (file, link) = (folder.path().join("backup"), folder.path().join("link"));
+    let file = folder.path().join("backup");
+    let link = folder.path().join("link");
     fs::write(&file, "older").expect("a file");
     std::os::unix::fs::symlink(&file, &link).expect("a link");
     let is_untouched = || fs::read(&file).expect("a file") == b"older" && files(folder.path()) == ["backup", "link"];
@@ -287,7 +288,8 @@ fn what_was_deleted_by_mistake_is_back_after_an_import() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_second_copy_brings_what_was_changed_since_the_first() {
-    let (from, to) = (Cluster::of_three(), Cluster::of_three());
+    let from = Cluster::of_three();
+    let to = Cluster::of_three();
     let mut resp = from[0].resp();
     let copy = || {
         let lines = done(&torc(&from, &["export", "redis"]));
@@ -420,7 +422,8 @@ fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_i
 /// It took the directory for a bucket, read nothing from its standard input, and ended with 0.
 #[test]
 fn an_import_into_a_bucket_that_is_not_there_fails_before_it_reads() {
-    let (cluster, folder) = (one_node(), folder());
+    let cluster = one_node();
+    let folder = folder();
     for (bucket, words) in [
         ("jobs", "no_such_bucket"),
         (folder.path().to_str().expect("text"), "--all"),
@@ -439,11 +442,11 @@ fn refusal(output: &std::process::Output) -> String {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backup_that_is_not_whole_imports_nothing_unless_a_part_is_asked_for() {
-    let (cluster, folder) = (one_node(), folder());
+    let cluster = one_node();
+    let folder = folder();
     cluster.make_bucket("gone", "{}");
-    let (dir, file) = (folder.path().to_str().expect("text"), |name: &str| {
-        folder.path().join(name)
-    });
+    let dir = folder.path().to_str().expect("text");
+    let file = |name: &str| folder.path().join(name);
     let mut resp = cluster[0].resp();
     resp.call("MSET a 1 b 2 c 3 d 4");
     done(&torc(&cluster, &["export", "--all", dir]));

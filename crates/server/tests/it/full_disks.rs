@@ -13,7 +13,8 @@ const FULL: &str = r#"{"free_bytes":0}"#;
 const SLOW: &str = r#"{"fsync":"slow","fsync_ms":1200}"#;
 
 fn dynamodb(node: &Node, operation: &str, request: &Value) -> Value {
-    let (path, body) = (format!("/v1/dynamodb/{operation}"), request.to_string());
+    let path = format!("/v1/dynamodb/{operation}");
+    let body = request.to_string();
     let mut answer = Value::Null;
     eventually(operation, SOON, || {
         let got = node.ask("POST", &path, &[], body.as_bytes());
@@ -90,7 +91,8 @@ fn history_goes_only_when_no_majority_has_room_and_every_reader_is_told() {
         top: &format!("partitions = 16\nbackup.to = {:?}", target.path()),
         ..Settings::default()
     });
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
     let start = streamed_table(node);
     let held = dynamodb(node, "GetShardIterator", &start);
     redis.insist(&[b"SET", b"k", b"1"]);

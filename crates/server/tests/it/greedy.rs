@@ -203,7 +203,9 @@ fn has_answered_in_time(node: &Node, count: usize, command: &[u8]) -> bool {
     for mut client in &clients {
         client.write_all(command).expect("a small command is taken");
     }
-    let (mut most, mut refused, mut late) = (0, 0, 0);
+    let mut most = 0;
+    let mut refused = 0;
+    let mut late = 0;
     for mut client in &clients {
         let mut reply = [0; 200];
         let length = client.read(&mut reply).expect("a reply");

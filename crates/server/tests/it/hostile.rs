@@ -52,7 +52,8 @@ fn throw(address: &str, bytes: &[u8]) -> Vec<u8> {
 fn malformed_bytes_on_every_port_disturb_no_other_client() {
     let cluster = Cluster::of_three();
     let node = &cluster[0];
-    let (mut http, mut resp) = (node.http(), node.resp());
+    let mut http = node.http();
+    let mut resp = node.resp();
     let mut serves = |what: &str| {
         let started = Instant::now();
         let answer = http.send("PUT", "/v1/kv/default/k?w=3", &[], b"v");

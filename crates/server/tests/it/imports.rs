@@ -26,7 +26,8 @@ fn an_import_takes_far_fewer_requests_than_it_has_lines() {
         ("redis", r#"{"conflict":"lww"}"#),
         ("strong", r#"{"mode":"consistent"}"#),
     ] {
-        let (mut resp, copy) = (cluster[0].resp(), format!("{bucket}-copy"));
+        let mut resp = cluster[0].resp();
+        let copy = format!("{bucket}-copy");
         resp.call(&format!("TORC.USE {bucket}"));
         for hundred in 0..KEYS / 100 {
             let pairs = Vec::from_iter((0..100).map(|number| format!("k{hundred}-{number} v{number}")));

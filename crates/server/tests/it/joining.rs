@@ -108,16 +108,19 @@ fn a_lone_founder_is_joined_by_two_and_can_rebuild_from_them_without_join() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_that_has_founded_alone_says_that_its_join_has_no_effect() {
     let mut cluster = Cluster::configure(&small(2));
-    let (own, other) = (cluster[0].peer_address(), cluster[1].peer_address());
+    let own = cluster[0].peer_address();
+    let other = cluster[1].peer_address();
     // What the log, the status and the check say of `join`.
     let mut told_with = |join: &str| {
-        let (join, node) = (format!("--join={join}"), &mut cluster[0]);
+        let join = format!("--join={join}");
+        let node = &mut cluster[0];
         let logged = node.log().len();
         node.start_with(&[&join]);
         node.await_ready();
         let status = node.json("/v1/status")["warnings"].to_string();
         node.stop();
-        let (log, config) = (node.log().split_off(logged), node.config.display().to_string());
+        let log = node.log().split_off(logged);
+        let config = node.config.display().to_string();
         let check = torc(&cluster, &["serve", "--check", "--config", &config, &join]);
         done(&check);
         [log, status, err(&check)]
@@ -212,7 +215,8 @@ fn a_second_process_of_a_member_is_kept_out_while_the_first_is_connected() {
     std::fs::copy(&cluster[0].config, &twin.config).expect("a file of this test");
     cluster[0].start();
     cluster.await_ready();
-    let (port, dir) = (twin.base_port.to_string(), twin.dir.display().to_string());
+    let port = twin.base_port.to_string();
+    let dir = twin.dir.display().to_string();
     let links_ended = || cluster[0].log().matches("the connection to a peer ended").count();
     let before = links_ended();
     twin.start_with(&["--base-port", &port, "--dir", &dir]);
@@ -429,7 +433,9 @@ fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
     let PeerReply::Snapshot(_, snapshot) = *reply else {
         panic!("{reply:?}")
     };
-    let (mut forged, ring, node) = (snapshot.cluster, 1_000, NodeId(9));
+    let mut forged = snapshot.cluster;
+    let ring = 1_000;
+    let node = NodeId(9);
     forged.apply(ring, Command::Remove(NodeId(1))).expect("a member");
     let port = cluster[0].base_port + 50;
     hello.member = member("n9", port);
@@ -438,7 +444,8 @@ fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
         node,
         ring,
     });
-    let (snapshot, mut lie) = (Snapshot::founding(forged, NodeId(2), 1), BytesMut::new());
+    let snapshot = Snapshot::founding(forged, NodeId(2), 1);
+    let mut lie = BytesMut::new();
     encode_reply_frame(&PeerReply::Snapshot(hello.clone(), Box::new(snapshot)), &mut lie).expect("short");
 
     assert_eq!(say(&cluster[0], &lie), None);

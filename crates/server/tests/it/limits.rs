@@ -76,7 +76,8 @@ pub fn a_client_that_sends_on_after_a_refusal_still_gets_the_answer(cluster: &Cl
 }
 
 pub fn keys_up_to_their_limits_are_kept_and_one_byte_more_is_refused_by_name(cluster: &Cluster) {
-    let (key, sort) = ("k".repeat(KEY_MAX), "s".repeat(SORT_MAX));
+    let key = "k".repeat(KEY_MAX);
+    let sort = "s".repeat(SORT_MAX);
     cluster[0]
         .ask("PUT", &format!("/v1/kv/default/{key}?sort={sort}"), &[], b"v")
         .expect(204);

@@ -221,10 +221,8 @@ fn functions_go_only_where_the_user_may_import() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_flush_of_functions_spares_those_that_a_bucket_had() {
     let cluster = one_node();
-    let (mut other, own) = (
-        cluster[0].database(7),
-        LIBRARY.replace("shop", "own").replace("answer", "own"),
-    );
+    let mut other = cluster[0].database(7);
+    let own = LIBRARY.replace("shop", "own").replace("answer", "own");
     other.insist(&[b"FUNCTION", b"LOAD", own.as_bytes()]);
     let file = cluster.dir.path().join("appendonly.aof");
     std::fs::write(&file, [dump(), log(&["FUNCTION FLUSH"])].concat()).expect("written");

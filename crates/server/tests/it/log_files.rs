@@ -20,7 +20,8 @@ fn a_hangup_opens_the_log_anew_and_ends_nothing() {
             top: &format!("log = \"{target}\""),
             ..Settings::default()
         });
-        let (log, moved) = (cluster[0].dir.join("log"), cluster[0].dir.join("log.1"));
+        let log = cluster[0].dir.join("log");
+        let moved = cluster[0].dir.join("log.1");
         if target == "file" {
             std::fs::rename(&log, &moved).expect("a log");
         }

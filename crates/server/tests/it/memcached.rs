@@ -10,7 +10,8 @@ use crate::harness::{Cluster, Node, Reply, Settings, eventually};
 
 /// All that the node answers before it closes the connection.
 pub fn talk(node: &Node, commands: &str) -> std::io::Result<String> {
-    let (mut stream, mut answers) = (TcpStream::connect(node.memcached_address())?, String::new());
+    let mut stream = TcpStream::connect(node.memcached_address())?;
+    let mut answers = String::new();
     stream.write_all(commands.replace('|', "\r\n").as_bytes())?;
     stream.shutdown(Shutdown::Write)?;
     stream.read_to_string(&mut answers)?;
@@ -21,8 +22,12 @@ pub fn talk(node: &Node, commands: &str) -> std::io::Result<String> {
 fn request(opcode: u8, extras: &[u8], key: &str, value: &str) -> Vec<u8> {
     let body = [extras, key.as_bytes(), value.as_bytes()].concat();
     let mut header = [0; 24];
-    (header[0], header[1], header[15]) = (0x80, opcode, opcode);
-    (header[3], header[4], header[11]) = (key.len() as u8, extras.len() as u8, body.len() as u8);
+    header[0] = 0x80;
+    header[1] = opcode;
+    header[15] = opcode;
+    header[3] = key.len() as u8;
+    header[4] = extras.len() as u8;
+    header[11] = body.len() as u8;
     [&header[..], &body].concat()
 }
 
@@ -31,7 +36,8 @@ fn talk_binary(node: &Node, requests: &[Vec<u8>]) -> Vec<(u8, String)> {
     let mut stream = TcpStream::connect(node.memcached_address()).expect("the node takes clients");
     stream.write_all(&requests.concat()).expect("sent");
     stream.shutdown(Shutdown::Write).expect("hung up");
-    let (mut header, mut responses) = ([0; 24], Vec::new());
+    let mut header = [0; 24];
+    let mut responses = Vec::new();
     while stream.read_exact(&mut header).is_ok() {
         assert_eq!((header[0], header[1]), (0x81, header[15]), "{}", header.escape_ascii());
         let mut body = vec![0; u16::from_be_bytes([header[10], header[11]]).into()];
@@ -157,7 +163,8 @@ fn the_port_opens_by_a_setting_and_serves_users_by_their_grants() {
         "{answers}"
     );
     let plain = |user: &str, key: &str| request(0x21, b"", "PLAIN", &format!("\0{user}\0{key}"));
-    let (get, set) = (request(0x00, b"", "k", ""), request(0x01, &[0; 8], "a key", "w"));
+    let get = request(0x00, b"", "k", "");
+    let set = request(0x01, &[0; 8], "a key", "w");
     let statuses = |requests: &[Vec<u8>]| Vec::from_iter(talk_binary(&cluster[0], requests).iter().map(|it| it.0));
     assert_eq!(
         statuses(&[get.clone(), plain("writer", &reader.1), get.clone()]),

@@ -148,7 +148,8 @@ fn a_slow_follower_falls_behind_within_its_memory_and_catches_up() {
         .iter()
         .position(|node| name == node.name)
         .expect("a leader");
-    let (fast, slow) = (&cluster[leader], &cluster[(leader + 1) % 3]);
+    let fast = &cluster[leader];
+    let slow = &cluster[(leader + 1) % 3];
     overwrite_beside_a_slow_disk(fast, slow, "strong");
     let committed = group(fast)["copy"]["committed"].as_u64().expect("a number");
     eventually("the follower has stored all", Duration::from_secs(90), || {
@@ -176,7 +177,8 @@ fn leave_long_answers_unread(top: &'static str) {
         top,
         ..Settings::default()
     });
-    let (node, long) = (&cluster[0], value(0).repeat(125));
+    let node = &cluster[0];
+    let long = value(0).repeat(125);
     let mut gets = Vec::new();
     for key in 0..30 {
         node.ask("PUT", &format!("/v1/kv/redis/k{key}"), &[], &long).expect(204);

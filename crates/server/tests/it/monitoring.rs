@@ -13,7 +13,8 @@ const DASHBOARD: &str = include_str!("../../../../docs/operations/dashboard.json
 /// such a text.
 fn metrics_of(text: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let (mut families, mut series) = (BTreeSet::new(), BTreeSet::new());
+    let mut families = BTreeSet::new();
+    let mut series = BTreeSet::new();
     for line in text.lines() {
         if !line.starts_with('#') {
             let (name_and_labels, _) = line.rsplit_once(' ').expect("a series and its value");

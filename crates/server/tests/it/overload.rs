@@ -72,7 +72,8 @@ fn load(cluster: &Cluster, connections: usize, requests: usize) -> (u64, u64) {
     std::thread::scope(|scope| {
         for (at, node) in cluster.nodes.iter().enumerate() {
             for connection in 0..connections {
-                let (address, tally) = (node.http_address(), &tally);
+                let address = node.http_address();
+                let tally = &tally;
                 scope.spawn(move || ask(&address, at * 1_000 + connection, requests, tally));
             }
         }

@@ -124,7 +124,8 @@ fn a_service_that_meets_a_file_of_root_names_it_and_the_remedy() {
 #[ignore = "needs root: cargo xtask ci tests"]
 fn a_run_as_root_gives_the_service_nothing_beyond_its_directory() {
     let Some(mut cluster) = of_service() else { return };
-    let (own, outside) = (cluster[0].dir.clone(), cluster.dir.path().join("outside"));
+    let own = cluster[0].dir.clone();
+    let outside = cluster.dir.path().join("outside");
     std::os::unix::fs::symlink(&outside, own.join("log")).expect("linked");
     cluster[0].start();
     assert!(!cluster[0].await_end().success() && !outside.exists());

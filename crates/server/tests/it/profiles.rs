@@ -174,10 +174,8 @@ fn a_profile_acts_as_admin_only_if_the_flag_names_the_socket() {
     let key = cluster.create_user("ana", &["read:default"]);
     run(&cluster, "user key add ana --save-profile full");
     write(&cluster, "bare", &format!("key = '{key}'"));
-    let (socket, address) = (
-        format!("unix:{}", cluster[0].admin_socket().display()),
-        cluster[0].http_address(),
-    );
+    let socket = format!("unix:{}", cluster[0].admin_socket().display());
+    let address = cluster[0].http_address();
     let put = |profile: &str, address: &str, flags: &[&str]| {
         let mut command = Command::new(TORC);
         command.args(["put", "default", "k", "v"]).args(flags).env_clear();
@@ -220,7 +218,8 @@ fn the_configuration_finds_its_node_before_and_after_the_restart_that_gives_it_a
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn whatever_keeps_a_command_out_is_named_with_its_cure() {
     let cluster = one_node();
-    let (address, key) = (cluster[0].http_address(), cluster.create_user("ana", &["admin"]));
+    let address = cluster[0].http_address();
+    let key = cluster.create_user("ana", &["admin"]);
     run(&cluster, "user key add ana --save-profile old");
     refused(
         &cluster,

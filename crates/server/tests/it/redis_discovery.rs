@@ -39,7 +39,8 @@ fn sentinel_and_cluster_name_the_leader_and_then_its_successor() {
     let first = primary_of(&cluster, &[0, 1, 2]);
     let others = [(first + 1) % 3, (first + 2) % 3];
     let spaced = |node: &Node| node.resp_address().replace(':', " ");
-    let (lost, mut client) = (spaced(&cluster[first]), cluster[others[0]].resp());
+    let lost = spaced(&cluster[first]);
+    let mut client = cluster[others[0]].resp();
     let slots = client.call("CLUSTER SLOTS").text();
     assert!(slots.starts_with(&format!("0 16383 {lost} ")), "{slots}");
     assert!(
@@ -190,7 +191,8 @@ fn a_node_redirects_go_redis_before_it_stops_or_leaves() {
     cluster[stopped].start();
     cluster.await_ready();
     only_go_redis_is_redirected_when(&mut cluster, |cluster, primary| {
-        let (name, address) = (cluster[primary].name.clone(), cluster[primary].resp_address());
+        let name = cluster[primary].name.clone();
+        let address = cluster[primary].resp_address();
         done(&torc(cluster, &["cluster", "leave", &name, "--yes", "--no-wait"]));
         eventually("it closes its ports", TIMEOUT, || Resp::connect(&address).is_err());
         for node in cluster.nodes.iter().filter(|node| node.name != name) {

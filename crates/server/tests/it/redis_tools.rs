@@ -14,7 +14,8 @@ fn heard(client: &mut Resp) -> String {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_cached_key_is_invalidated_by_a_write_at_any_node_and_by_the_loss_of_the_majority() {
     let mut cluster = Cluster::of_three();
-    let (mut listener, mut reader) = (cluster[0].resp(), cluster[0].database(1));
+    let mut listener = cluster[0].resp();
+    let mut reader = cluster[0].database(1);
     let id = listener.call("CLIENT ID").text();
     listener.call("SUBSCRIBE __redis__:invalidate");
     reader.insist(&[b"DBSIZE"]);
@@ -116,7 +117,8 @@ fn a_client_of_any_node_is_unblocked_and_killed() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn keys_move_between_databases_and_servers_and_databases_swap() {
     let cluster = Cluster::of_three();
-    let (mut client, other) = (cluster[0].database(1), cluster[1].resp_address().replace(':', " "));
+    let mut client = cluster[0].database(1);
+    let other = cluster[1].resp_address().replace(':', " ");
     client.insist(&[b"RPUSH", b"k", b"a", b"b"]);
     for (command, reply) in [
         ("MOVE k 2", "1"),
@@ -237,7 +239,8 @@ fn monitor_shows_each_command_of_every_thread_once_until_reset() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_monitor_that_does_not_read_is_closed_and_holds_up_nobody() {
     let cluster = one_node();
-    let (mut monitor, mut client) = (cluster[0].resp(), cluster[0].resp());
+    let mut monitor = cluster[0].resp();
+    let mut client = cluster[0].resp();
     assert_eq!(monitor.call("MONITOR"), Reply::ok());
     // As lines, these take twice what a monitor may be behind.
     let key = [0; 16 << 10];

@@ -149,7 +149,8 @@ fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order
         ..Settings::default()
     });
     let mut listener = cluster[0].resp();
-    let (pattern, channel) = ("*".repeat(1_000), "c".repeat(1_000));
+    let pattern = "*".repeat(1_000);
+    let channel = "c".repeat(1_000);
     listener.call(&format!("PSUBSCRIBE {pattern}"));
     // Two of these are a turn's work.
     let messages = [0, 1, 2, 3, 4]
@@ -178,7 +179,8 @@ fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
         nodes: 1,
         ..Settings::default()
     });
-    let (mut of_patterns, mut of_channel) = (cluster[0].resp(), cluster[0].resp());
+    let mut of_patterns = cluster[0].resp();
+    let mut of_channel = cluster[0].resp();
     let slow = "a".repeat(900);
     for pattern in [format!("*{slow}b*"), format!("*{slow}c*"), "a*".to_owned()] {
         of_patterns.call(&format!("PSUBSCRIBE {pattern}"));
@@ -232,7 +234,8 @@ fn subscribers_left(client: &mut Resp) -> i64 {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
     let (cluster, _deaf) = with_deaf_subscribers();
-    let (mut publisher, mut other) = (cluster[0].resp(), cluster[0].resp());
+    let mut publisher = cluster[0].resp();
+    let mut other = cluster[0].resp();
     let publish = format!(
         "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1000000\r\n{}\r\n",
         "x".repeat(1_000_000)
@@ -251,7 +254,8 @@ fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() {
     let (cluster, _deaf) = with_deaf_subscribers();
-    let (mut late, mut other) = (cluster[0].database(1), cluster[0].database(1));
+    let mut late = cluster[0].database(1);
+    let mut other = cluster[0].database(1);
     let script = "redis.call('publish', 'c', string.rep('x', 1000000)) redis.call('publish', 'late', 'first')";
     // The PUBLISH holds back the SUBSCRIBE until the script has run.
     let commands = format!("EVAL \"{script}\" 0\r\nPUBLISH none m\r\nSUBSCRIBE late\r\n");

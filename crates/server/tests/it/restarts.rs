@@ -77,11 +77,14 @@ fn is_suspected_by(at: &Node, of: &str) -> bool {
 fn nodes_that_are_restarted_one_after_another_cost_no_request() {
     let mut cluster = Cluster::of_three();
     let addresses: Vec<String> = cluster.nodes.iter().map(Node::resp_address).collect();
-    let (is_over, written) = (AtomicBool::new(false), AtomicU64::new(0));
+    let is_over = AtomicBool::new(false);
+    let written = AtomicU64::new(0);
     let failures: Vec<String> = std::thread::scope(|scope| {
         let clients: Vec<_> = (0..CLIENTS)
             .map(|client| {
-                let (addresses, is_over, written) = (&addresses, &is_over, &written);
+                let addresses = &addresses;
+                let is_over = &is_over;
+                let written = &written;
                 scope.spawn(move || {
                     let at = client % addresses.len();
                     let mut writer = Client {
@@ -168,7 +171,8 @@ fn first_writes(address: &str, key: &str) -> Vec<String> {
         connection.is_some()
     });
     let mut connection = connection.expect("a connection");
-    let (mut written, mut in_doubt) = (0, Vec::new());
+    let mut written = 0;
+    let mut in_doubt = Vec::new();
     eventually("writes are taken", Duration::from_secs(20), || {
         for _ in 0..10 {
             match connection.call(&format!("SET {key} v")) {
@@ -189,10 +193,11 @@ fn first_writes(address: &str, key: &str) -> Vec<String> {
 fn the_first_client_of_a_restarted_node_is_served() {
     let mut cluster = Cluster::with_quick_syncs();
     // A busy machine may make any start too slow.
-    let served = (0..6).filter(|_| {
+    let served = (0..6).filter(|_round| {
         cluster[0].stop();
         cluster[0].start();
-        let (address, until) = (cluster[0].resp_address(), Instant::now() + Duration::from_secs(20));
+        let address = cluster[0].resp_address();
+        let until = Instant::now() + Duration::from_secs(20);
         let mut tries = std::iter::repeat_with(|| Resp::connect(&address)).take_while(|_| Instant::now() < until);
         let mut client = tries.find_map(Result::ok).expect("it listens");
         let reply = client.call("GET k");
@@ -213,7 +218,8 @@ fn a_node_that_stops_answers_the_pipeline_that_is_on_its_way_and_no_later_one() 
     });
     // A busy machine may hold the client up for too long.
     let is_answered = (0..6).any(|_| {
-        let (address, mut client) = (cluster[0].resp_address(), cluster[0].resp());
+        let address = cluster[0].resp_address();
+        let mut client = cluster[0].resp();
         assert_eq!(client.call("SET k 1"), Reply::ok());
         cluster[0].signal(Signal::TERM);
         eventually("the port closes", Duration::from_secs(20), || {

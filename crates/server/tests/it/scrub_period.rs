@@ -41,7 +41,8 @@ fn a_pass_ends_within_its_period_beside_a_client_and_after_a_crash() {
         below: quick_disk(),
         ..Settings::default()
     });
-    let (mut client, value) = (cluster[0].resp(), vec![7; VALUE_BYTES]);
+    let mut client = cluster[0].resp();
+    let value = vec![7; VALUE_BYTES];
     for key in 0..STORED_BYTES / VALUE_BYTES {
         client.insist(&[b"SET", key.to_string().as_bytes(), &value]);
     }

@@ -51,7 +51,8 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, std::time::SystemTime> {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_token_is_private_and_never_overwritten() {
     let dir = folder();
-    let (dir, file) = (dir.path(), dir.path().join("token"));
+    let file = dir.path().join("token");
+    let dir = dir.path();
     let told = done(&torc(dir, "token new token"));
     let token = read(&file);
     assert!(token.trim().len() == 64 && !told.contains(token.trim()), "{told}");
@@ -85,8 +86,10 @@ fn completions_and_man_pages_know_the_commands() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
-    let (turn, dir) = (Turn::take(), folder());
-    let (dir, ports) = (dir.path(), [turn.base_port(), turn.base_port() + 10]);
+    let turn = Turn::take();
+    let dir = folder();
+    let dir = dir.path();
+    let ports = [turn.base_port(), turn.base_port() + 10];
     let join = format!("127.0.0.1:{},127.0.0.1:{}", ports[0] + 1, ports[1] + 1);
     let mut nodes = Vec::new();
     for (name, port, token) in [
@@ -174,7 +177,8 @@ fn a_mistake_is_named_before_anything_is_made() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn no_configuration_is_written_that_needs_a_home_folder() {
     let dir = folder();
-    let (root, home) = (dir.path(), dir.path().join("home"));
+    let root = dir.path();
+    let home = dir.path().join("home");
     std::fs::create_dir(&home).expect("made");
     std::os::unix::fs::symlink(&home, root.join("link")).expect("linked");
     assert!(err(&torc(root, "setup --root . --dir /link/data")).contains("the unit hides"));
@@ -225,8 +229,10 @@ fn another_data_directory_is_opened_to_the_packaged_unit() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_with_another_data_directory_starts_by_hand_and_gets_no_new_token_once_it_has_data() {
-    let (turn, dir) = (Turn::take(), folder());
-    let (dir, port) = (dir.path(), turn.base_port());
+    let turn = Turn::take();
+    let dir = folder();
+    let dir = dir.path();
+    let port = turn.base_port();
     let words = format!("setup --root root --name a --base-port {port} --dir /srv/data");
     done(&torc(dir, &words));
     let mut node = Node::new("a", port, dir);
@@ -272,7 +278,8 @@ fn on_a_terminal_the_first_node_shows_the_token_and_the_next_takes_it_without_ec
     assert!(shown.contains(token.trim()), "{shown}");
 
     let mut next = on_terminal("--root b").expect("script starts");
-    let (mut screen, mut shown) = (BufReader::new(next.stdout.take().expect("a pipe")), Vec::new());
+    let mut screen = BufReader::new(next.stdout.take().expect("a pipe"));
+    let mut shown = Vec::new();
     screen.read_until(b':', &mut shown).expect("a prompt");
     let mut keyboard = next.stdin.take().expect("a pipe");
     write!(keyboard, " {token}").expect("typed");

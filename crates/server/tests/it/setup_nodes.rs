@@ -40,8 +40,10 @@ fn memory_mib(root: &Path, suffix: &str) -> u64 {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_nodes_of_a_machine_form_a_cluster() {
-    let (turn, dir) = (Turn::take(), folder());
-    let (root, port) = (dir.path(), turn.base_port());
+    let turn = Turn::take();
+    let dir = folder();
+    let root = dir.path();
+    let port = turn.base_port();
     done(&setup(
         root,
         &format!("--name big --nodes 3 --base-port {port} --insecure"),
@@ -89,7 +91,8 @@ fn a_larger_number_adds_nodes_with_the_settings_of_the_first() {
         [memory_mib(root, "-2"), memory_mib(root, "-3")],
         [memory_mib(root, ""); 2]
     );
-    let (third, below) = (settings(root, "-3"), |path: &str| root.join(path).display().to_string());
+    let third = settings(root, "-3");
+    let below = |path: &str| root.join(path).display().to_string();
     for (name, value) in [
         ("cluster", "shop"),
         ("name", "big-3"),
@@ -130,7 +133,8 @@ fn a_mistake_in_any_node_is_named_before_anything_is_made() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn each_node_of_a_machine_gets_etcd_ports_of_its_own() {
     let dir = folder();
-    let (root, flags) = (dir.path(), "--name a --nodes 2 --etcd-ports 2379=k8s,2380=other");
+    let root = dir.path();
+    let flags = "--name a --nodes 2 --etcd-ports 2379=k8s,2380=other";
     for _ in 0..2 {
         done(&setup(root, flags));
     }

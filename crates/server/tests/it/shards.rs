@@ -203,10 +203,15 @@ fn a_client_knows_which_of_its_commands_a_stopped_node_has_run() {
 fn a_node_of_several_shards_stops_cleanly_under_load_and_keeps_what_it_acknowledged() {
     const WRITERS: usize = 12;
     let mut cluster = with_three_shards(1, "");
-    let (acknowledged, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let (http, resp) = (cluster[0].http_address(), cluster[0].resp_address());
+    let acknowledged = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
+    let http = cluster[0].http_address();
+    let resp = cluster[0].resp_address();
     let keys: Vec<String> = std::thread::scope(|scope| {
-        let (acknowledged, is_over, http, resp) = (&acknowledged, &is_over, &http, &resp);
+        let acknowledged = &acknowledged;
+        let is_over = &is_over;
+        let http = &http;
+        let resp = &resp;
         let write = move |writer: usize| {
             let mut keys = Vec::new();
             let mut put: Box<dyn FnMut(&str) -> bool> = if writer.is_multiple_of(3) {

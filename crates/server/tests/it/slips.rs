@@ -55,7 +55,8 @@ fn refused(cluster: &Cluster, words: &str, cause: &str) {
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn every_command_names_the_port_that_it_was_given_by_mistake() {
     let cluster = one_node();
-    let (node, advice) = (&cluster[0], format!("use --addr {}", cluster[0].http_address()));
+    let node = &cluster[0];
+    let advice = format!("use --addr {}", cluster[0].http_address());
     let others = [node.peer_address(), node.dynamodb_address(), node.memcached_address()];
     for address in others.iter().chain([&node.resp_address()]) {
         for words in [
@@ -89,7 +90,8 @@ fn the_ports_of_a_secured_node_are_named_with_tls_and_without() {
         nodes: 1,
         ..Settings::default()
     });
-    let (node, advice) = (&cluster[0], format!("use --addr {}", cluster[0].http_address()));
+    let node = &cluster[0];
+    let advice = format!("use --addr {}", cluster[0].http_address());
     write_secret(
         &cluster.dir.path().join("profile"),
         &format!("ca = '''{}'''", cluster.ca()),
@@ -130,7 +132,8 @@ fn a_table_is_told_from_a_bucket() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn files_of_redis_that_cannot_be_loaded_are_named() {
-    let (cluster, mut of_database_20) = (one_node(), RDB.to_vec());
+    let cluster = one_node();
+    let mut of_database_20 = RDB.to_vec();
     of_database_20[10] = 20;
     let write = |name: &str, bytes: &[u8]| std::fs::write(cluster.dir.path().join(name), bytes).expect("written");
     write("20.rdb", &of_database_20);

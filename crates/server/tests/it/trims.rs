@@ -34,7 +34,8 @@ fn trims_of_a_list_a_sorted_set_and_a_stream_outlast_their_leader_and_free_their
     let before = bytes(&mut redis).expect("it stays counted");
 
     let [leader, other, _] = cluster.roles("strong");
-    let (mut redis, trimmed) = (cluster[other].database(1), ELEMENTS - KEPT);
+    let mut redis = cluster[other].database(1);
+    let trimmed = ELEMENTS - KEPT;
     assert_eq!(redis.call(&format!("LTRIM list {trimmed} -1")), Reply::ok());
     for line in [
         format!("ZREMRANGEBYSCORE set -inf {trimmed}"),

@@ -46,7 +46,9 @@ fn read(node: &Node, key: &str) -> (Vec<String>, String) {
 
 /// `between` runs after every step.
 fn dynamo_example(cluster: &mut Cluster, key: &str, mut between: impl FnMut(&mut Cluster)) {
-    let (x, y, z) = (0, 1, 2);
+    let x = 0;
+    let y = 1;
+    let z = 2;
     put(&cluster[x], key, "D1", None);
     between(cluster);
     let (values, d1) = read(&cluster[x], key);

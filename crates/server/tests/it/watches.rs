@@ -209,7 +209,8 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
     let failure = std::iter::from_fn(|| all.next()).last().expect("a last event");
     assert_eq!((&*failure.0, &failure.1["error"]), ("failure", &json!("revision_gone")));
     cluster.make_bucket("strong", r#"{"mode":"consistent"}"#);
-    let (_on, mut redis) = (Events::at(&cluster[0], ""), cluster[0].database(1));
+    let _on = Events::at(&cluster[0], "");
+    let mut redis = cluster[0].database(1);
     (0..20).for_each(|_| redis.insist(&[b"INCR", b"a"]));
     cluster[0]
         .ask("GET", "/v1/watch/strong", &[("last-event-id", &first)], b"")
@@ -220,7 +221,8 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_read_tells_where_to_watch_from_and_a_cursor_before_the_feed_is_refused() {
     let cluster = Cluster::start(&small(1, "partitions = 16\nfeed_seconds = 2"));
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
     let listed = || {
         node.json("/v1/keys/strong")["revision"]
             .as_str()
@@ -238,7 +240,8 @@ fn a_read_tells_where_to_watch_from_and_a_cursor_before_the_feed_is_refused() {
     assert!(gone("999999"), "the bucket has no such revision");
 
     let mut kept_on = Events::at(node, "?key=none");
-    let (revision, absent) = (listed(), node.get("/v1/kv/strong/b").expect(404));
+    let revision = listed();
+    let absent = node.get("/v1/kv/strong/b").expect(404);
     assert_eq!(absent.header("torc-revision"), Some(&*revision));
     assert_eq!(node.json("/v1/kv/strong/a")["bucket_revision"], revision);
     redis.call("SET b 2");
@@ -261,10 +264,8 @@ fn torc_watch_misses_nothing_while_its_node_and_the_leader_die() {
     let mut cluster = Cluster::start(&small(3, "partitions = 16"));
     cluster[0].database(1).insist(&[b"SET", b"count", b"0"]);
     let [leader, second, third] = cluster.roles("strong");
-    let (_on, from) = (
-        Events::at(&cluster[third], ""),
-        cluster[third].json("/v1/keys/strong")["revision"].take(),
-    );
+    let _on = Events::at(&cluster[third], "");
+    let from = cluster[third].json("/v1/keys/strong")["revision"].take();
     let addresses = [leader, second, third].map(|at| cluster[at].http_address()).join(",");
     let mut watch = Command::new(TORC);
     watch.args([
@@ -282,7 +283,8 @@ fn torc_watch_misses_nothing_while_its_node_and_the_leader_die() {
     let mut lines = BufReader::new(watch.stdout.take().expect("a pipe")).lines();
     let mut writer = cluster[third].http();
     for count in 1..=300 {
-        let (id, value) = (format!("put-{count}"), count.to_string());
+        let id = format!("put-{count}");
+        let value = count.to_string();
         eventually("it is written", SOON, || {
             let answer = writer.send(
                 "PUT",
@@ -314,11 +316,10 @@ fn torc_watch_misses_nothing_while_its_node_and_the_leader_die() {
 fn a_watcher_that_does_not_read_holds_up_nobody_and_then_gets_everything() {
     const WRITES: u8 = 200;
     let cluster = Cluster::start(&small(1, "partitions = 16"));
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
-    let (mut quick, mut slow) = (
-        Events::at(node, ""),
-        Vec::from_iter((0..20).map(|_| Events::at(node, ""))),
-    );
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
+    let mut quick = Events::at(node, "");
+    let mut slow = Vec::from_iter((0..20).map(|_| Events::at(node, "")));
     let before_kib = resident_kib(node.pid());
     for number in 0..WRITES {
         redis.insist(&[b"SET", b"k", &[number; 200_000]]);

@@ -43,7 +43,8 @@ pub(super) fn send_batch(drawn: u64, rng: &mut Rng, world: &World) -> Result<(),
     let rights = keyring
         .authenticate(None, hash)
         .map_or(&Rights::Unauthenticated, |who| &who.rights);
-    let (catalog, seals) = (node.ring().catalog(), Seals::public());
+    let catalog = node.ring().catalog();
+    let seals = Seals::public();
     let routed = admit(&raw.method, &raw.target, rights).map(|_| {
         route(
             &raw.method,
@@ -83,6 +84,7 @@ fn request(number: u64, operations: &[Operation]) -> String {
         format!(r#"{{"op":"{op}","bucket":"{bucket}","key":"{position}"{rest}}}"#)
     };
     let items: Vec<String> = operations.iter().enumerate().map(item).collect();
-    let (key, items) = (secrets::text(number), items.join(","));
+    let key = secrets::text(number);
+    let items = items.join(",");
     format!("POST /v1/batch\nAuthorization: Bearer {key}\n\n{{\"operations\":[{items}]}}")
 }

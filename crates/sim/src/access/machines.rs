@@ -35,7 +35,10 @@ impl Machines {
     /// Moves a host one step towards TLS alone. Mostly that is the host which is furthest behind, and otherwise `any`.
     pub(super) fn advance(&mut self, any: usize, world: &mut World) {
         let last = (0..world.hosts.len()).min_by_key(|host| (world.hosts[*host].transport, *host != any));
-        let host = last.filter(|_| self.rng.percent(80)).unwrap_or(any);
+        let host = match last {
+            Some(last) if self.rng.percent(80) => last,
+            _ => any,
+        };
         let is_removed = world
             .running_id(host)
             .is_some_and(|id| world.ring.cluster().was_removed(id));

@@ -55,7 +55,8 @@ struct AccessRun {
 }
 
 pub(crate) fn run(plan: AccessPlan, mut world: World) -> Report {
-    let (seed, until_us) = (world.setup.seed, world.setup.hostile_us);
+    let seed = world.setup.seed;
+    let until_us = world.setup.hostile_us;
     for alarm in [Alarm::Ring, Alarm::Tend] {
         world.schedule(TEND_US, Event::Outside(alarm));
     }
@@ -122,10 +123,8 @@ impl AccessRun {
     }
 
     fn strike(&mut self) {
-        let (kind, host) = (
-            self.rng.pick(&self.world.setup.faults),
-            self.rng.index(self.world.hosts.len()),
-        );
+        let kind = self.rng.pick(&self.world.setup.faults);
+        let host = self.rng.index(self.world.hosts.len());
         let down_us = self.rng.log_between(5_000, 10_000_000);
         self.faults.inflict(kind, host, down_us, &mut self.world);
         self.wake(Alarm::Fault, self.world.setup.fault_gap_us);
@@ -146,7 +145,8 @@ impl AccessRun {
     /// Takes the operator's next action.
     fn act(&mut self) -> Result<(), Violation> {
         let is_securing = self.is_securing();
-        let (host, world) = (self.rng.index(self.world.hosts.len()), &mut self.world);
+        let host = self.rng.index(self.world.hosts.len());
+        let world = &mut self.world;
         match self.rng.below(100) {
             0..25 => self.machines.advance(host, world),
             25..29 if self.plan.has_late_downgrades => self.machines.go_back(host, world),

@@ -85,9 +85,12 @@ impl Requests {
     /// Asks a host to secure the cluster, or to make a change if it is secured.
     pub(super) fn ask(&mut self, host: usize, world: &mut World) -> Result<(), Violation> {
         let is_free = world.is_awake(host) && !self.open.contains_key(&host);
-        let Some(cluster) = world.cluster_at(host).filter(|_| is_free) else {
+        let Some(cluster) = world.cluster_at(host) else {
             return Ok(());
         };
+        if !is_free {
+            return Ok(());
+        }
         self.drawn += 1;
         let (order, request) = match cluster.access() {
             // The operator leaves a lone node to itself, so the run fails unless that secures the cluster.
@@ -117,7 +120,8 @@ impl Requests {
             return Ok(());
         }
         self.drawn += 1;
-        let (authority, seen) = (secrets::authority(self.drawn), ring.cluster().epoch());
+        let authority = secrets::authority(self.drawn);
+        let seen = ring.cluster().epoch();
         let request = Request::SecureAlone { authority, seen };
         self.begin(host, ChangeOrder::once(), request, world)
     }
@@ -129,7 +133,8 @@ impl Requests {
     }
 
     fn draw_change(&mut self, access: &Access) -> Option<Change> {
-        let (rng, key) = (&mut self.rng, secrets::key(self.drawn));
+        let rng = &mut self.rng;
+        let key = secrets::key(self.drawn);
         let name: Arc<str> = rng.pick(&USERS).into();
         let grant = |_| rng.pick(&GRANTS).parse().expect("a grant");
         let add: Vec<Grant> = (0..=self.drawn % 2).map(grant).collect();

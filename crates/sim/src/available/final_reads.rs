@@ -102,7 +102,8 @@ impl AvailableRun {
     }
 
     fn count(&mut self, bucket: BucketId, options: Options) -> Result<u64, Violation> {
-        let (mut counted, mut next) = (0, Some(KeysStart::Beginning));
+        let mut counted = 0;
+        let mut next = Some(KeysStart::Beginning);
         while let Some(start) = next {
             let command = Command::Keys(Keys {
                 bucket,

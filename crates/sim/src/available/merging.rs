@@ -48,9 +48,12 @@ impl AvailableRun {
 
     /// Notes for the coverage what a changed counter shows.
     pub(super) fn note_counter(&mut self, changed: &Changed) {
-        let Some(after) = changed.after.as_lww().filter(|_| self.world.setup.merging.is_some()) else {
+        let Some(after) = changed.after.as_lww() else {
             return;
         };
+        if self.world.setup.merging.is_none() {
+            return;
+        }
         let before = changed.before.as_deref().and_then(Record::as_lww);
         let shares = after.shares.as_slice();
         let owners = || {
@@ -81,9 +84,11 @@ impl AvailableRun {
 
     /// Notes for the coverage what tombstone GC has removed.
     pub(super) fn note_collected(&mut self, name: &RecordKey, record: &Record) {
-        match record.as_lww().filter(|_| self.world.setup.merging.is_some()) {
-            Some(_) if name.is_field() => self.meet(MergingEvent::FieldCollected),
-            Some(head) if is_erased(head) && head.shares.is_empty() => self.meet(MergingEvent::ErasureCollected),
+        match record.as_lww() {
+            Some(_) if name.is_field() && self.world.setup.merging.is_some() => self.meet(MergingEvent::FieldCollected),
+            Some(head) if is_erased(head) && head.shares.is_empty() && self.world.setup.merging.is_some() => {
+                self.meet(MergingEvent::ErasureCollected)
+            }
             _ => {}
         }
     }

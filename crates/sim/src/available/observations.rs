@@ -125,7 +125,8 @@ impl AvailableRun {
     /// Judges a record that a host has removed from its store: it is lost, cleaned up after a move, or collected by
     /// tombstone GC.
     fn on_removed(&mut self, host: usize, name: RecordKey, record: Arc<Record>) -> Result<(), Violation> {
-        let (this, place) = (&self.world.hosts[host], self.world.ring.partitions().place_of(&name));
+        let this = &self.world.hosts[host];
+        let place = self.world.ring.partitions().place_of(&name);
         let is_clearing = this.disk.is_clearing(place);
         if this.node.as_ref().is_some_and(Node::is_settling) || (this.has_old_disk && is_clearing) {
             // The host has found that its disk is an older copy, and has set the record aside. To that host, and so to

@@ -47,7 +47,8 @@ fn expected(history: &History, shown: &[Shown], only: Option<&[u8]>) -> Vec<List
 }
 
 fn compare(what: &str, expected: &[Listed], listed: &[Listed]) -> Result<(), Violation> {
-    let (mut expected, mut listed) = (expected.to_vec(), listed.to_vec());
+    let mut expected = expected.to_vec();
+    let mut listed = listed.to_vec();
     expected.sort();
     listed.sort();
     if expected == listed {

@@ -70,7 +70,8 @@ pub(crate) fn check_answered(history: &mut History, id: PutId) -> Result<(), Vio
     if !put.is_delete {
         return Ok(());
     }
-    let (key, reads_first) = (put.key, put.reads_first);
+    let key = put.key;
+    let reads_first = put.reads_first;
     for dot in put.dots.clone() {
         if let Some(stamp) = history.unclaimed.remove(&(key, dot))
             && reads_first

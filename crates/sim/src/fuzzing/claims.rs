@@ -130,7 +130,8 @@ impl<'a> Play<'a> {
     }
 
     fn act(&mut self) -> Result<(), String> {
-        let (action, node) = (self.script.below(12), self.script.below(NODES));
+        let action = self.script.below(12);
+        let node = self.script.below(NODES);
         let bucket = self.script.pick(&["default", "redis"]);
         let key = self.script.pick(&KEYS);
         let path = format!("/v1/kv/{bucket}/{key}");
@@ -344,7 +345,8 @@ impl<'a> Play<'a> {
     fn judge(&mut self) -> Result<(), String> {
         for at in 0..=KEYS.len() {
             let key = KEYS.get(at).copied().unwrap_or(FRESH);
-            let (writer, reader) = (at % NODES, (at + 1) % NODES);
+            let writer = at % NODES;
+            let reader = (at + 1) % NODES;
             self.judge_siblings(key, writer, reader)?;
             self.judge_redis(key, writer, reader)?;
         }

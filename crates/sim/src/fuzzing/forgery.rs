@@ -111,7 +111,8 @@ impl<'a> Script<'a> {
 
     /// Chooses a number: a small one, one near a power of two, or one near the largest.
     pub(crate) fn number(&mut self) -> u64 {
-        let (bits, byte) = (self.below(65) as u32, u64::from(self.byte()));
+        let bits = self.below(65) as u32;
+        let byte = u64::from(self.byte());
         match bits {
             0..=8 => byte,
             64 => u64::MAX - byte,

@@ -93,7 +93,8 @@ impl History {
 
     /// True if some replica or hint still has a record that shows all that this put saw as replaced.
     fn is_cover_held(&self, id: PutId, world: &World) -> bool {
-        let (put, key) = (&self.puts[id], &self.keys[self.puts[id].key]);
+        let put = &self.puts[id];
+        let key = &self.keys[self.puts[id].key];
         let covers_all = |record: &Record| {
             let Some(record) = record.as_siblings() else {
                 return false;

@@ -95,7 +95,10 @@ impl Step {
     }
 
     fn read<'a>(reader: &mut Reader<'a>) -> Option<(Self, &'a [u8])> {
-        let (kind, key, first, second) = (reader.byte()?, reader.slice()?, reader.byte()?, reader.number()?);
+        let kind = reader.byte()?;
+        let key = reader.slice()?;
+        let first = reader.byte()?;
+        let second = reader.number()?;
         let all = [
             Self::Read(first),
             Self::Append(first),
@@ -215,7 +218,8 @@ struct List {
 }
 
 async fn run(tx: &Tx, number: u64, steps: &[(Step, &[u8])]) -> Result<Vec<Vec<u64>>> {
-    let (mut answers, mut appended) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut appended = Vec::new();
     let is_flush = steps.iter().any(|(step, _)| *step == Step::Flush);
     for &(step, key) in steps {
         let mut list = match step {
@@ -263,10 +267,8 @@ async fn run(tx: &Tx, number: u64, steps: &[(Step, &[u8])]) -> Result<Vec<Vec<u6
 impl List {
     async fn read(tx: &Tx, number: u8) -> Result<Self> {
         let head = tx.head(list_key(number).as_bytes()).await?;
-        let (id, length) = (
-            head.as_ref().and_then(|head| head.id),
-            head.as_ref().map_or(0, length_in),
-        );
+        let id = head.as_ref().and_then(|head| head.id);
+        let length = head.as_ref().map_or(0, length_in);
         let mut bytes = head.as_ref().map(|head| head.body.to_vec()).unwrap_or_default();
         if let Some(id) = id {
             let mut records = Walk::under(tx.name(id, &[]), 16);
@@ -287,7 +289,8 @@ impl List {
     }
 
     async fn append(mut self, tx: &Tx, call: u64) -> Result<()> {
-        let (key, length) = (list_key(self.number), self.entries.len() / 2);
+        let key = list_key(self.number);
+        let length = self.entries.len() / 2;
         self.entries.extend([call, tx.last_revision()]);
         let encoded = |numbers: &[u64]| {
             let mut out = Vec::new();
@@ -326,8 +329,10 @@ async fn other(tx: &Tx, step: Step, mut key: &[u8]) -> Result<Vec<u64>> {
     let token = match (step, tx.head(key).await?) {
         (Step::Lease(_, ms), None) => {
             // With an empty body, `RENAME` would look for a collection's body under the id.
-            let (id, mut head) = (tx.new_id(key), tx.new_head(Kind::Set, Bytes::from_static(b"-")));
-            (head.id, head.expiry) = (Some(id), Some(tx.expiry_in(ms)));
+            let id = tx.new_id(key);
+            let mut head = tx.new_head(Kind::Set, Bytes::from_static(b"-"));
+            head.id = Some(id);
+            head.expiry = Some(tx.expiry_in(ms));
             tx.put(tx.name(id, &[]), tx.revision().to_be_bytes().to_vec().into());
             tx.put_head(key, &head).await?;
             tx.revision()
@@ -353,7 +358,8 @@ async fn other(tx: &Tx, step: Step, mut key: &[u8]) -> Result<Vec<u64>> {
 }
 
 async fn keys(tx: &Tx) -> Result<Vec<u64>> {
-    let (mut answer, (start, end)) = (vec![tx.key_count()?], tx.heads_from(0));
+    let mut answer = vec![tx.key_count()?];
+    let (start, end) = tx.heads_from(0);
     let mut heads = Walk::new(start, end, 16);
     while let Some((name, _)) = heads.next(tx).await {
         let key = names::split_head(&name).ok_or(Error::Damaged)?.1;

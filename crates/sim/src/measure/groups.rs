@@ -46,7 +46,8 @@ pub fn steps_for_a_write(nodes: usize, groups: u16, client: Client, writes: u64)
     let mut cluster = FaultFreeCluster::of_members((1..=nodes).map(member).collect(), 1_024, 1, nodes);
     cluster.serve_clients();
     let bucket = split(&mut cluster, groups);
-    let (before, mut rng) = (cluster.steps_by_node.clone(), Rng::new(0, 9));
+    let before = cluster.steps_by_node.clone();
+    let mut rng = Rng::new(0, 9);
     for number in 0..writes {
         let key = rng.below(1 << 20).to_string();
         let mut node = rng.index(nodes);
@@ -102,7 +103,8 @@ fn split(cluster: &mut FaultFreeCluster, groups: u16) -> BucketId {
         let known = cluster.nodes[0].ring().cluster();
         let id = known.bucket_named("split").expect("it was created").id;
         if known.groups_of(id).filter(|(_, group)| group.is_serving).count() == usize::from(groups) {
-            let (expected, databases) = (known.epoch(), [(0, "split".into())].into());
+            let expected = known.epoch();
+            let databases = [(0, "split".into())].into();
             cluster.step(
                 0,
                 Input::Propose(cluster::Command::SetDatabases { expected, databases }.into()),
@@ -115,7 +117,8 @@ fn split(cluster: &mut FaultFreeCluster, groups: u16) -> BucketId {
 
 fn pass(cluster: &mut FaultFreeCluster, ms: u64) {
     for _ in 0..ms / 10 {
-        (cluster.now.time, cluster.now.wall.0) = (cluster.now.time.plus_ms(10), cluster.now.wall.0 + 10);
+        cluster.now.time = cluster.now.time.plus_ms(10);
+        cluster.now.wall.0 += 10;
         cluster.turn();
         while !cluster.is_quiet() {
             cluster.turn();

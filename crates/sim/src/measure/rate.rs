@@ -64,7 +64,8 @@ pub fn measure(steps: u64, seed: u64) -> Rate {
 ///
 /// If a request fails.
 pub fn one_by_one(cluster: &mut FaultFreeCluster, requests: u64, keys: u64) -> u64 {
-    let (start, mut rng) = (cluster.steps, Rng::new(0, 9));
+    let start = cluster.steps;
+    let mut rng = Rng::new(0, 9);
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     for node in (0..NODES).cycle().take(requests as usize) {
         cluster.now.time.0 += 1;

@@ -114,19 +114,27 @@ impl ImportLoad {
     /// Runs the import, and a client at the host `client` if there is one. Returns what happened in the last second. No
     /// request may fail.
     fn pass_seconds(&mut self, seconds: u64, client: Option<usize>) -> Second {
-        let (mut second, mut put, mut put_at_ms) = (Second::default(), None, 0);
+        let mut second = Second::default();
+        let mut put = None;
+        let mut put_at_ms = 0;
         for ms in 0..seconds * 1_000 {
             if ms % 1_000 == 0 {
                 second = Second::default();
             }
-            if let Some(host) = client.filter(|_| put.is_none() && ms >= put_at_ms) {
+            if let Some(host) = client
+                && put.is_none()
+                && ms >= put_at_ms
+            {
                 let command = self.fixture.to_put(self.fixture.world.now_us as usize, 1, Quorum);
-                (put, put_at_ms) = (self.fixture.world.request(host, command), ms);
+                put = self.fixture.world.request(host, command);
+                put_at_ms = ms;
             }
             while self.under_way.len() < UNDER_WAY {
                 self.begin_import();
             }
-            if let Some(node) = self.fixture.world.hosts[B].node.as_mut().filter(|_| self.is_jammed) {
+            if let Some(node) = self.fixture.world.hosts[B].node.as_mut()
+                && self.is_jammed
+            {
                 node.note_delay(20_000);
             }
             self.fixture.pass_ms(1);

@@ -15,7 +15,8 @@ use crate::world::lifecycle::Death;
 /// The last step of a share is acknowledged by its owner and a fallback, and the owner loses its disk. The share is
 /// folded while that step is only in the hint.
 pub(crate) fn a_fold_meets_a_step_in_a_hint(seed: u64) {
-    let (mut fixture, fallback) = (with_early_folds(seed, &[A, B]), SOURCE);
+    let mut fixture = with_early_folds(seed, &[A, B]);
+    let fallback = SOURCE;
     fixture.decide(goal(&[A, B], &[fallback]));
     fixture.come_to_rest();
     increment(&mut fixture, 1, All);
@@ -62,7 +63,8 @@ pub(crate) fn an_expire_comes_after_a_deletion(seed: u64) {
     increment(&mut fixture, 10, One);
     fixture.kill(A);
     fixture.start(B);
-    let (at, condition) = (fixture.wall_after_ms(60_000), ExpireIf::Always);
+    let at = fixture.wall_after_ms(60_000);
+    let condition = ExpireIf::Always;
     fixture.update(B, Update::Expire { at, condition }, One);
     fixture.start(witness);
     assert!(fixture.get(B, Quorum, &[]).is_empty(), "the deletion is lost");

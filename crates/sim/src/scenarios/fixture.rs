@@ -125,7 +125,8 @@ impl Fixture {
         };
         setup.ring.iter_mut().for_each(|plan| plan.spares = 2);
         setup.network.delay_us = (50, 1_000);
-        (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
+        setup.disk.sync_us = (50, 1_000);
+        setup.disk.read_us_max = 100;
         change(&mut setup);
         let mut fixture = Self {
             world: World::new(setup, 0),
@@ -144,7 +145,8 @@ impl Fixture {
 
     pub(crate) fn pass_ms(&mut self, ms: u64) {
         let until_us = self.world.now_us + ms * 1_000;
-        let (mut at_us, mut events) = (self.world.now_us, 0);
+        let mut at_us = self.world.now_us;
+        let mut events = 0;
         while self.world.advance(until_us).is_some() {
             events = if self.world.now_us == at_us { events + 1 } else { 0 };
             assert!(events < EVENTS_AT_ONCE_MAX, "a node spins, and no time passes");
@@ -211,7 +213,8 @@ impl Fixture {
             })
         };
         self.until(|fixture| leader(fixture).is_some());
-        let (host, epoch) = (leader(self).expect("it was waited for"), self.cluster().epoch());
+        let host = leader(self).expect("it was waited for");
+        let epoch = self.cluster().epoch();
         self.world.step(host, Input::Propose(Box::new(command(epoch))));
         self.pass_ms(30);
         self.cluster().epoch() > epoch
@@ -279,7 +282,9 @@ impl Fixture {
     }
 
     fn about(&self, size: QuorumSize) -> (Target, Options) {
-        let (bucket, key, sort) = (self.bucket, Bytes::from_static(KEY), Bytes::new());
+        let bucket = self.bucket;
+        let key = Bytes::from_static(KEY);
+        let sort = Bytes::new();
         let options = Options {
             read: Some(size),
             write: Some(size),

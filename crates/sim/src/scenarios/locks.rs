@@ -17,7 +17,8 @@ const DELAY_MS: u64 = 20;
 fn two_groups(seed: u64) -> (Fixture, usize, Vec<usize>) {
     let mut fixture = Fixture::with_split_bucket(seed, 3);
     fixture.run_line(0, "DEL b");
-    let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
+    let group = GroupId::of(STRONG);
+    let first = SLOTS / 2;
     fixture.decide(|_| cluster::Command::Split { group, first });
     fixture.until(|fixture| fixture.cluster().splits().count() == 0);
     // The leaders are balanced meanwhile.

@@ -88,7 +88,8 @@ impl Clients {
             ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
         setup.network.delay_us = (50, 1_000);
-        (setup.disk.sync_us, setup.disk.read_us_max) = ((50, 1_000), 100);
+        setup.disk.sync_us = (50, 1_000);
+        setup.disk.read_us_max = 100;
         let mut fixture = Fixture {
             world: World::new(setup, 0),
             bucket: AVAILABLE,

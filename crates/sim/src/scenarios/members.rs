@@ -165,11 +165,10 @@ pub(crate) fn the_load_swings_across_the_thresholds(seed: u64) {
                 ..Usage::default()
             });
         }
-        let (now, leader) = (
-            Time(fixture.world.now_us),
-            fixture.world.hosts[0].node.as_ref().expect("it runs"),
-        );
-        let (cluster, liveness) = (leader.ring().cluster(), leader.liveness_view());
+        let now = Time(fixture.world.now_us);
+        let leader = fixture.world.hosts[0].node.as_ref().expect("it runs");
+        let cluster = leader.ring().cluster();
+        let liveness = leader.liveness_view();
         let mut command = planner.check(now, cluster, &liveness).and_then(PlannerTask::work);
         match scaler.check(now, leader.group().is_leading(), cluster, &liveness) {
             Some(Action::Propose(change_request)) => command = Some(change_request),

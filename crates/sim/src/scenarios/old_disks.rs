@@ -28,7 +28,8 @@ fn node(fixture: &Fixture, host: usize) -> &Node {
 /// The leader makes a first change, loses it with its disk, and makes a second one with the voter that was away.
 /// Returns the third host, which alone has kept the first change.
 fn diverge(fixture: &mut Fixture, leader: usize, change: impl Fn(&mut Fixture, &'static str)) -> usize {
-    let (keeper, away) = ((leader + 1) % 3, (leader + 2) % 3);
+    let keeper = (leader + 1) % 3;
+    let away = (leader + 2) % 3;
     fixture.kill(away);
     fixture.world.hosts[leader].copy = Some(fixture.world.hosts[leader].disk.copy());
     change(fixture, "lost");

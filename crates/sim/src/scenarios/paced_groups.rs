@@ -28,7 +28,8 @@ const THINK_MS: u64 = 10;
 pub(crate) fn a_snapshot_comes_from_busy_members(seed: u64) {
     let mut fixture = founded(seed);
     let leader = leader(&fixture, 0);
-    let (other, behind) = ((leader + 1) % HOSTS.len(), (leader + 2) % HOSTS.len());
+    let other = (leader + 1) % HOSTS.len();
+    let behind = (leader + 2) % HOSTS.len();
     for node in fixture.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
         node.set_log_bytes_max(0);
     }
@@ -56,7 +57,9 @@ pub(crate) fn a_split_meets_busy_threads(seed: u64) {
     fill(&mut fixture, 0);
     (0..100).for_each(|_| serve_client(&mut fixture, 0, &HOSTS));
     let term = |fixture: &Fixture| view(fixture, 0).copy.map(|copy| copy.term);
-    let (group, first, before) = (GroupId::of(STRONG), SLOTS / 8, term(&fixture));
+    let group = GroupId::of(STRONG);
+    let first = SLOTS / 8;
+    let before = term(&fixture);
     fixture.decide(|_| cluster::Command::Split { group, first });
     let (_, child, _) = fixture
         .cluster()
@@ -64,7 +67,8 @@ pub(crate) fn a_split_meets_busy_threads(seed: u64) {
         .next()
         .expect("a split takes longer than that");
     // Seven eighths of the keys move, more or less.
-    let (records, keys) = (child.bucket().expect("it has records"), KEYS * 5 / 6);
+    let records = child.bucket().expect("it has records");
+    let keys = KEYS * 5 / 6;
     let ms = ms_to_copy(&mut fixture, records, keys, 0, |fixture| {
         serve_client(fixture, 0, &HOSTS);
         assert_eq!(term(fixture), before, "the split starts over at another leader");

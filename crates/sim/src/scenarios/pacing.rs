@@ -140,10 +140,8 @@ pub(crate) fn a_move_ends_although_clients_always_wait(seed: u64) {
     };
     let before = fixture.copied();
     serve_until(&mut fixture, &|fixture| fixture.copied() > before + bytes * 2 / 3);
-    let (asked_us, now) = (
-        fixture.world.now_us,
-        fixture.world.hosts[TAKES].clock.now(fixture.world.now_us).time,
-    );
+    let asked_us = fixture.world.now_us;
+    let now = fixture.world.hosts[TAKES].clock.now(fixture.world.now_us).time;
     let node = fixture.world.hosts[TAKES].node.as_ref().expect("it runs");
     let said = node.background().backlog(Work::Transfers, now).seconds_left;
     serve_until(&mut fixture, &|fixture| fixture.cluster().is_at_rest());
@@ -184,10 +182,8 @@ impl Fixture {
         let of_client = partitions.of_hash(placement_hash(BUCKET, KEY.as_bytes()));
         let mut goals = Vec::new();
         for partition in partitions.all() {
-            let (part, node) = (
-                PartId { partition, ..PLACE },
-                id(if partition == of_client { TAKES } else { host }),
-            );
+            let part = PartId { partition, ..PLACE };
+            let node = id(if partition == of_client { TAKES } else { host });
             if self.cluster().part(part).is_some_and(|part| part.replicas[0] != node) {
                 let copies = Copies {
                     replicas: [node].into_iter().collect(),
@@ -200,7 +196,9 @@ impl Fixture {
     }
 
     fn begin_put(&mut self, key: &str, value: &'static [u8]) -> RequestId {
-        let (bucket, key, sort) = (self.bucket, key.to_owned().into(), Bytes::new());
+        let bucket = self.bucket;
+        let key = key.to_owned().into();
+        let sort = Bytes::new();
         let put = Put {
             target: Target { bucket, key, sort },
             action: PutAction::Value(Value::plain(value.into()), Ttl::Never),
@@ -214,12 +212,14 @@ impl Fixture {
     /// The client writes through the source for so long. Returns the milliseconds that each put took. At the `jammed`
     /// host, the driver reports that inputs wait long.
     fn serve_client(&mut self, ms: u64, jammed: Option<usize>) -> Vec<u64> {
-        let (until_us, mut times_ms) = (self.world.now_us + ms * 1_000, Vec::new());
+        let until_us = self.world.now_us + ms * 1_000;
+        let mut times_ms = Vec::new();
         while self.world.now_us < until_us {
             if let Some(node) = jammed.and_then(|host| self.world.hosts[host].node.as_mut()) {
                 node.note_delay(THINK_MS * 1_000);
             }
-            let (began_us, request) = (self.world.now_us, self.begin_put(KEY, b"v"));
+            let began_us = self.world.now_us;
+            let request = self.begin_put(KEY, b"v");
             self.until(|fixture| fixture.outcomes.contains_key(&request));
             assert!(matches!(self.outcomes[&request], Outcome::Written(_)));
             times_ms.push((self.world.now_us - began_us) / 1_000);
@@ -230,7 +230,8 @@ impl Fixture {
 
     /// Serves the client until the target copies again.
     fn resume(&mut self, jammed: Option<usize>) {
-        let (before, give_up_us) = (self.copied(), self.world.now_us + 2_000_000);
+        let before = self.copied();
+        let give_up_us = self.world.now_us + 2_000_000;
         self.world.pause_work(TAKES, Work::Transfers, false);
         while self.copied() == before {
             assert!(self.world.now_us < give_up_us, "the move does not go on");

@@ -31,7 +31,8 @@ fn with_unused_database(seed: u64) -> (Fixture, BucketId) {
             "not all are upgraded"
         );
         let known = fixture.cluster().member(id(host)).expect("it is a member").clone();
-        let (id, features) = (id(host), features::ALL);
+        let id = id(host);
+        let features = features::ALL;
         let member = Member { features, ..known };
         fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
     }
@@ -91,8 +92,10 @@ pub(crate) fn a_database_is_used_and_dropped(seed: u64) {
 /// dead peer.
 pub(crate) fn registry_changes_on_a_bad_network(seed: u64) {
     let mut fixture = serving(seed);
-    let (mut rng, mut tables) = (Rng::new(seed, 1), vec![Table::new(); NODES]);
-    (fixture.world.network.plan.loss, fixture.world.network.plan.duplicates) = (150, 100);
+    let mut rng = Rng::new(seed, 1);
+    let mut tables = vec![Table::new(); NODES];
+    fixture.world.network.plan.loss = 150;
+    fixture.world.network.plan.duplicates = 100;
     for round in 0..300_u64 {
         let host = rng.below(NODES as u64) as usize;
         if round == 200 {
@@ -102,7 +105,8 @@ pub(crate) fn registry_changes_on_a_bad_network(seed: u64) {
             tables[host].clear();
         }
         let change = |_| {
-            let (key, is_there) = (rng.below(400).to_string(), rng.below(4) > 0);
+            let key = rng.below(400).to_string();
+            let is_there = rng.below(4) > 0;
             (
                 Bytes::from(key),
                 is_there.then(|| Bytes::from(round.to_string().repeat(150))),

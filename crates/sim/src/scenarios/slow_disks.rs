@@ -198,7 +198,9 @@ fn assert_all_written(outcomes: &[Outcome]) {
 
 impl Fixture {
     pub(super) fn to_put(&self, key: usize, bytes: usize, w: QuorumSize) -> Command {
-        let (bucket, key, sort) = (self.bucket, key.to_string().into(), Bytes::new());
+        let bucket = self.bucket;
+        let key = key.to_string().into();
+        let sort = Bytes::new();
         Command::Put(Put {
             target: Target { bucket, key, sort },
             action: PutAction::Value(Value::plain(vec![7; bytes].into()), Ttl::Never),

@@ -48,7 +48,8 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
         };
         Vec::from_iter((0..HOSTS).map(of_host))
     };
-    let (before, follower) = (leaders(&fixture), (leader(&fixture) + 1) % HOSTS);
+    let before = leaders(&fixture);
+    let follower = (leader(&fixture) + 1) % HOSTS;
     let await_calmly = |fixture: &mut Fixture, request| {
         while !fixture.outcomes.contains_key(&request) {
             fixture.pass_ms(50);
@@ -90,7 +91,8 @@ pub(crate) fn a_leader_falls_silent_on_busy_links(seed: u64) {
             let group = view(&fixture, silent, STRONG).id;
             fixture.world.network.group_cuts.insert((silent, group), u64::MAX);
         }
-        let (channel, message) = ("news".into(), Bytes::from(vec![0; 1_000 * BYTES_PER_MS as usize]));
+        let channel = "news".into();
+        let message = Bytes::from(vec![0; 1_000 * BYTES_PER_MS as usize]);
         fixture.world.step(silent, Input::Publish { channel, message });
         fixture.pass_ms(1_000);
     }
@@ -102,7 +104,8 @@ pub(crate) fn a_leader_falls_silent_on_busy_links(seed: u64) {
 /// catch up, and not give up on slow pages.
 pub(crate) fn each_page_of_a_snapshot_takes_long(seed: u64) {
     let mut fixture = upgraded(seed);
-    let (leader, value) = (leader(&fixture), vec![7; VALUE_BYTES]);
+    let leader = leader(&fixture);
+    let value = vec![7; VALUE_BYTES];
     let behind = (leader + 1) % HOSTS;
     for node in fixture.world.hosts.iter_mut().filter_map(|host| host.node.as_mut()) {
         node.set_log_bytes_max(0);

@@ -26,7 +26,8 @@ pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
         fixture.call(0, STRONG, &[b"INCR", KEY], Options::default()),
         Some(Reply::Integer(1))
     );
-    let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
+    let group = GroupId::of(STRONG);
+    let first = SLOTS / 2;
     fixture.decide(|_| cluster::Command::Split { group, first });
     let (_, child, _) = fixture
         .cluster()

@@ -31,7 +31,8 @@ pub(crate) fn a_follower_is_cut_off(seed: u64) {
         .and_then(|node| node.groups().pop());
     let leader = (0..3).find(|host| view.as_ref().is_some_and(|view| view.leader == Some(id(*host))));
     let leader = leader.expect("the group has a leader");
-    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let ways = [
         (follower, leader),
         (leader, follower),

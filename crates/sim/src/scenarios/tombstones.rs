@@ -121,7 +121,8 @@ pub(crate) fn a_hash_is_deleted(seed: u64) {
 pub(crate) fn the_primary_misses_a_persist(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
     fixture.update(A, set_a_field(), One);
-    let (at, condition) = (Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 30_000), ExpireIf::Always);
+    let at = Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 30_000);
+    let condition = ExpireIf::Always;
     fixture.update(A, Update::Expire { at, condition }, One);
     fixture.kill(A);
     fixture.update(B, Update::Persist, One);
@@ -152,10 +153,8 @@ pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
 pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
     let mut fixture = upgraded(seed, Conflict::Lww);
     fixture.update(A, set_a_field(), One);
-    let (at, condition) = (
-        Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 600_000),
-        ExpireIf::Always,
-    );
+    let at = Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 600_000);
+    let condition = ExpireIf::Always;
     fixture.update(A, Update::Expire { at, condition }, One);
     fixture.pass_ms(250_000);
     for (offset_ms, seconds) in [(3_600_000, 60), (0, 10)] {

@@ -36,7 +36,8 @@ pub(crate) fn a_trim_outlasts_a_split_and_a_leader(seed: u64) {
     ];
     let counts = [100, 3_000, 2].map(Reply::Integer);
     assert_eq!(run(&mut fixture, &trims), [&counts[..], &[Reply::Nil]].concat());
-    let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
+    let group = GroupId::of(STRONG);
+    let first = SLOTS / 2;
     fixture.decide(|_| cluster::Command::Split { group, first });
     fixture.pass_ms(Rng::new(seed, 1).below(500));
     fixture.until(|fixture| group_of_key(fixture).is_some());

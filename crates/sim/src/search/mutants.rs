@@ -91,7 +91,13 @@ impl Bug {
                 let of_run = run(RunKind::Flushes.seed(seed), 0).violation;
                 match judge(mutant, seed) {
                     None if is_planted => None,
-                    of_scenario => of_run.or(of_scenario.filter(|_| !is_planted)),
+                    of_scenario => {
+                        if is_planted {
+                            of_run
+                        } else {
+                            of_run.or(of_scenario)
+                        }
+                    }
                 }
             }
             // A run finds these bugs where dead records wait in lists, and a scenario where replicas prove their age.

@@ -16,7 +16,8 @@ pub fn sweep(first: u64, count: u64, mut on_report: impl FnMut(Report) -> bool) 
     thread::scope(|scope| {
         for _ in 0..workers {
             let sender = sender.clone();
-            let (next, is_over) = (&next, &is_over);
+            let next = &next;
+            let is_over = &is_over;
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);

@@ -45,15 +45,22 @@ impl Setup {
             has_late_downgrades: self.kind == RunKind::AccessWithDowngrades,
             spares,
         });
-        (self.nodes, self.dcs, self.partitions) = (nodes, 1, 1);
+        self.nodes = nodes;
+        self.dcs = 1;
+        self.partitions = 1;
         let bucket = |(id, name)| Bucket::available(BucketId(id), name, Conflict::Siblings);
         self.buckets = (1..).zip(BUCKETS).map(bucket).collect();
         let network = [F::Cut, F::Disconnect, F::SlowPeer];
         let hosts = [F::Crash, F::PowerLoss, F::CleanStop, F::Pause, F::SlowSync];
-        self.faults = network.into_iter().chain(hosts).filter(|_| rng.percent(50)).collect();
+        self.faults = network
+            .into_iter()
+            .chain(hosts)
+            .filter(|_fault| rng.percent(50))
+            .collect();
         self.fault_gap_us = rng.pick(&[(200_000, 2_000_000), (1_000_000, 6_000_000)]);
         self.network.tail_us_max = self.network.tail_us_max.min(15_000_000);
-        (self.victim, self.tombstone_gc) = (None, None);
+        self.victim = None;
+        self.tombstone_gc = None;
         // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         self.hostile_us = rng.between(30, 60) * 1_000_000;
     }

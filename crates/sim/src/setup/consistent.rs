@@ -72,7 +72,10 @@ impl Setup {
         if self.kind == RunKind::Etcd {
             self.buckets[0].api = Api::Etcd;
         }
-        (self.dcs, self.partitions, self.tombstone_gc, self.victim) = (1, rng.pick(&[1, 2]), None, None);
+        self.dcs = 1;
+        self.partitions = rng.pick(&[1, 2]);
+        self.tombstone_gc = None;
+        self.victim = None;
         self.network = draw_network(rng, is_calm);
         self.network.tail_us_max = self.network.tail_us_max.min(8_000_000);
         self.drift_ppm_max = rng.pick(&[0, DRIFT_PPM_MAX]);
@@ -135,14 +138,16 @@ impl Setup {
         plan.group_cuts = rng.pick(&[0, 0, 10, 40]) * u64::from(!self.faults.is_empty());
         if self.kind.has_tables() {
             // The tables' bucket begins with one group.
-            (self.buckets[0].groups, self.load.think_us_max) = (0, self.load.think_us_max.max(500_000));
+            self.buckets[0].groups = 0;
+            self.load.think_us_max = self.load.think_us_max.max(500_000);
         }
         if self.faults.is_empty() {
             return self.limit_load_to_capacity();
         }
         plan.split_strikes = rng.pick(&[0, 0, 20, 80]);
         if matches!(self.kind, RunKind::Split | RunKind::Pipelines) && rng.percent(4) {
-            (plan.idle_us, self.buckets[0].groups) = (2 * HOUR_US, 4);
+            plan.idle_us = 2 * HOUR_US;
+            self.buckets[0].groups = 4;
             plan.first_call_us += plan.idle_us;
             self.hostile_us += plan.idle_us;
         }
@@ -160,7 +165,8 @@ impl Setup {
             self.load.clients = 2;
         } else {
             self.network.delay_us = self.network.delay_us.min((200, 20_000));
-            (plan.page_records_max, plan.budget.backlog) = (u32::MAX, Budget::default().backlog);
+            plan.page_records_max = u32::MAX;
+            plan.budget.backlog = Budget::default().backlog;
         }
     }
 
@@ -168,11 +174,14 @@ impl Setup {
     /// so that the child of a split can be reassigned to them.
     fn prepare_flushes(&mut self, rng: &mut Rng) {
         let plan = self.group.as_mut().expect("it was just drawn");
-        (plan.flushes, plan.stale_reads) = (rng.pick(&[0, 3, 3, 12]), rng.pick(&[0, 40, 80]));
+        plan.flushes = rng.pick(&[0, 3, 3, 12]);
+        plan.stale_reads = rng.pick(&[0, 40, 80]);
         plan.has_absences = !self.faults.is_empty() && rng.percent(40);
         if plan.has_absences {
-            (self.nodes, self.buckets[0].n) = (self.nodes.max(rng.pick(&[4, 5])), 3);
-            (self.partitions, self.hostile_us) = (4, 16_000_000);
+            self.nodes = self.nodes.max(rng.pick(&[4, 5]));
+            self.buckets[0].n = 3;
+            self.partitions = 4;
+            self.hostile_us = 16_000_000;
         }
     }
 
@@ -184,9 +193,13 @@ impl Setup {
             .as_mut()
             .zip(self.ring.as_mut())
             .expect("they were just drawn");
-        (plan.has_losses, plan.first_call_us) = (false, 0);
-        (ring.actions, ring.spares) = (vec![Action::Reorder], 0);
-        (self.nodes, self.buckets[0].n, self.restored) = (rng.pick(&[3, 3, 4, 5]), 3, 0);
+        plan.has_losses = false;
+        plan.first_call_us = 0;
+        ring.actions = vec![Action::Reorder];
+        ring.spares = 0;
+        self.nodes = rng.pick(&[3, 3, 4, 5]);
+        self.buckets[0].n = 3;
+        self.restored = 0;
         self.faults = draw_faults(false, rng);
     }
 
@@ -201,7 +214,8 @@ impl Setup {
         ];
         self.network = draw_network(rng, true);
         let idle_us = self.group.as_ref().map_or(0, |plan| plan.idle_us);
-        (self.fault_gap_us, self.hostile_us) = ((100_000, 800_000), idle_us + 24_000_000);
+        self.fault_gap_us = (100_000, 800_000);
+        self.hostile_us = idle_us + 24_000_000;
     }
 
     /// The consistent bucket that clients call.
@@ -233,7 +247,7 @@ fn draw_faults(has_losses: bool, rng: &mut Rng) -> Vec<FaultKind> {
             if has_losses { 60 } else { 0 },
         ),
     ] {
-        faults.extend(kinds.iter().filter(|_| rng.percent(percent)));
+        faults.extend(kinds.iter().filter(|_kind| rng.percent(percent)));
     }
     faults
 }
@@ -247,9 +261,13 @@ fn draw_ring(has_losses: bool, rng: &mut Rng) -> RingPlan {
         actions.extend(
             [D::Move, D::Move, D::Leave, D::Leave, D::Abort, D::Resize]
                 .iter()
-                .filter(|_| rng.percent(60)),
+                .filter(|_action| rng.percent(60)),
         );
-        actions.extend([D::Lose, D::GiveUp].iter().filter(|_| has_losses && rng.percent(60)));
+        actions.extend(
+            [D::Lose, D::GiveUp]
+                .iter()
+                .filter(|_action| has_losses && rng.percent(60)),
+        );
     }
     RingPlan {
         gap_us: rng.pick(&[(100_000, 800_000), (300_000, 2_500_000)]),

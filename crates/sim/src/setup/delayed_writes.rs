@@ -79,17 +79,26 @@ impl Setup {
     /// Removes all faults, since a fault would excuse a lost write. Uses many keys, since with few the next write would
     /// hide the loss.
     fn leave_out_faults(&mut self, nodes: usize, n: u8, w: QuorumSize) {
-        (self.nodes, self.restored, self.victim) = (nodes, 0, None);
+        self.nodes = nodes;
+        self.restored = 0;
+        self.victim = None;
         self.faults.clear();
         self.has_abandoned_keys = false;
         self.contexts = ContextLimits::default();
         self.running_max = RUNNING_MAX_DEFAULT;
-        (self.network.loss, self.network.tail, self.network.delay_us) = (0, 0, (50, 1_000));
-        (self.load.clients, self.load.keys) = (6, 24);
-        (self.load.strict, self.load.own_quorums, self.load.clears) = (100, 0, 0);
+        self.network.loss = 0;
+        self.network.tail = 0;
+        self.network.delay_us = (50, 1_000);
+        self.load.clients = 6;
+        self.load.keys = 24;
+        self.load.strict = 100;
+        self.load.own_quorums = 0;
+        self.load.clears = 0;
         for bucket in &mut self.buckets {
-            (bucket.n, bucket.w) = (n, w);
-            (bucket.durability, bucket.storage) = (Durability::Synced, StorageClass::Disk);
+            bucket.n = n;
+            bucket.w = w;
+            bucket.durability = Durability::Synced;
+            bucket.storage = StorageClass::Disk;
         }
     }
 }

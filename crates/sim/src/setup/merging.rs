@@ -28,9 +28,13 @@ impl Setup {
     pub(super) fn make_merging(&mut self) {
         let mut rng = Rng::new(self.seed, STREAM);
         self.nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5]);
-        (self.dcs, self.partitions) = (1, rng.pick(&[1, 1, 4]));
-        (self.has_upkeep, self.has_abandoned_keys) = (true, false);
-        (self.load.clients, self.load.keys, self.load.reads_first) = (0, 0, 0);
+        self.dcs = 1;
+        self.partitions = rng.pick(&[1, 1, 4]);
+        self.has_upkeep = true;
+        self.has_abandoned_keys = false;
+        self.load.clients = 0;
+        self.load.keys = 0;
+        self.load.reads_first = 0;
         self.buckets[1].conflict = Conflict::Merge;
         self.hostile_us = rng.between(20, 40) * 1_000_000;
         self.rest_us = 1_000_000;
@@ -75,7 +79,7 @@ impl Setup {
         }
         self.faults.extend([F::Cut, F::Disconnect]);
         let more = [F::Crash, F::CleanStop, F::Wipe, F::Restore, F::BitFlip, F::ClockJump];
-        self.faults.extend(more.iter().filter(|_| rng.percent(25)));
+        self.faults.extend(more.iter().filter(|_fault| rng.percent(25)));
         self.fault_gap_us = rng.pick(&[(200_000, 2_000_000), (500_000, 4_000_000), (2_000_000, 8_000_000)]);
     }
 
@@ -83,7 +87,9 @@ impl Setup {
     fn span_two_data_centres(&mut self, rng: &mut Rng) -> (QuorumSize, QuorumSize) {
         use QuorumSize as Q;
         let (nodes, n) = rng.pick(&[(2, 2), (4, 2), (4, 4), (4, 4), (5, 4), (6, 6)]);
-        (self.dcs, self.nodes, self.buckets[1].n) = (2, nodes, n);
+        self.dcs = 2;
+        self.nodes = nodes;
+        self.buckets[1].n = n;
         rng.pick(&[
             (Q::LocalQuorum, Q::LocalQuorum),
             (Q::LocalQuorum, Q::LocalQuorum),

@@ -420,7 +420,7 @@ fn draw_faults(rng: &mut Rng) -> Vec<FaultKind> {
         (&odd[..], 20),
     ] {
         if rng.percent(percent) {
-            faults.extend(group.iter().filter(|_| rng.percent(75)));
+            faults.extend(group.iter().filter(|_fault| rng.percent(75)));
         }
     }
     faults

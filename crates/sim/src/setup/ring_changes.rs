@@ -65,7 +65,8 @@ pub struct RingPlan {
 impl Setup {
     /// Decides whether the ring changes in a run with available buckets, and whether faults strike meanwhile.
     pub(crate) fn change_ring(&mut self) {
-        let (mut rng, mut moving) = (Rng::new(self.seed, RING_STREAM), Rng::new(self.seed, MOVING_STREAM));
+        let mut rng = Rng::new(self.seed, RING_STREAM);
+        let mut moving = Rng::new(self.seed, MOVING_STREAM);
         match rng.below(10) {
             _ if self.kind == RunKind::RingOnly => self.calm_all_but_the_ring(&mut rng),
             _ if self.kind.starts_from_moves() => self.move_beside_faults(&mut moving),
@@ -94,7 +95,7 @@ impl Setup {
         actions.extend(
             [D::Move, D::Reorder, D::Abort, D::Bucket]
                 .iter()
-                .filter(|_| rng.percent(50)),
+                .filter(|_action| rng.percent(50)),
         );
         if rng.percent(65) {
             // A bucket gets another n only while nothing of it moves.
@@ -104,7 +105,7 @@ impl Setup {
             actions.extend(
                 [D::Resize, D::Leave, D::Lose, D::GiveUp]
                     .iter()
-                    .filter(|_| rng.percent(50)),
+                    .filter(|_action| rng.percent(50)),
             );
             actions.push(D::Join);
             self.nodes = self.nodes.min(5);
@@ -126,7 +127,8 @@ impl Setup {
         self.hostile_us = self.hostile_us.min(30_000_000);
         self.rest_us = 1_000_000;
         if let Some(plan) = &mut self.tombstone_gc {
-            plan.away = plan.away.filter(|_| rng.percent(50)).map(|_| rng.index(hosts));
+            let stays_away = plan.away.is_some() && rng.percent(50);
+            plan.away = stays_away.then(|| rng.index(hosts));
             plan.faulty_us = plan.faulty_us.min(300_000_000);
         }
         // A memory bucket can be given another n only if it is buffered.
@@ -208,7 +210,9 @@ impl Setup {
     /// Slow syncs lengthen the time in which that matters.
     fn rely_on_single_replicas(&mut self, rng: &mut Rng) {
         for bucket in &mut self.buckets {
-            (bucket.n, bucket.r, bucket.w) = (rng.pick(&[1, 1, 2]), QuorumSize::One, QuorumSize::All);
+            bucket.n = rng.pick(&[1, 1, 2]);
+            bucket.r = QuorumSize::One;
+            bucket.w = QuorumSize::All;
         }
         self.disk.sync_us = rng.pick(&[(50, 300), (5_000, 50_000)]);
         self.load.strict = 100;

@@ -293,7 +293,8 @@ impl HotKeyWorkload {
             strict: true,
             ..Options::default()
         };
-        let (target, want) = (self.target(), Want::AllFields(Position::with_budget()));
+        let target = self.target();
+        let want = Want::AllFields(Position::with_budget());
         self.read_request = world.request(host, Command::View(ViewKey { target, want, options }));
         match self.read_request {
             Some(_) => self.wait(u64::from(TIMEOUTS_MS[1]) * 1_000 + GIVE_UP_AFTER_US, world),

@@ -328,7 +328,12 @@ impl KeyValueClients {
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
         let host = self.rng.index(world.hosts.len());
-        let Some(node) = world.hosts[host].node.as_ref().filter(|_| !world.hosts[host].is_closed) else {
+        let node = if world.hosts[host].is_closed {
+            None
+        } else {
+            world.hosts[host].node.as_ref()
+        };
+        let Some(node) = node else {
             self.rest(client, world);
             return;
         };
@@ -416,7 +421,7 @@ impl KeyValueClients {
         };
         let may_read_first = load.reads_first > 0 && history.keys[key].keeps_siblings();
         let reads_first = may_read_first && self.reading_rng.percent(load.reads_first);
-        let held = held.filter(|_| !reads_first);
+        let held = if reads_first { None } else { held };
         let deletes = if is_cleaning { 100 } else { 15 };
         let may_delete = held.is_some() || reads_first || !history.keys[key].keeps_siblings();
         let is_delete = self.rng.percent(deletes) && may_delete;
@@ -474,7 +479,8 @@ impl KeyValueClients {
             ..Options::default()
         };
         if self.rng.percent(50) {
-            let (start, want) = (KeysStart::Beginning, KeysWant::Records(3));
+            let start = KeysStart::Beginning;
+            let want = KeysWant::Records(3);
             return (
                 Command::Keys(Keys {
                     bucket,

@@ -95,7 +95,8 @@ impl MergingClients {
 
     /// Starts the next life of the keys that tombstone GC has collected.
     pub(crate) fn work_again(&mut self, for_us: u64, world: &mut World) {
-        (self.busy_until_us, self.until_us) = (world.now_us + for_us, world.now_us + for_us);
+        self.busy_until_us = world.now_us + for_us;
+        self.until_us = world.now_us + for_us;
         self.additions_max = ADDITIONS_MAX;
         world.schedule(world.now_us, Event::Outside(Alarm::Merging));
     }
@@ -111,7 +112,8 @@ impl MergingClients {
         if world.now_us >= self.until_us {
             return;
         }
-        let (key, mut host) = (self.rng.index(KEYS.len()), self.rng.index(world.hosts.len()));
+        let key = self.rng.index(KEYS.len());
+        let mut host = self.rng.index(world.hosts.len());
         for _ in 0..self.rng.pick(&[1, 1, 1, 1, 1, 2, 3, 4]) {
             self.send(key, host, history, world);
             if self.rng.percent(40) {
@@ -256,7 +258,8 @@ impl MergingClients {
         let this = &self.history.keys[key];
         let target = history.keys[this.head].target.clone();
         let named = &this.cells[cell.unwrap_or(0)];
-        let (field, by) = (named.field.clone(), amount(named.additions.len()));
+        let field = named.field.clone();
+        let by = amount(named.additions.len());
         let value = Bytes::from(by.to_string());
         let update = match (act, this.kind) {
             (Act::Read, KeyKind::String) if self.rng.percent(50) => return Command::Get(Get { target, options }),

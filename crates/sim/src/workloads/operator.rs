@@ -102,9 +102,12 @@ impl Operator {
 
     /// Does the next action.
     pub(crate) fn change_ring(&mut self, world: &mut World) {
-        let Some(plan) = world.setup.ring.clone().filter(|_| world.now_us < self.until_us) else {
+        let Some(plan) = world.setup.ring.clone() else {
             return;
         };
+        if world.now_us >= self.until_us {
+            return;
+        }
         for host in 0..world.hosts.len() {
             let is_late = self.rng.percent(35) && !leads(host, world);
             world.hosts[host].hears_late_us = u64::from(is_late) * self.rng.below(plan.late_us_max);
@@ -244,7 +247,8 @@ impl Operator {
     }
 
     fn reordered(&mut self, part: &Part, _: &World) -> Option<Copies> {
-        let (mut replicas, fallbacks) = (part.replicas.clone(), part.fallbacks.clone());
+        let mut replicas = part.replicas.clone();
+        let fallbacks = part.fallbacks.clone();
         let first = self.rng.index(replicas.len());
         replicas[..=first].rotate_right(1);
         part.goal.is_none().then_some(Copies { replicas, fallbacks })
@@ -288,7 +292,11 @@ impl Operator {
 
     /// Asks a host for the plan of a rescue, if the operator would agree to what the host offers now.
     fn begin_rescue(&mut self, host: usize, world: &mut World) {
-        let node = world.hosts[host].node.as_ref().filter(|_| self.rescue.is_none());
+        let node = if self.rescue.is_none() {
+            world.hosts[host].node.as_ref()
+        } else {
+            None
+        };
         if let Some(Ok(lost)) = node.map(|node| node.rescue_plan())
             && agrees_to_rescue(host, &lost, world)
         {
@@ -347,7 +355,12 @@ impl Operator {
 
     fn run_planner(&mut self, host: usize, world: &mut World) {
         let this = &world.hosts[host];
-        let Some(node) = this.node.as_ref().filter(|_| leads(host, world) && !this.is_paused) else {
+        let node = if leads(host, world) && !this.is_paused {
+            this.node.as_ref()
+        } else {
+            None
+        };
+        let Some(node) = node else {
             self.planners[host] = Planner::default();
             return;
         };

@@ -43,9 +43,12 @@ impl<O: Order> Running<O> {
     pub(crate) fn poll(&mut self, world: &mut World) -> Progress<O::Event> {
         loop {
             let host = &world.hosts[self.host];
-            let Some(node) = host.node.as_ref().filter(|_| host.boot == self.boot) else {
+            let Some(node) = host.node.as_ref() else {
                 return Progress::Died;
             };
+            if host.boot != self.boot {
+                return Progress::Died;
+            }
             if host.is_paused {
                 return Progress::Waiting;
             }

@@ -37,7 +37,8 @@ pub(crate) fn ask(rng: &mut Rng, world: &mut World) {
         let Some(bucket) = world.cluster_at(host).and_then(id_in) else {
             continue;
         };
-        let (key, sort) = (Bytes::from(vec![b'a' + rng.below(4) as u8]), Bytes::new());
+        let key = Bytes::from(vec![b'a' + rng.below(4) as u8]);
+        let sort = Bytes::new();
         let target = Target { bucket, key, sort };
         let options = Options {
             strict: rng.percent(50),

@@ -41,7 +41,8 @@ impl ClientFacts {
 impl World {
     /// A running host begins to serve clients, as a server does when it starts.
     pub(crate) fn serve_clients(&mut self, host: usize) {
-        let (now, mut out) = (self.hosts[host].clock.now(self.now_us), Outbox::new());
+        let now = self.hosts[host].clock.now(self.now_us);
+        let mut out = Outbox::new();
         self.hosts[host].client_facts = ClientFacts::default();
         let node = self.hosts[host].node.as_mut().expect("it runs");
         node.serve_clients(now, &format!("host{host}:7000"), &mut out);

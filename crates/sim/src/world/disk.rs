@@ -540,7 +540,7 @@ impl Disk {
             };
             let before = put(records, write);
             let was_damaged = write.class == StorageClass::Disk && self.damaged.remove(&write.key);
-            let before = before.filter(|_| !was_damaged);
+            let before = if was_damaged { None } else { before };
             match &write.record {
                 Some(after) => batch.changed.push(Changed {
                     key: write.key.clone(),
@@ -612,7 +612,8 @@ impl Disk {
         self.asked.clear();
         self.clock_marks.clear();
         self.waiting.clear();
-        (self.asked_bytes, self.waiting_bytes) = (0, 0);
+        self.asked_bytes = 0;
+        self.waiting_bytes = 0;
         self.is_busy = false;
         self.memory.clear();
         self.applied = self.durable.records.clone();

@@ -129,7 +129,8 @@ impl World {
         let Some(is_tls) = self.negotiate(caller, called) else {
             return;
         };
-        let (hello, answerer) = (self.hello(caller, to), self.hello(called, None));
+        let hello = self.hello(caller, to);
+        let answerer = self.hello(called, None);
         let Some(Ok(decision)) = self.at_gate(called, |gate| gate.judge(&hello, Origin::Network)) else {
             return;
         };
@@ -140,7 +141,8 @@ impl World {
             JoinDecision::Dismiss => Reply::Removed(answerer),
             JoinDecision::Tell | JoinDecision::Admit => {
                 let node = self.hosts[called].node.as_ref().expect("it has judged");
-                let (snapshot, remote) = (node.snapshot(), self.remote(caller, is_tls));
+                let snapshot = node.snapshot();
+                let remote = self.remote(caller, is_tls);
                 if !snapshot.cluster.may_be_told(remote.id, remote.security()) {
                     return;
                 }
@@ -235,7 +237,8 @@ impl World {
         }
         self.open_link(a, b);
         for (host, peer) in [(a, b), (b, a)] {
-            let (end, remote) = ((self.generation, host), self.remote(peer, is_tls));
+            let end = (self.generation, host);
+            let remote = self.remote(peer, is_tls);
             self.handshakes().remotes.insert(end, remote);
         }
     }
@@ -254,7 +257,7 @@ impl World {
     fn linked(&self, host: usize, peer: usize) -> Option<Remote> {
         let end = self.network.end(host, peer);
         let remote = self.handshakes.as_ref()?.remotes.get(&(end.generation, host));
-        remote.copied().filter(|_| end.is_up)
+        if end.is_up { remote.copied() } else { None }
     }
 
     fn link_to(&self, host: usize, node: NodeId) -> Option<Remote> {
@@ -286,7 +289,8 @@ impl World {
     pub(super) fn send_on_links(&mut self, from: usize, to: &[NodeId], envelope: &Envelope) {
         let mut frame = BytesMut::new();
         encode_frame(envelope, &mut frame).expect("what a node sends can be encoded");
-        let (frame, sender) = (frame.freeze(), self.running_id(from).expect("it sends"));
+        let frame = frame.freeze();
+        let sender = self.running_id(from).expect("it sends");
         let has_secrets = envelope.message.has_secrets(self.cluster_at(from).expect("it sends"));
         let may_carry = |remote: &Remote| !has_secrets || remote.security().is_fit_for_secrets();
         for &node in to {

@@ -221,7 +221,7 @@ impl World {
         let hints = self.hosts[host].disk.believed_hints().clone();
         let this = &mut self.hosts[host];
         let marker = this.node.as_ref().and_then(Node::clean_marker);
-        let marker = marker.filter(|_| is_drained);
+        let marker = if is_drained { marker } else { None };
         let trees = this.node.as_ref().map(Node::checkpoint).unwrap_or_default();
         let is_clean = marker.is_some();
         if is_drained {
@@ -335,9 +335,12 @@ impl World {
     pub(crate) fn heal(&mut self, host: usize) {
         self.resume(host);
         let this = &mut self.hosts[host];
-        (this.hears_late_us, this.clock.offset_ms) = (0, 0);
-        (this.disk.mode, this.disk.space) = (SyncMode::Honest, DiskSpace::Enough);
-        (this.disk.is_full, this.disk.failing_reads) = (false, 0);
+        this.hears_late_us = 0;
+        this.clock.offset_ms = 0;
+        this.disk.mode = SyncMode::Honest;
+        this.disk.space = DiskSpace::Enough;
+        this.disk.is_full = false;
+        this.disk.failing_reads = 0;
         if this.disk.is_out_of_service {
             self.kill(host, Death::Process, 50_000);
         }

@@ -43,7 +43,8 @@ pub(super) fn founding(setup: &Setup) -> Snapshot {
 }
 
 fn member(host: usize, setup: &Setup) -> Member {
-    let (number, dcs) = (host + 1, setup.dcs);
+    let number = host + 1;
+    let dcs = setup.dcs;
     let named = Member::named(&format!("n{number}"));
     if setup.nodes_per_machine > 1 {
         let machine = Some(format!("m{}", host / setup.nodes_per_machine + 1).into());
@@ -141,10 +142,14 @@ impl World {
             return self.hosts[host].disk.has_log();
         }
         let can_ask = !self.hosts[asked].is_paused && !self.network.is_severed(host, asked) && !self.is_removed(host);
-        let Some(node) = self.hosts[asked].node.as_ref().filter(|_| can_ask) else {
+        let Some(node) = self.hosts[asked].node.as_ref() else {
             return false;
         };
-        let (snapshot, id) = (node.snapshot(), self.hosts[host].id);
+        if !can_ask {
+            return false;
+        }
+        let snapshot = node.snapshot();
+        let id = self.hosts[host].id;
         // As the docs say, an operator starts a wiped member only while a node runs that knows the newest ring.
         let is_moving = self.setup.ring.is_some() && self.now_us < self.setup.hostile_us;
         if is_moving && self.hosts[host].boot > 0 && !self.is_ring_known_beside(host) {
@@ -207,7 +212,8 @@ impl World {
         self.review_links(host, ring);
         let this = &mut self.hosts[host];
         if (1..=ring.epoch().number).contains(&this.ring_awaited) {
-            (this.ring_awaited, this.is_closed) = (0, false);
+            this.ring_awaited = 0;
+            this.is_closed = false;
         }
         if ring.member(self.hosts[host].id).is_none() {
             self.schedule(self.now_us, Event::Dismissed(host));
@@ -232,7 +238,8 @@ impl World {
                     .keys()
                     .map(|hint| hint.1.clone())
                     .collect();
-                let (before, loss) = (self.all_believed(other), LossKind::Known);
+                let before = self.all_believed(other);
+                let loss = LossKind::Known;
                 losses.push(Observation::Lost {
                     host: other,
                     before,

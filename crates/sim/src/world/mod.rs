@@ -102,7 +102,8 @@ impl World {
         let ring = Arc::new(Ring::of(Arc::new(snapshot.cluster.clone())));
         let mut hosts: Vec<Host> = (0..setup.hosts()).map(|_| Host::new(&setup, &mut rng)).collect();
         for (host, member) in hosts.iter_mut().zip(ring.members()) {
-            (host.id, host.standing) = (member.id, Standing::Wanted);
+            host.id = member.id;
+            host.standing = Standing::Wanted;
             let is_founder = member.id == NodeId(1);
             host.disk.begin_log(if is_founder {
                 snapshot.log_of_founder()
@@ -243,7 +244,11 @@ impl World {
     /// and memory buckets what it has applied. `None` for a removed host, on which nobody counts.
     #[must_use]
     pub(crate) fn believed(&self, host: usize, key: &RecordKey) -> Option<&Arc<Record>> {
-        self.vouched_for(host, key).filter(|_| !self.is_removed(host))
+        if self.is_removed(host) {
+            None
+        } else {
+            self.vouched_for(host, key)
+        }
     }
 
     /// As [`Self::believed`], but also for a removed host.

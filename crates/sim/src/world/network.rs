@@ -61,7 +61,8 @@ impl Network {
     /// After how many microseconds each copy of a message arrives.
     pub(crate) fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + use<> {
         let lost = self.cuts.contains(&(from, to)) || self.is_severed(from, to) || !self.ends[from][to].is_up;
-        let (mut arrivals, mut count) = ([0; 4], 0);
+        let mut arrivals = [0; 4];
+        let mut count = 0;
         let mut arrives = !lost && !self.rng.per_mille(self.plan.loss);
         while arrives && count < arrivals.len() {
             arrivals[count] = self.delay_us() + self.slow_us[from] + self.slow_us[to];

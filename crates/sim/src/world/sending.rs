@@ -91,7 +91,9 @@ fn foreign_answer(parcel: &Parcel) -> Option<Parcel> {
     let mut envelope = parcel.clone().open();
     envelope.message = match &envelope.message {
         Message::Write(write) => {
-            let (op, attempt, result) = (write.op?, write.attempt, WriteResult::Done { winner: None });
+            let op = write.op?;
+            let attempt = write.attempt;
+            let result = WriteResult::Done { winner: None };
             Message::WriteReply(WriteReply { op, attempt, result })
         }
         Message::WriteBatch(batch) => Message::WriteBatchReply(batch.writes.iter().map(|write| write.op).collect()),

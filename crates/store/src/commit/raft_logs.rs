@@ -168,16 +168,19 @@ impl RaftLogs {
     /// Rewrites the next scheduled items, so that their segments can be released. Skips items with a commit in flight,
     /// which the rewrite would undo.
     fn rewrite_next(&mut self, shared: &Shared) {
-        let (mut copies, mut bytes) = (Vec::new(), 0);
+        let mut copies = Vec::new();
+        let mut bytes = 0;
         while bytes < REWRITE_BYTES
             && let Some(name) = self.to_rewrite.pop_front()
         {
             let mut being_written = self.in_flight.iter().flat_map(|commit| &commit.written);
             let found = self.live.get(&name).filter(|found| found.segment.is_flushed());
-            match found
-                .filter(|_| being_written.all(|(other, _)| *other != name))
-                .map(read)
-            {
+            let found = if being_written.all(|(other, _)| *other != name) {
+                found
+            } else {
+                None
+            };
+            match found.map(read) {
                 Some(Ok(body)) => {
                     bytes += body.len();
                     copies.push((name, body));
@@ -207,7 +210,8 @@ impl RaftLogs {
 
     /// Reads all logs at startup, leaving out the data of applied entries. A missing item also counts as `Damaged`.
     pub(crate) fn read_all(&mut self) -> Result<Vec<GroupLog>, StoreError> {
-        let (mut logs, mut applied): (Vec<GroupLog>, u64) = (Vec::new(), 0);
+        let mut logs: Vec<GroupLog> = Vec::new();
+        let mut applied: u64 = 0;
         for (name, found) in &self.live {
             let ItemId { group, kind, number } = parse_name(name).ok_or(StoreError::Damaged)?;
             let body = read(found)?;

@@ -127,7 +127,7 @@ impl Writer {
     fn idle_timeout(&self) -> Duration {
         let sync_at = self.unsynced_since.map(|since| since + self.sync_interval);
         let at = sync_at.or(self.unmarked_since.map(|since| since + MARK_AFTER));
-        let at = at.filter(|_| !self.shared.is_out_of_service());
+        let at = if self.shared.is_out_of_service() { None } else { at };
         at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
     }
 
@@ -293,7 +293,8 @@ impl Writer {
     /// Retries a failed write. Each attempt must write all its bytes again, since the kernel may have dropped them
     /// after an error.
     fn retry<T>(&mut self, mut attempt: impl FnMut(&mut Self) -> io::Result<T>) -> io::Result<T> {
-        let (mut tries, mut is_reported) = (0, false);
+        let mut tries = 0;
+        let mut is_reported = false;
         let mut first_failed_at = None;
         loop {
             let may_wait = self.may_wait && !self.shared.queue.is_closed();
@@ -331,7 +332,8 @@ impl Writer {
 
 /// Begins the next segment, with an empty memtable.
 fn begin(shared: &Shared, end_before: Position, memtable_bytes_max: usize) -> io::Result<Arc<Segment>> {
-    let (segment, memtable) = (shared.log.begin(end_before)?, Memtable::sized_for(memtable_bytes_max));
+    let segment = shared.log.begin(end_before)?;
+    let memtable = Memtable::sized_for(memtable_bytes_max);
     lock(&shared.unflushed).begin(IndexedSegment { segment, memtable });
     Ok(shared.log.newest())
 }

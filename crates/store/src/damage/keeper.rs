@@ -49,7 +49,8 @@ struct Folder {
 
 /// Checks until the store is closed. Unparking the thread requests a check.
 pub(crate) fn keep(shared: &Shared, keeper: &Mutex<Keeper>) {
-    let (mut pause, mut filled_at) = (PAUSE_MIN, Instant::now());
+    let mut pause = PAUSE_MIN;
+    let mut filled_at = Instant::now();
     let mut obstacles = StartObstacles::default();
     loop {
         let rest = pause / PAUSE_PARTS;
@@ -102,7 +103,8 @@ impl Keeper {
         if can_save(&found) && !shared.must_hold_commits() {
             publish(shared, &found, FilesState::Saving);
         }
-        let (mut left, mut saved) = (found.clone(), Ok(()));
+        let mut left = found.clone();
+        let mut saved = Ok(());
         for _ in 0..SAVES_MAX {
             if can_save(&left) {
                 saved = self.save(shared);

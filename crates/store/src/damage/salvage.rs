@@ -31,7 +31,8 @@ const COMPLETE: &str = "salvage.complete";
 /// If the file system fails. The store then has all old tables, or all new ones.
 pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>, OpenError> {
     let _lock = lock(dir)?;
-    let (tables, aside) = (tables_dir(dir), next_aside(dir));
+    let tables = tables_dir(dir);
+    let aside = next_aside(dir);
     let old = Tables::open(&tables, CACHE_BYTES)?;
     probe_all(&old, PATIENCE).map_err(OpenError::io(&tables))?;
     if !old.needs_salvage() {
@@ -69,7 +70,8 @@ pub fn salvage(dir: &Path, boot: &BootState) -> Result<Option<(PathBuf, usize)>,
 /// Ends a salvage in the folder `tables`, wherever it was interrupted. If the old tables have moved away, the copy
 /// takes their place. Otherwise it is deleted.
 pub(crate) fn conclude(tables: &Path) -> io::Result<()> {
-    let (complete, records) = (tables.join(COMPLETE), tables.join(RECORDS));
+    let complete = tables.join(COMPLETE);
+    let records = tables.join(RECORDS);
     if complete.is_dir() && !records.try_exists()? {
         rename(&complete, &records)?;
     }

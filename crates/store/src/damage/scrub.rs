@@ -233,7 +233,9 @@ mod tests {
         let stored = |number| Some(noise(if number < 1_024 { 1 << 10 } else { 1 << 20 }).into());
         let items = (0..=1_024_u32).map(|number| Ok((number.to_be_bytes().to_vec().into(), stored(number))));
         shared.tables.flush(items)?;
-        let (before, mut scrubber, mut from) = (fetched_bytes(), Scrubber::default(), Bytes::new());
+        let before = fetched_bytes();
+        let mut scrubber = Scrubber::default();
+        let mut from = Bytes::new();
         while from.first() != Some(&RECORDS) {
             let part = scrubber
                 .part(&shared.log, &shared.tables, &from, 100_000)
@@ -250,7 +252,8 @@ mod tests {
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_pass_finds_the_bad_values_that_are_too_many_for_a_repair_to_report() -> io::Result<()> {
         let (_dir, shared, _writer) = new_log();
-        let (tables, count) = (&shared.tables, REPORTED_RECORDS_MAX as u64 + 50);
+        let tables = &shared.tables;
+        let count = REPORTED_RECORDS_MAX as u64 + 50;
         let key = |hash| RecordKey::new(BucketId(2), hash, b"k", b"");
         let stored = Bytes::from(codec::encode(&Record::Lww(LwwRecord {
             payload: Payload::Value(Value::plain(vec![1; 4_096].into())),
@@ -268,8 +271,10 @@ mod tests {
         assert!(!file.exists());
         let reported = std::mem::take(&mut *lock(&tables.damaged_records));
         assert_eq!(reported.len(), REPORTED_RECORDS_MAX);
-        let (mut scrubber, mut next) = (Scrubber::default(), Some(Bytes::new()));
-        let (mut damaged, mut intact) = (Vec::new(), 0);
+        let mut scrubber = Scrubber::default();
+        let mut next = Some(Bytes::new());
+        let mut damaged = Vec::new();
+        let mut intact = 0;
         while let Some(from) = next {
             let part = scrubber.part(&shared.log, tables, &from, 50_000).expect("readable");
             damaged.extend(part.damaged);
@@ -284,7 +289,8 @@ mod tests {
     #[test]
     fn a_pass_ends_although_tables_are_written_faster_than_it_reads_them() {
         let (_dir, shared, _writer) = new_log();
-        let (mut scrubber, mut from) = (Scrubber::default(), Bytes::new());
+        let mut scrubber = Scrubber::default();
+        let mut from = Bytes::new();
         for hash in 0..30 {
             let item = Ok((RecordKey::new(BucketId(2), hash, b"k", b"").to_bytes(), None));
             shared.tables.flush(std::iter::once(item)).expect("flushed");

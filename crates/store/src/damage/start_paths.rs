@@ -17,7 +17,8 @@ const FILLED: Access = WRITTEN.union(Access::EXEC_OK);
 /// function only reads and takes no lock, so another process may have the store open.
 #[must_use]
 pub fn start_paths(dir: &Path) -> Vec<(PathBuf, Access)> {
-    let (log, tables) = (log_dir(dir), tables_dir(dir));
+    let log = log_dir(dir);
+    let tables = tables_dir(dir);
     let trees = TREES.map(|tree| tables.join(tree));
     let mut paths = vec![
         (dir.to_owned(), FILLED),

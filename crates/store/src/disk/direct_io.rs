@@ -36,14 +36,13 @@ impl DiskReader {
 
     fn read_ahead(&mut self) -> io::Result<()> {
         let skipped = self.offset as usize % ALIGNMENT;
-        let (offset, start) = (
-            self.offset - skipped as u64,
-            self.buffer.as_ptr().align_offset(ALIGNMENT),
-        );
+        let offset = self.offset - skipped as u64;
+        let start = self.buffer.as_ptr().align_offset(ALIGNMENT);
         if !self.is_direct {
             drop_cached(&self.file, offset);
         }
-        let (file, buffer) = (&self.file, &mut self.buffer[start..start + READ_BYTES]);
+        let file = &self.file;
+        let buffer = &mut self.buffer[start..start + READ_BYTES];
         let count = read_beyond(skipped, |done| {
             // At the end of the file, a further read would be refused as unaligned.
             if done > 0 && offset + done as u64 >= file.metadata()?.len() {

@@ -88,11 +88,16 @@ impl ReadErrors {
     /// Reads each suspect file again, and returns the damaged ones. `control` is another file on the same disk: if that
     /// fails too, the whole disk is unavailable, which proves nothing about the files.
     pub(crate) fn probe(&self, control: &Path, now: Instant) -> Vec<PathBuf> {
-        let (suspects, mut damaged) = (lock(&self.suspects).clone(), Vec::new());
+        let suspects = lock(&self.suspects).clone();
+        let mut damaged = Vec::new();
         for (path, mut suspect) in suspects {
             match read_on(&path, suspect.offset) {
                 Err(FailedRead { offset, error }) if is_media_error(&error) && read_on(control, 0).is_ok() => {
-                    let failures = suspect.failures.filter(|_| offset == suspect.offset);
+                    let failures = if offset == suspect.offset {
+                        suspect.failures
+                    } else {
+                        None
+                    };
                     let Failures { since, count } = failures.unwrap_or(Failures { since: now, count: 0 });
                     suspect.offset = offset;
                     suspect.failures = Some(Failures {
@@ -141,9 +146,11 @@ mod tests {
     #[ignore = "needs Linux: cargo xtask ci slow-tests"]
     fn only_an_error_that_lasts_on_a_disk_that_works_is_damage() -> io::Result<()> {
         let dir = crate::base::testing::directory();
-        let (file, intact) = (dir.path().join("table"), dir.path().join("sound"));
+        let file = dir.path().join("table");
+        let intact = dir.path().join("sound");
         std::fs::write(&intact, b"1")?;
-        let (errors, begun) = (ReadErrors::default(), Instant::now());
+        let errors = ReadErrors::default();
+        let begun = Instant::now();
         let is_damage = |errno: Errno| errors.note(&file, errno.into()).kind() == ErrorKind::InvalidData;
         let probe = |control: &Path, seconds: std::ops::Range<u64>| {
             let probes = seconds.map(|second| errors.probe(control, begun + Duration::from_secs(second)));

@@ -121,7 +121,8 @@ mod tests {
         let tables = &shared.tables;
         (0..RUNS_MAX).for_each(|_| flush(tables, "a 1, b 1"));
         assert!(tables.is_behind());
-        let (table, aside) = (&tables.files()[&0].path, dir.path().join("aside"));
+        let table = &tables.files()[&0].path;
+        let aside = dir.path().join("aside");
         std::fs::rename(table, &aside).expect("renamed");
         std::fs::create_dir(table).expect("made");
         let (flushed, merger) = channel();

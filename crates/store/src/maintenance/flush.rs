@@ -126,7 +126,9 @@ fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
     round_bytes: usize,
     window: &mut Window,
 ) -> io::Result<Option<impl Iterator<Item = (Bytes, Option<Bytes>)> + use<'a, I>>> {
-    let (mut round, mut extents, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut round = Vec::new();
+    let mut extents = Vec::new();
+    let mut bytes = 0;
     while bytes < round_bytes
         && let Some((name, extent)) = names.next()
     {
@@ -138,7 +140,8 @@ fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
     let mut all = Vec::with_capacity(bytes);
     for (at, &(extent, number)) in extents.iter().enumerate() {
         rest_if_due(|| may_rest(shared, indexed));
-        let ((name, within), later) = (&mut round[number], extents[at + 1..].iter().map(|(extent, _)| *extent));
+        let (name, within) = &mut round[number];
+        let later = extents[at + 1..].iter().map(|(extent, _)| *extent);
         let stored = window.read(&indexed.segment, extent, later).or_else(|error| {
             let path = shared.log.path(indexed.segment.number);
             match shared.tables.read_errors.note(&path, error) {
@@ -212,7 +215,9 @@ mod tests {
         });
         written.expect("written");
         let indexed = Arc::clone(&lock(&shared.unflushed).segments[0]);
-        let (mut names, mut window, mut count) = (indexed.memtable.from(b""), Window::default(), 0);
+        let mut names = indexed.memtable.from(b"");
+        let mut window = Window::default();
+        let mut count = 0;
         while let Some(round) = read_round(&shared, &indexed, &mut names, ROUND_BYTES_MAX, &mut window).expect("read") {
             count += round.count();
         }
@@ -227,7 +232,8 @@ mod tests {
     fn a_flush_rests_only_beside_clients_and_while_the_writer_is_far_from_the_next_one() {
         let (_dir, shared, _writer) = new_log();
         let begin = |names: u64| {
-            let (segment, at) = (shared.log.newest(), Position::default());
+            let segment = shared.log.newest();
+            let at = Position::default();
             let mut indexed = IndexedSegment {
                 segment,
                 memtable: Memtable::default(),

@@ -146,7 +146,8 @@ impl GarbageCollector {
         let [indexed] = unflushed.segments.make_contiguous() else {
             return None;
         };
-        let (segment_number, memtable_bytes) = (indexed.segment.number, indexed.memtable.bytes);
+        let segment_number = indexed.segment.number;
+        let memtable_bytes = indexed.memtable.bytes;
         let removals = indexed.memtable.removals;
         if segment_number == self.in_log.segment_number && memtable_bytes == self.in_log.memtable_bytes {
             return Some(WalGarbage {

@@ -69,7 +69,8 @@ fn space_now(shared: &Shared, options: &StoreOptions, before: DiskSpace) -> Disk
     let mut stats = lock(&shared.stats);
     let mut now = DiskSpace::Enough;
     if let Some(FreeSpace { free, needed }) = measured {
-        (stats.free_bytes, stats.free_bytes_min) = (free, needed + free_min);
+        stats.free_bytes = free;
+        stats.free_bytes_min = needed + free_min;
         now = space(free, needed, free_min, before);
     }
     shared.is_space_short.store(now != DiskSpace::Enough, Relaxed);

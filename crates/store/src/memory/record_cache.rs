@@ -129,7 +129,8 @@ impl RecordCache {
             return true;
         }
         let hash = self.hash(key);
-        let (at, fingerprint) = ((hash >> 16) as usize % self.refused.len(), hash as u16);
+        let at = (hash >> 16) as usize % self.refused.len();
+        let fingerprint = hash as u16;
         std::mem::replace(&mut self.refused[at], fingerprint) == fingerprint
     }
 
@@ -249,7 +250,8 @@ mod tests {
 
     #[test]
     fn a_long_record_is_shared_with_its_readers_and_not_decoded_for_each() {
-        let (mut cache, key) = (RecordCache::new(1 << 20), RecordKey::new(BucketId(2), 7, b"k", b""));
+        let mut cache = RecordCache::new(1 << 20);
+        let key = RecordKey::new(BucketId(2), 7, b"k", b"");
         put(&mut cache, 7, 5_000);
         let [first, second] = [(); 2].map(|()| cache.get(&key).flatten().expect("it is cached"));
         assert!(Arc::ptr_eq(&first, &second));
@@ -257,7 +259,8 @@ mod tests {
 
     #[test]
     fn an_absent_record_is_known_to_be_absent_until_it_is_written() {
-        let (mut cache, key) = (RecordCache::new(1 << 20), RecordKey::new(BucketId(2), 7, b"k", b""));
+        let mut cache = RecordCache::new(1 << 20);
+        let key = RecordKey::new(BucketId(2), 7, b"k", b"");
         cache.fill(&key, None);
         assert_eq!((cache.get(&key), cache.kept(&key)), (Some(None), Some(None)));
         put(&mut cache, 7, 0);

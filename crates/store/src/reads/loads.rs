@@ -180,7 +180,10 @@ impl InlineLoads {
         match loaded {
             Some(Some(_)) => self.found_lately = RECENT_LOADS,
             Some(None) => {}
-            None => (self.found_lately, self.missed_lately) = (RECENT_LOADS, RECENT_LOADS),
+            None => {
+                self.found_lately = RECENT_LOADS;
+                self.missed_lately = RECENT_LOADS;
+            }
         }
         loaded
     }
@@ -236,7 +239,8 @@ mod tests {
     #[test]
     fn what_the_helper_has_found_is_used_unless_the_log_or_later_tables_have_another_record() {
         let (_dir, shared, mut writer) = new_log();
-        let (tables, ahead) = (&shared.tables, &shared.read_ahead);
+        let tables = &shared.tables;
+        let ahead = &shared.read_ahead;
         let record = |at| Record::partition_head(Hlc(at));
         let flush = |key: &RecordKey, at| {
             let item = Ok((key.to_bytes(), Some(codec::encode(&record(at)).into())));

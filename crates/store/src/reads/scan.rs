@@ -47,7 +47,8 @@ pub(crate) struct Scan {
 impl Scan {
     /// Takes the snapshot. The records are not read from the disk yet.
     pub(crate) fn new(range: Range, direction: Direction, records_max: usize, shared: &Shared) -> Self {
-        let (range, unflushed) = (within_bucket(range), lock(&shared.unflushed));
+        let range = within_bucket(range);
+        let unflushed = lock(&shared.unflushed);
         let newest = unflushed.newest_number();
         let mut names = unflushed.within(&range, direction);
         // One record more than the page holds shows where the next page begins.
@@ -62,7 +63,8 @@ impl Scan {
         // Unlock the memtables first: the tables may wait for the disk, and the writer must not wait with them.
         drop(names);
         drop(unflushed);
-        let (newer, mut passed) = (Arc::clone(&in_log), 0);
+        let newer = Arc::clone(&in_log);
+        let mut passed = 0;
         let is_current = move |name: &[u8]| {
             while let Some((newer, _)) = newer.get(passed) {
                 match direction.order(&newer[..], name) {
@@ -96,7 +98,8 @@ impl Scan {
 
     /// Calls `visit` with each name and its value, in order, until it returns false. A value of `None` is a tombstone.
     pub(crate) fn visit_while(mut self, mut visit: impl FnMut(&[u8], Option<&[u8]>) -> bool) -> Result<(), StoreError> {
-        let (mut in_log, mut window) = (&self.in_log[..], Window::default());
+        let mut in_log = &self.in_log[..];
+        let mut window = Window::default();
         loop {
             // An error in the tables is returned before any later name from the log, so that no page has a hole.
             let entry = self.in_tables.next().transpose()?;
@@ -136,7 +139,9 @@ impl Scan {
     /// Like [`Self::page`], for background work. The records share one allocation, since none is kept for long. Skipped
     /// tombstones are not counted: background work passes all of them again and again, and nobody waits for it.
     pub(crate) fn background_page(self, bytes_max: usize) -> Result<ScanPage, StoreError> {
-        let (mut page, mut extents, mut all) = (ScanPage::default(), Vec::new(), Vec::new());
+        let mut page = ScanPage::default();
+        let mut extents = Vec::new();
+        let mut all = Vec::new();
         page.next = self.visit_page(bytes_max, &AtomicU64::new(0), |name, stored| {
             let Some(key) = RecordKey::from_bytes(name) else { return };
             extents.push((key, all.len()..all.len() + stored.len()));
@@ -154,7 +159,8 @@ impl Scan {
 
     /// Reads a page for background work, and returns a hash of each record, by which replicas are compared.
     pub(crate) fn hashes(self, ask: &HashRange) -> Result<ScanPage, StoreError> {
-        let (mut hasher, uncounted) = (PageHasher::new(ask), AtomicU64::new(0));
+        let mut hasher = PageHasher::new(ask);
+        let uncounted = AtomicU64::new(0);
         let next = self.visit_page(ask.bytes_max, &uncounted, |name, stored| hasher.add(name, stored))?;
         Ok(hasher.finish(next))
     }
@@ -173,8 +179,12 @@ impl Scan {
         passed: &AtomicU64,
         mut visit: impl FnMut(&[u8], &[u8]),
     ) -> Result<Option<Bytes>, StoreError> {
-        let (direction, records_max, mut next) = (self.direction, self.records_max, self.rest.take());
-        let (mut records, mut bytes, mut tombstones) = (0, 0, 0);
+        let direction = self.direction;
+        let records_max = self.records_max;
+        let mut next = self.rest.take();
+        let mut records = 0;
+        let mut bytes = 0;
+        let mut tombstones = 0;
         let mut last = Vec::new();
         self.visit_while(|name, stored| {
             let is_full = records > 0 && (records >= records_max || bytes >= bytes_max);
@@ -240,9 +250,12 @@ mod tests {
         let removed = removed.map(|number| Ok((key(number).to_bytes(), None)));
         shared.tables.flush(removed).expect("flushed");
         for direction in [Direction::Forwards, Direction::Backwards] {
-            let (mut rest, mut found) = (0..40_000, Vec::new());
+            let mut rest = 0..40_000;
+            let mut found = Vec::new();
             while !rest.is_empty() {
-                let (bucket, start, end) = (BucketId(2), key(rest.start).to_bytes(), Some(key(rest.end).to_bytes()));
+                let bucket = BucketId(2);
+                let start = key(rest.start).to_bytes();
+                let end = Some(key(rest.end).to_bytes());
                 let scan = Scan::new(Range { bucket, start, end }, direction, 16, &shared);
                 let page = scan.page(usize::MAX, &shared.tombstones_passed).expect("readable");
                 let next = page.next.as_deref().and_then(RecordKey::from_bytes);
@@ -279,7 +292,8 @@ mod tests {
         flush("old");
         let written = writer.write_now(|batch| batch.store(&names[0], |stored| stored.extend_from_slice(b"old")));
         written.expect("written");
-        let (bucket, end) = (BucketId(2), None);
+        let bucket = BucketId(2);
+        let end = None;
         let scan = Scan::new(Range { bucket, start, end }, Direction::Forwards, 10, &shared);
         flush("new");
         let mut shown = Vec::new();
@@ -309,7 +323,9 @@ mod tests {
             (0..9).for_each(|number| _ = batch.store(key(number).as_bytes(), |into| into.extend(stored(number))));
         });
         written.expect("written");
-        let (bucket, start, end) = (BucketId(2), key(0).to_bytes(), None);
+        let bucket = BucketId(2);
+        let start = key(0).to_bytes();
+        let end = None;
         let ask = HashRange::new(Range { bucket, start, end }, StorageClass::Disk, (6, usize::MAX));
         let scan = || Scan::forwards(&ask.range, ask.records_max, &shared);
         let page = scan().page(usize::MAX, &shared.tombstones_passed).expect("readable");
@@ -362,7 +378,9 @@ mod tests {
             (Detail::Keys, 99, 0),
             (Detail::Count(Wall(1)), 2, 97),
         ] {
-            let (bucket, start, end) = (BucketId(2), key(0).to_bytes(), None);
+            let bucket = BucketId(2);
+            let start = key(0).to_bytes();
+            let end = None;
             let ask = Summarize {
                 range: Range { bucket, start, end },
                 class: StorageClass::Disk,

@@ -38,7 +38,10 @@ impl AtHand for Store {
         if class == StorageClass::Memory {
             return Some(self.memory.get(key).map(|record| Kept::Decoded(record)));
         }
-        let kept = self.cache.kept(key).filter(|_| !self.shared.is_out_of_service())?;
+        let kept = self.cache.kept(key)?;
+        if self.shared.is_out_of_service() {
+            return None;
+        }
         self.cache_hits += 1;
         Some(kept)
     }

@@ -125,7 +125,8 @@ impl Store {
         let tables = Tables::open(&tables_dir, budget.block_cache)?;
         let format = directory.format().map_err(OpenError::io(dir))?;
         let shared = Arc::new(Shared::new(format, found.log, tables, completions));
-        let ((flusher, full_segments), mut raft_logs) = (channel(), RaftLogs::new(found.raft_items));
+        let (flusher, full_segments) = channel();
+        let mut raft_logs = RaftLogs::new(found.raft_items);
         lock(&shared.unflushed).flusher = Some(flusher);
         for segment in found.segments {
             lock(&shared.unflushed).begin(segment);
@@ -197,7 +198,8 @@ impl Store {
     }
 
     fn spawn(&mut self, name: &str, run: impl FnOnce(&Shared) + Send + 'static) -> io::Result<()> {
-        let (thread, shared) = (Builder::new().name(name.into()), Arc::clone(&self.shared));
+        let thread = Builder::new().name(name.into());
+        let shared = Arc::clone(&self.shared);
         self.threads.push(thread.spawn(move || run(&shared))?);
         Ok(())
     }
@@ -313,7 +315,10 @@ impl Store {
     pub fn stop(&mut self, marker: Option<CleanMarker>, trees: &[u8]) -> Result<(), StoreError> {
         let writer = self.close();
         let has_all_files = lock(&self.keeper).check(&self.shared);
-        let mut writer = writer.filter(|_| has_all_files).ok_or(StoreError::OutOfService)?;
+        if !has_all_files {
+            return Err(StoreError::OutOfService);
+        }
+        let mut writer = writer.ok_or(StoreError::OutOfService)?;
         if let Some(marker) = marker {
             let fact = metadata::stored_marker(&marker, trees);
             let written = writer.write_now(|batch| fact.write(batch));
@@ -387,9 +392,9 @@ impl Store {
                 };
                 // Removals are not cached: few removed records are read again, and a million that expire would evict
                 // all others.
-                match write.record.as_deref().filter(|_| !is_cold) {
-                    Some(record) => self.cache.put(&write.key, record, batch.stored_at(extent)),
-                    None => self.cache.remove(&write.key),
+                match write.record.as_deref() {
+                    Some(record) if !is_cold => self.cache.put(&write.key, record, batch.stored_at(extent)),
+                    _ => self.cache.remove(&write.key),
                 }
                 if write.key.is_partition_head() {
                     metadata::stored_head(write).write(batch);
@@ -429,10 +434,8 @@ impl Store {
     fn fit_cache(&mut self) {
         let for_filters = Tables::filter_bytes_max(self.budget.block_cache).saturating_sub(self.memory.bytes);
         self.shared.tables.keep_filters_within(for_filters);
-        let (share, bytes) = (
-            self.budget.record_cache,
-            self.memory.bytes + self.shared.tables.pinned_bytes(),
-        );
+        let share = self.budget.record_cache;
+        let bytes = self.memory.bytes + self.shared.tables.pinned_bytes();
         self.caches_bytes_max = share.saturating_sub(bytes).max(share / 16);
         self.cache.set_bytes_max(self.cache_bytes_max());
     }
@@ -525,7 +528,8 @@ impl Store {
         };
         let writes = Vec::from_iter(damaged.iter().filter_map(cached));
         if !writes.is_empty() {
-            let (durability, is_cold) = (Durability::Synced, false);
+            let durability = Durability::Synced;
+            let is_cold = false;
             let _ = self.submit(
                 WRITTEN_FROM_CACHE,
                 StoreOp::Commit {
@@ -549,7 +553,7 @@ impl Store {
         self.shared.tables.stop();
         lock(&self.shared.unflushed).flusher = None;
         let writer = self.writer.take().map(|writer| writer.join().expect("no panic"));
-        writer.filter(|_| !self.shared.is_out_of_service())
+        if self.shared.is_out_of_service() { None } else { writer }
     }
 }
 

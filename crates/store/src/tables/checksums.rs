@@ -24,7 +24,8 @@ pub(super) const META: [u8; 4] = *b"META";
 
 /// The checksum of a whole file, as a manifest has it.
 pub(super) fn of_file(path: &Path) -> io::Result<u128> {
-    let (mut file, mut sum) = (DiskReader::open(path, 0)?, XxHash3_128::new());
+    let mut file = DiskReader::open(path, 0)?;
+    let mut sum = XxHash3_128::new();
     while let piece @ [_, ..] = file.fill_buf()? {
         let count = piece.len();
         sum.write(piece);

@@ -72,9 +72,12 @@ impl Tables {
         };
         self.forget_replaced();
         let bad_files = &self.read_errors.bad_files;
-        let Some((file, verdict)) = bad_files.next(now).filter(|_| !self.await_saving()) else {
+        let Some((file, verdict)) = bad_files.next(now) else {
             return false;
         };
+        if self.await_saving() {
+            return false;
+        }
         let begun = Instant::now();
         let done = match verdict {
             Verdict::Suspected => self.verify_suspected(&file),

@@ -72,7 +72,7 @@ impl<'a> DataBlocks<'a> {
             match entries.first().map(name).zip(entries.last().map(name)) {
                 // A block with other names belongs elsewhere, and was written here by a fault of the disk.
                 Some((first, last)) if self.passed <= first && last <= table_end => {
-                    self.offset = self.offset.filter(|_| last < table_end);
+                    self.offset = if last < table_end { self.offset } else { None };
                     self.passed = last;
                     let lost_before = has_lost.then_some(NameRange {
                         first: lost_from,

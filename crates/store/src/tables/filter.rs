@@ -21,7 +21,11 @@ pub(super) struct ResidentFilter {
 impl ResidentFilter {
     /// The memory that a table's filter would take. A block has a little over 4 KiB, for which the allocator takes 5.
     pub(crate) fn bytes_of(table: &Table) -> u64 {
-        let filter = table.regions.filter.filter(|_| table.regions.filter_tli.is_some());
+        let filter = if table.regions.filter_tli.is_some() {
+            table.regions.filter
+        } else {
+            None
+        };
         filter.map_or(0, |filter| u64::from(filter.size()) * 5 / 4)
     }
 

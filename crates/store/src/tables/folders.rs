@@ -18,7 +18,9 @@ pub(super) fn numbers_in(folder: &Path) -> io::Result<Vec<u64>> {
 /// The number of a file that is named exactly as a tree names its own: `007` has none.
 pub(super) fn number_of(name: &OsStr) -> Option<u64> {
     let name = name.to_str()?;
-    name.parse()
-        .ok()
-        .filter(|_| name == "0" || !name.starts_with(['0', '+']))
+    if name == "0" || !name.starts_with(['0', '+']) {
+        name.parse().ok()
+    } else {
+        None
+    }
 }

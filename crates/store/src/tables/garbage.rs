@@ -73,8 +73,10 @@ impl Tables {
 
     /// A tree's garbage, as far as it has been estimated.
     pub(crate) fn garbage(&self, kind: TreeKind) -> Garbage {
-        let (tree, mut read_bytes) = (self.tree(kind), 0);
-        let (current, mut estimate) = (tree.read(), lock(&tree.estimate));
+        let tree = self.tree(kind);
+        let mut read_bytes = 0;
+        let current = tree.read();
+        let mut estimate = lock(&tree.estimate);
         let values = current.tree.stale_blob_bytes();
         estimate.values_left = estimate.values_left.min(values);
         let values_bytes = values - estimate.values_left;

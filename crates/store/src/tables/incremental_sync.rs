@@ -28,7 +28,9 @@ pub(super) fn with_incremental_sync<T>(dir: &Path, write: impl FnOnce() -> T) ->
     std::thread::scope(|scope| {
         let (_writes, ended) = channel::<()>();
         let _ = std::thread::Builder::new().spawn_scoped(scope, move || {
-            let (mut synced, mut files, mut list_at) = (BTreeMap::new(), Vec::new(), Instant::now());
+            let mut synced = BTreeMap::new();
+            let mut files = Vec::new();
+            let mut list_at = Instant::now();
             while ended.recv_timeout(PERIOD) == Err(Timeout) {
                 let now = Instant::now();
                 if now >= list_at {
@@ -68,7 +70,8 @@ mod tests {
 
     #[test]
     fn a_file_is_synced_whenever_it_has_grown_by_a_piece() -> io::Result<()> {
-        let (dir, mut synced) = (crate::base::testing::directory(), BTreeMap::new());
+        let dir = crate::base::testing::directory();
+        let mut synced = BTreeMap::new();
         let path = dir.path().join("10");
         for (mib, synced_mib) in [(0, 0), (1, 0), (3, 3), (4, 3), (5, 5)] {
             File::create(&path)?.set_len(mib << 20)?;

@@ -60,9 +60,12 @@ impl Tables {
     /// merge was cancelled because commits wait.
     pub(crate) fn compact_range(&self, space: u64) -> io::Result<bool> {
         let tree = &self.records;
-        let Some(strategy) = next_range(tree, space).filter(|_| !self.is_damaged()) else {
+        let Some(strategy) = next_range(tree, space) else {
             return Ok(false);
         };
+        if self.is_damaged() {
+            return Ok(false);
+        }
         tree.control.may_wait.store(true, Relaxed);
         let merged = merge(tree, strategy);
         tree.control.may_wait.store(false, Relaxed);
@@ -73,9 +76,12 @@ impl Tables {
 /// For each level after the first that has tables, how many times larger it may be than the one above.
 fn ratios(sizes: &[u64], first_bytes: u64) -> Vec<f32> {
     let steps = sizes.iter().skip_while(|bytes| **bytes == 0).count().saturating_sub(1);
-    let Some(&last_bytes) = sizes.last().filter(|_| steps > 0) else {
+    let Some(&last_bytes) = sizes.last() else {
         return vec![RATIO_MAX];
     };
+    if steps == 0 {
+        return vec![RATIO_MAX];
+    }
     let growth = last_bytes as f32 / first_bytes as f32;
     let ratio = growth.powf(1.0 / steps as f32).clamp(1.0, RATIO_MAX);
     let mut ratios = vec![ratio; steps - 1];
@@ -89,7 +95,8 @@ fn ratios(sizes: &[u64], first_bytes: u64) -> Vec<f32> {
 /// be merged as a whole, or if no range fits.
 fn next_range(tree: &Tree, space: u64) -> Option<Leveled> {
     let index = tree.read().tree.clone();
-    let (version, table_bytes) = (index.current_version(), tree.table_bytes());
+    let version = index.current_version();
+    let table_bytes = tree.table_bytes();
     if version.iter_levels().map(|level| level.size()).sum::<u64>() <= WHOLE_TABLES_MAX * table_bytes {
         return None;
     }
@@ -208,7 +215,8 @@ mod tests {
             drop(tables);
             let began = Instant::now();
             let tables = Tables::open(dir.path(), 1 << 20).expect("opened");
-            let (opening, count) = (began.elapsed(), tables.records.read().tree.table_count());
+            let opening = began.elapsed();
+            let count = tables.records.read().tree.table_count();
             tables
                 .flush([Ok((name(0), Some(value(1))))].into_iter())
                 .expect("flushed");
@@ -230,7 +238,8 @@ mod tests {
         let (_dir, tables) = small_tables();
         let live = 60;
         fill(&tables, live);
-        let (live_bytes, mut most) = (tables.disk_bytes(), 0);
+        let live_bytes = tables.disk_bytes();
+        let mut most = 0;
         for at in live..5 * live {
             let oldest = (at - live) * FLUSHED;
             write(&tables, at * FLUSHED..(at + 1) * FLUSHED, oldest..oldest + FLUSHED);
@@ -245,12 +254,14 @@ mod tests {
         let (_dir, tables) = small_tables();
         let flushes = 300;
         fill(&tables, flushes);
-        let (names, full) = (flushes * FLUSHED, tables.disk_bytes());
+        let names = flushes * FLUSHED;
+        let full = tables.disk_bytes();
         let is_removed = |number: &u64| !number.is_multiple_of(3);
         for first in (0..names).step_by(20 * FLUSHED as usize) {
             write(&tables, 0..0, (first..first + 20 * FLUSHED).filter(is_removed));
         }
-        let (before, space) = (tables.disk_bytes(), full / 4);
+        let before = tables.disk_bytes();
+        let space = full / 4;
         assert!(before > full * 3 / 4, "ordinary merges have left {before} of {full}");
         let mut ranges = 0;
         while tables.reclaim(space).expect("merged") {

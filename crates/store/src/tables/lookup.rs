@@ -225,9 +225,10 @@ impl TableReader {
         }
         let read = |handle| self.read(handle, BlockType::Index, wait).map(IndexBlock::new);
         let filter = self.regions.filter_tli.map(read).transpose()?;
+        let resident = if self.keeps_filter { filter.as_ref() } else { None };
         let tops = Tops {
             index: read(self.regions.tli)?,
-            resident_filter: filter.as_ref().filter(|_| self.keeps_filter).map(ResidentFilter::new),
+            resident_filter: resident.map(ResidentFilter::new),
             filter,
         };
         Ok(self.tops.get_or_init(|| tops))

@@ -129,7 +129,8 @@ pub(super) fn files(dir: &Path, number: u64) -> io::Result<[Vec<u64>; 2]> {
     let path = path(dir, number);
     let manifest = std::fs::read(&path)?;
     let sections = sfa::Reader::from_reader(&mut io::Cursor::new(&manifest)).map_err(unusable)?;
-    let (mut tables, mut value_files) = (Vec::new(), Vec::new());
+    let mut tables = Vec::new();
+    let mut value_files = Vec::new();
     if let Some(section) = sections.toc().section(b"tables") {
         let mut list = section.buf_reader(&path)?;
         for _level in 0..u8::from_le_bytes(read_array(&mut list)?) {

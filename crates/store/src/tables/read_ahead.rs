@@ -55,7 +55,8 @@ impl ReadAhead {
             let decoded = stored.and_then(|stored| stored.map(|stored| codec::read(&stored)).transpose().ok());
             if let Some(record) = decoded {
                 let (slot, _) = self.slot(key);
-                let (key, record) = (key.clone(), record.map(Arc::new));
+                let key = key.clone();
+                let record = record.map(Arc::new);
                 *lock(slot) = Slot::Found { key, changes, record };
             }
         }

@@ -71,7 +71,8 @@ impl Tables {
         // A record that hides an older version has the next sequence number, and later flushes must win over it.
         let _ = tree.numbers.next();
         let snapshot = tree.read();
-        let (runs, values) = (snapshot.runs.clone(), Arc::clone(&snapshot.values));
+        let runs = snapshot.runs.clone();
+        let values = Arc::clone(&snapshot.values);
         drop(snapshot);
         let plan = self.plan(tree, &runs, file)?;
         let mut lost = Vec::new();
@@ -128,7 +129,8 @@ impl Tables {
         if !bad_values.is_empty() {
             tree.links.verify()?;
         }
-        let (mut tables, mut is_last) = (Vec::new(), true);
+        let mut tables = Vec::new();
+        let mut is_last = true;
         for table in runs.iter().flat_map(|run| run.iter()) {
             let is_linked = tree.links.may_point_to(table.id(), &bad_values);
             if **table.path == *file || !self.opens(&table.path)? || is_linked && tables.len() < tables_max {

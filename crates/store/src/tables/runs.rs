@@ -189,17 +189,20 @@ impl TreeSnapshot {
 
     /// The entries of one run.
     fn read_run(&self, run: Run, range: &NameBounds) -> BoxedIterator<'static> {
-        let (from, end): (NameBounds, NameBounds) = ((range.0.clone(), Unbounded), (Unbounded, range.1.clone()));
+        let from: NameBounds = (range.0.clone(), Unbounded);
+        let end: NameBounds = (Unbounded, range.1.clone());
         let first = run.partition_point(|table| !from.contains(table.metadata.key_range.max()));
         let beyond = run.partition_point(|table| end.contains(table.metadata.key_range.min()));
-        let (range, errors) = (range.clone(), Arc::clone(&self.errors));
+        let range = range.clone();
+        let errors = Arc::clone(&self.errors);
         Box::new((first..beyond).flat_map(move |at| read(&run[at], range.clone(), &errors)))
     }
 }
 
 /// The entries of one table.
 fn read(table: &Table, range: NameBounds, errors: &Arc<ReadErrors>) -> BoxedIterator<'static> {
-    let (path, errors) = (Arc::clone(&table.path), Arc::clone(errors));
+    let path = Arc::clone(&table.path);
+    let errors = Arc::clone(errors);
     let entries = table.range(range);
     Box::new(entries.map(move |entry| entry.map_err(|error| noted(&errors, &path, error).into())))
 }

@@ -55,7 +55,8 @@ impl Tables {
         let for_values = space.saturating_sub(self.merge_bytes_max()) / 2;
         for tree in [&self.records, &self.facts] {
             let version = tree.read().tree.current_version();
-            let (files, garbage) = (version.gc_stats().len() as u64, version.gc_stats().stale_bytes());
+            let files = version.gc_stats().len() as u64;
+            let garbage = version.gc_stats().stale_bytes();
             let live = version.blob_files.on_disk_size().saturating_sub(garbage);
             // `parts` is the number of merges over which the moves must be spread.
             let parts = live.min(files * FILE_BYTES) as f64 / for_values.max(1) as f64;
@@ -102,7 +103,9 @@ fn reclaim(tree: &Tree, space: u64) -> io::Result<bool> {
         move_parts,
         was_merged_wholly: false,
     });
-    let (reclaimed, control, table_bytes) = (&tree.reclaimed, &tree.control, tree.table_bytes());
+    let reclaimed = &tree.reclaimed;
+    let control = &tree.control;
+    let table_bytes = tree.table_bytes();
     let merged = merge_by(tree, |tree| {
         if all_fit || rest_fits(tree, space, control)? {
             lock(reclaimed).iter_mut().for_each(|now| now.was_merged_wholly = true);

@@ -136,7 +136,8 @@ impl Tree {
         };
         let numbers = SequenceNumberCounter::default();
         let control = MergeControl::default();
-        let (path, counter) = (dir.to_owned(), numbers.clone());
+        let path = dir.to_owned();
+        let counter = numbers.clone();
         let held = Arc::new(Mutex::new(HeldFiles::default()));
         let links = Arc::new(BlobLinks::new(&control, errors));
         let filter = Arc::new(SyncingFilter::new(&control, &std::path::absolute(dir)?, &held, &links));
@@ -191,7 +192,8 @@ impl Tree {
 
     /// Sets `move_parts` to at least `parts`. That reopens the tree, so a small decrease is ignored.
     pub(crate) fn move_values_in(&self, parts: f64) {
-        let (before, now) = (self.move_parts.load(Relaxed), (parts.ceil() as u64).next_power_of_two());
+        let before = self.move_parts.load(Relaxed);
+        let now = (parts.ceil() as u64).next_power_of_two();
         if now > before || now < before && parts < before as f64 / 4.0 {
             self.reconfigure(|| self.move_parts.store(now, Relaxed));
         }

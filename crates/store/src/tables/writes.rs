@@ -52,7 +52,8 @@ pub(super) fn without_needless_tombstones(
     tree: &Tree,
     items: impl Iterator<Item = Item>,
 ) -> impl Iterator<Item = Item> {
-    let (mut wasted, mut removals) = (0_usize, 0_usize);
+    let mut wasted = 0_usize;
+    let mut removals = 0_usize;
     items.filter(move |item| {
         let Ok((name, None)) = item else { return true };
         removals += 1;

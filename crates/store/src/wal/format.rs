@@ -131,7 +131,9 @@ impl Batch {
         self.bytes.resize(BATCH_HEAD_BYTES, 0);
         self.answers.clear();
         self.marked.clear();
-        (self.at, self.must_sync, self.ends_segment) = (at, false, false);
+        self.at = at;
+        self.must_sync = false;
+        self.ends_segment = false;
         self
     }
 
@@ -142,7 +144,8 @@ impl Batch {
         self.bytes.extend_from_slice(name);
         let begin = self.bytes.len();
         encode(&mut self.bytes);
-        let (at, bytes) = (self.at.plus(begin), (self.bytes.len() - begin) as u32);
+        let at = self.at.plus(begin);
+        let bytes = (self.bytes.len() - begin) as u32;
         let mut head = &mut self.bytes[head..];
         head.put_u8(kind_of(bytes));
         head.put_u16_le(name.len() as u16);
@@ -205,7 +208,8 @@ pub(super) fn read_batch(segment: &[u8], at: Position, salt: Salt) -> Option<Sto
 /// Decodes a header. `None` unless it was written for the position `at`.
 pub(super) fn read_head(head: &[u8; BATCH_HEAD_BYTES], at: Position, salt: Salt) -> Option<BatchHead> {
     let mut head = &head[..];
-    let (sum, bytes) = (head.get_u32_le(), head.get_u32_le() as usize);
+    let sum = head.get_u32_le();
+    let bytes = head.get_u32_le() as usize;
     (head.get_u64_le() == at.0 ^ salt).then(|| BatchHead {
         sum,
         bytes,
@@ -224,10 +228,15 @@ pub(crate) struct Item<'a> {
 pub(crate) fn read_items(mut items: &[u8], end: Position, mut show: impl FnMut(Item<'_>) -> Option<()>) -> Option<()> {
     while items.len() >= ALIGNMENT || items.iter().any(|&byte| byte != 0) {
         let mut head = items.split_off(..ITEM_HEAD_BYTES)?;
-        let (kind, name_bytes, bytes) = (head.get_u8(), head.get_u16_le(), head.get_u32_le());
+        let kind = head.get_u8();
+        let name_bytes = head.get_u16_le();
+        let bytes = head.get_u32_le();
         let name = items.split_off(..usize::from(name_bytes))?;
         let at = Position(end.0 - items.len() as u64);
-        let stored = items.split_off(..bytes as usize).filter(|_| kind == kind_of(bytes))?;
+        let stored = items.split_off(..bytes as usize)?;
+        if kind != kind_of(bytes) {
+            return None;
+        }
         let extent = Extent::stored(at, bytes);
         show(Item { name, stored, extent })?;
     }

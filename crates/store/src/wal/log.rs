@@ -125,7 +125,8 @@ impl Log {
             // If this fails, no later segment may be released: recovery refuses a log with a gap.
             let is_kept = self.retire(number)?;
             let segment = lock(&self.segments).pop_front().and_then(Arc::into_inner);
-            deleted.extend(segment.filter(|_| !is_kept).map(|segment| segment.file()));
+            let segment = if is_kept { None } else { segment };
+            deleted.extend(segment.map(|segment| segment.file()));
         }
         Ok(deleted)
     }

@@ -45,7 +45,8 @@ impl Marker {
     /// Reads the marker that is stored at `at`. `None` if it is malformed, or names data that don't precede it.
     pub(crate) fn read(name: &[u8], mut stored: &[u8], at: Position) -> Option<Self> {
         let bucket = u32::from_be_bytes(name.strip_prefix(&PREFIX)?.try_into().ok()?);
-        let (offset, bytes) = (stored.try_get_u32_le().ok()?, stored.try_get_u32_le().ok()?);
+        let offset = stored.try_get_u32_le().ok()?;
+        let bytes = stored.try_get_u32_le().ok()?;
         (stored.is_empty() && u64::from(offset) + u64::from(bytes) <= at.offset()).then(|| Self {
             bucket: BucketId(bucket),
             at: Position::new(at.segment(), offset as usize),

@@ -178,7 +178,8 @@ impl Memtable {
 
     #[inline]
     fn insert(&mut self, name: &[u8], waiting: &Waiting) {
-        let (hash, extent) = (waiting.hash, waiting.extent);
+        let hash = waiting.hash;
+        let extent = waiting.extent;
         self.removals += usize::from(extent.is_removal());
         let guess = waiting
             .guess
@@ -333,7 +334,8 @@ mod tests {
 
     #[test]
     fn a_large_memtable_has_few_runs_none_too_long_and_all_names_in_order() {
-        let (mut names, count) = (Memtable::default(), 2 * RUN_NAMES_MAX + 3 * RUN_NAMES_MIN + 5);
+        let mut names = Memtable::default();
+        let count = 2 * RUN_NAMES_MAX + 3 * RUN_NAMES_MIN + 5;
         for number in 0..count as u64 {
             let name = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
             names.inserter().insert(&name, Extent::stored(Position::first_of(1), 1));
@@ -353,7 +355,8 @@ mod tests {
         #[test]
         #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
         fn names_are_found_in_order_with_their_last_place(written in vec(name(), 0..600), from in name()) {
-            let (mut names, mut model) = (Memtable::sized_for(40 * ENTRY_BYTES), BTreeMap::new());
+            let mut names = Memtable::sized_for(40 * ENTRY_BYTES);
+            let mut model = BTreeMap::new();
             let mut inserter = names.inserter();
             for (length, name) in written.iter().enumerate() {
                 let extent = Extent::stored(Position::first_of(1), length as u32);

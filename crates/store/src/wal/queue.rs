@@ -124,7 +124,8 @@ mod tests {
 
     #[test]
     fn commits_gather_until_they_are_written_out_or_the_queue_is_closed() {
-        let (queue, mut batch) = (Queue::default(), Batch::default());
+        let queue = Queue::default();
+        let mut batch = Batch::default();
         let push = |token| queue.push(Token(token), true, |batch| batch.remove(b"name"));
         let mut take = || queue.take(&mut batch, Duration::MAX).then_some(batch.answers.len());
         std::thread::scope(|scope| {

@@ -43,13 +43,16 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
     remove_spares(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir, salt).map_err(OpenError::io(dir))?;
-    let (mut segments, mut raft_items) = (Vec::<IndexedSegment>::new(), RaftItems::new());
+    let mut segments = Vec::<IndexedSegment>::new();
+    let mut raft_items = RaftItems::new();
     // Where the part of the log that has been read so far ends, and up to where it says that it was durable.
-    let (mut end, mut durable) = (Position::default(), Position::default());
+    let mut end = Position::default();
+    let mut durable = Position::default();
     let damaged = |number, at, what| OpenError::damaged(Segment::path(dir, number), format!("at byte {at}: {what}"));
     for &number in &numbers {
         let path = Segment::path(dir, number);
-        let (is_oldest, is_newest) = (segments.is_empty(), Some(&number) == numbers.last());
+        let is_oldest = segments.is_empty();
+        let is_newest = Some(&number) == numbers.last();
         let bytes = std::fs::read(&path).map_err(OpenError::io(&path))?;
         let found = walk(&bytes, number, salt).map_err(|at| damaged(number, at, "an item makes no sense"))?;
         if last_mark_behind(&bytes, found.end, salt) > Some(found.end) {
@@ -70,7 +73,8 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             let what = "it was whole when the next one began";
             return Err(damaged(number - 1, end.offset(), what));
         }
-        (end, durable) = (found.end, found.durable);
+        end = found.end;
+        durable = found.durable;
         if is_newest && durable > end {
             return Err(damaged(number, end.offset(), "the segment after it is missing"));
         }
@@ -79,18 +83,25 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
             false => open(&path),
         };
         let file = file.map_err(OpenError::io(&path))?;
-        let (segment, memtable) = (Arc::new(Segment::new(number, file)), found.memtable);
+        let segment = Arc::new(Segment::new(number, file));
+        let memtable = found.memtable;
         segment.durable_bytes.store(end.offset(), Ordering::Release);
         note_durable(&mut raft_items, found.raft_items, &segment);
         segments.push(IndexedSegment { segment, memtable });
     }
     // The last segment gets an end mark, also if a file that was never begun follows it.
     let last_path = Segment::path(dir, end.segment());
-    if let Some(last) = segments.last().filter(|_| is_shared(&last_path)) {
+    if let Some(last) = segments.last()
+        && is_shared(&last_path)
+    {
         last.segment.own(&last_path).map_err(OpenError::io(&last_path))?;
     }
     let directory = File::open(dir).map_err(OpenError::io(dir))?;
-    let spare = reserve::piece(dir).filter(|_| !has_room(&directory, ROOM_BYTES_MIN));
+    let spare = if has_room(&directory, ROOM_BYTES_MIN) {
+        None
+    } else {
+        reserve::piece(dir)
+    };
     let log = Log {
         dir: dir.to_owned(),
         salt,
@@ -109,7 +120,8 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
 
 /// Opens the newest segment, and makes `whole` its durable contents.
 fn settle(path: &Path, whole: &[u8]) -> io::Result<File> {
-    let (file, bytes) = (open(path)?, whole.len() as u64);
+    let file = open(path)?;
+    let bytes = whole.len() as u64;
     if is_shared(path) {
         return copy_to(path, &file, bytes);
     }
@@ -161,7 +173,8 @@ pub(crate) fn is_named_as_segment(path: &Path) -> bool {
 
 /// The numbers of the segments in `dir`, in order. Foreign files are left out.
 fn numbers_in(dir: &Path, salt: Salt) -> io::Result<Vec<u32>> {
-    let (mut numbers, mut begun) = (Vec::new(), Vec::new());
+    let mut numbers = Vec::new();
+    let mut begun = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if let Some(number) = number_of(&path, ".log") {
@@ -229,7 +242,8 @@ fn walk(segment: &[u8], number: u32, salt: Salt) -> Result<SegmentContents, u64>
         if found.end.offset() == 0 {
             found.begin = durable;
         }
-        (found.end, found.durable) = (end, durable);
+        found.end = end;
+        found.durable = durable;
     }
     Ok(found)
 }

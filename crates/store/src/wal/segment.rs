@@ -99,7 +99,8 @@ impl Segment {
 
     /// Goes on in a durable copy of the file, whose only name is `path`.
     pub(super) fn own(&self, path: &Path) -> io::Result<()> {
-        let (length, original) = (lock(&self.length), self.file());
+        let length = lock(&self.length);
+        let original = self.file();
         self.ensure_uncut()?;
         if is_displaced(&original, path) {
             move_aside(path)?;
@@ -124,7 +125,8 @@ impl Segment {
 
     /// Ends a truncated file with a mark that says how far it was durable.
     pub(super) fn mark_cut(&self, salt: Salt) -> io::Result<()> {
-        let (_no_writing, file) = (lock(&self.length), self.file());
+        let _no_writing = lock(&self.length);
+        let file = self.file();
         let durable = Position::new(self.number, self.durable_bytes.load(Ordering::Acquire) as usize);
         if file.metadata()?.len() < durable.offset() {
             file.write_all_at(Batch::default().begin(durable).seal(durable, salt), durable.offset())?;

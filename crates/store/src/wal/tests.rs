@@ -147,7 +147,8 @@ fn whichever_segment_is_missing_it_is_missed() {
     let dir = directory();
     log_of(dir.path(), 3);
     for number in 1..=3 {
-        let (path, aside) = (Segment::path(dir.path(), number), dir.path().join("aside"));
+        let path = Segment::path(dir.path(), number);
+        let aside = dir.path().join("aside");
         std::fs::rename(&path, &aside).expect("renamed");
         assert!(names_in(dir.path()).is_err_and(|error| error.is_damage()), "{number}");
         std::fs::rename(&aside, &path).expect("renamed");
@@ -209,7 +210,8 @@ fn segments_are_given_up_in_order_and_only_when_nobody_reads_them() {
 fn the_scrub_passes_over_a_segment_that_is_being_released() {
     let dir = directory();
     let log = { log_of(dir.path(), 2) }.log;
-    let (first, second) = (log.first_from(0).expect("listed").number, log.newest().number);
+    let first = log.first_from(0).expect("listed").number;
+    let second = log.newest().number;
     log.first_from(0).expect("listed").flushed();
     // Without the next file the release stops half way.
     let aside = dir.path().join("aside");

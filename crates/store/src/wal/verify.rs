@@ -62,7 +62,8 @@ impl Log {
 
 /// Verifies the next batch. Fails with `InvalidData` unless it is complete and was written for that position.
 fn verify_batch(reader: &mut DiskReader, segment: u32, salt: Salt) -> io::Result<()> {
-    let (at, mut head) = (Position::new(segment, reader.offset as usize), [0; BATCH_HEAD_BYTES]);
+    let at = Position::new(segment, reader.offset as usize);
+    let mut head = [0; BATCH_HEAD_BYTES];
     reader.read_exact(&mut head)?;
     let BatchHead { sum, bytes, .. } = read_head(&head, at, salt).ok_or(ErrorKind::InvalidData)?;
     let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);

@@ -69,7 +69,8 @@ fn end_of(extent: Extent) -> Position {
 
 /// Extends `extent` over those of the `later` extents that follow it closely.
 fn span_of(extent: Extent, later: impl Iterator<Item = Extent>) -> Extent {
-    let (limit, mut end) = (extent.at.plus(SPAN_BYTES_MAX as usize), end_of(extent));
+    let limit = extent.at.plus(SPAN_BYTES_MAX as usize);
+    let mut end = end_of(extent);
     for next in later.filter(|next| !next.is_removal()) {
         if next.at < end || next.at > end.plus(GAP_BYTES_MAX as usize) || end_of(next) > limit {
             break;
@@ -107,7 +108,8 @@ mod tests {
     fn a_stored_form_is_read_although_its_neighbour_cannot_be() -> io::Result<()> {
         let file = tempfile::tempfile()?;
         file.write_all_at(b"first second", 0)?;
-        let (segment, mut window) = (Segment::new(1, file), Window::default());
+        let segment = Segment::new(1, file);
+        let mut window = Window::default();
         let extents = [extent_at(1, 0, 5), extent_at(1, 6, 6), extent_at(1, 13, 5)];
         let mut read = |at: usize| {
             let read = window.read(&segment, extents[at], extents[at + 1..].iter().copied());

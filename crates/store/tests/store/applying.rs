@@ -193,7 +193,8 @@ fn an_entry_that_was_replaced_or_never_applied_writes_nothing() {
 fn what_is_applied_counts_even_if_the_log_has_other_data_at_that_index() {
     let dir = Dir::new();
     let mut tested = raised(&dir);
-    let (logged, applied) = (data(&[(1, Some(b"old"))]), data(&[(1, Some(b"new"))]));
+    let logged = data(&[(1, Some(b"old"))]);
+    let applied = data(&[(1, Some(b"new"))]);
     tested.run([log(2, &logged), apply(&[(2, applied)], true)]);
     assert_eq!(contents(&mut tested.end().open()), Model::from([(1, "new".into())]));
 }
@@ -212,7 +213,8 @@ fn a_cached_record_is_not_shown_after_an_entry_has_changed_it() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn wherever_a_crash_cuts_the_log_the_records_are_those_of_some_applied_entry() {
     let mut tested = raised(&Dir::new());
-    let (mut states, mut waiting) = (vec![Model::new()], Vec::new());
+    let mut states = vec![Model::new()];
+    let mut waiting = Vec::new();
     for index in 2..20 {
         let mut model = states[states.len() - 1].clone();
         // Each entry is applied after the next one is logged.
@@ -240,7 +242,9 @@ fn wherever_a_crash_cuts_the_log_the_records_are_those_of_some_applied_entry() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn entries_of_earlier_segments_are_applied_too_and_their_segments_go() {
     let dir = Dir::in_memory();
-    let (mut tested, mut model, mut waiting) = (raised(&dir), Model::new(), Vec::new());
+    let mut tested = raised(&dir);
+    let mut model = Model::new();
+    let mut waiting = Vec::new();
     for index in 2..400 {
         let data = changes(index, 100, 9_000, &mut model);
         tested.run([log(index, &data)]);

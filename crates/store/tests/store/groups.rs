@@ -69,7 +69,9 @@ fn wherever_a_crash_cuts_the_log_each_change_is_there_wholly_or_not_at_all() {
 
 #[test]
 fn entries_are_read_back_up_to_the_first_one_that_is_gone() {
-    let (mut tested, mut model, group) = (Dir::new().open(), Model::new(), GroupId(1));
+    let mut tested = Dir::new().open();
+    let mut model = Model::new();
+    let group = GroupId(1);
     for step in 0..30 {
         tested.run([change(step, &mut model, group)]);
         let log = &model[&group];
@@ -87,7 +89,8 @@ fn entries_are_read_back_up_to_the_first_one_that_is_gone() {
 /// can hold.
 #[test]
 fn long_entries_are_read_back_one_batch_at_a_time() {
-    let (mut tested, group) = (Dir::new().open(), GroupId(1));
+    let mut tested = Dir::new().open();
+    let group = GroupId(1);
     let lengths = [400 << 10, 400 << 10, 400 << 10, 2 << 20, 10];
     tested.run([StoreOp::ChangeLog(Box::new(LogChange {
         group,

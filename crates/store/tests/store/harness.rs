@@ -67,7 +67,8 @@ impl Dir {
     }
 
     pub fn try_open(&self) -> Result<Tested, OpenError> {
-        let ((reply_to, replies), (health_to, health)) = (channel(), channel());
+        let (reply_to, replies) = channel();
+        let (health_to, health) = channel();
         let Opened { store, boot } = Store::open(self.options.clone(), Arc::new(Collector(reply_to, health_to)))?;
         Ok(Tested {
             store,
@@ -101,7 +102,8 @@ impl Dir {
     /// A copy of the directory, as a kill would leave it now.
     pub fn copy(&self) -> Self {
         let try_copy = |_| {
-            let (copy, mut command) = (Self::in_memory(), Command::new("cp"));
+            let copy = Self::in_memory();
+            let mut command = Command::new("cp");
             command.arg("-R").args([self.join("."), copy.join("")]);
             command.status().expect("starts").success().then_some(copy)
         };
@@ -275,7 +277,8 @@ pub fn put(key: RecordKey, record: Option<Arc<Record>>) -> StoreOp {
 }
 
 pub fn get(key: &RecordKey) -> StoreOp {
-    let (key, class) = (key.clone(), class_of(key.bucket()));
+    let class = class_of(key.bucket());
+    let key = key.clone();
     StoreOp::Get { key, class }
 }
 
@@ -304,7 +307,8 @@ pub fn key(number: u64) -> RecordKey {
 }
 
 pub fn all_of(bucket: BucketId) -> Range {
-    let (start, end) = (RecordKey::range_start(bucket, 0), None);
+    let start = RecordKey::range_start(bucket, 0);
+    let end = None;
     Range { bucket, start, end }
 }
 

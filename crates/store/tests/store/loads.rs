@@ -42,7 +42,8 @@ fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
     let known = tested.submit(get(&key(107)));
     assert!(tested.answered.contains_key(&known));
     tested.store.faults().read_delay = Duration::ZERO;
-    let (until, mut absent) = (Instant::now() + TIMEOUT, 1_000);
+    let until = Instant::now() + TIMEOUT;
+    let mut absent = 1_000;
     while tested.store.at_hand(&key(90), StorageClass::Disk).is_none() {
         assert!(Instant::now() < until, "reads stay with the loaders");
         tested.ask(get(&key(absent)));
@@ -55,7 +56,8 @@ fn reads_that_wait_for_the_disk_hold_up_nobody_and_wait_together() {
 #[test]
 fn a_record_that_is_written_while_it_is_loaded_is_shown_as_written() {
     let mut tested = slow();
-    let (first, second) = (tested.submit(get(&key(70))), tested.submit(get(&key(70))));
+    let first = tested.submit(get(&key(70)));
+    let second = tested.submit(get(&key(70)));
     tested.run([put(key(70), record(b"new"))]);
     assert_eq!(tested.get(&key(70)), Ok(record(b"new")));
     // The earlier reads may give either value. The cache must not keep it.
@@ -68,7 +70,8 @@ fn a_record_that_is_written_while_it_is_loaded_is_shown_as_written() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_stop_is_clean_before_the_other_threads_have_ended() {
     let mut tested = slow();
-    let (long, begun) = (Duration::from_secs(3), Instant::now());
+    let long = Duration::from_secs(3);
+    let begun = Instant::now();
     tested.store.faults().read_delay = long;
     tested.submit(get(&key(70)));
     tested.store.stop(Some(MARKER), b"").expect("a clean stop");

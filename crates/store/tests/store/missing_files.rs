@@ -171,7 +171,8 @@ fn no_commit_is_answered_while_a_restart_would_lose_it() {
     ] {
         // If the keeper comes between the two steps of the harm, it saves the files. Then another store is tried.
         let harmed = (0..10).find_map(|_| {
-            let (tested, other) = (filled(), Dir::in_memory().open().stop());
+            let tested = filled();
+            let other = Dir::in_memory().open().stop();
             shell(&tested.dir, &format!("other={:?}; {harm}", other.options.dir));
             let is_stuck = matches!(checked_state(&tested), Some(FilesState::Unsaved(_) | FilesState::Lost));
             is_stuck.then_some(tested)
@@ -222,7 +223,8 @@ fn a_truncated_table_or_value_file_is_repaired_as_a_corrupt_one() {
         while let Some(why) = tested.store.why_no_restart() {
             assert!(why.contains(folder) && Instant::now() < until, "{why}");
             // This part of a scrub reads no table, and so only passes on what others have found.
-            let (from, bytes_max) = (Bytes::new(), 1);
+            let from = Bytes::new();
+            let bytes_max = 1;
             if let StoreReply::Scrubbed(part) = tested.ask(StoreOp::Scrub { from, bytes_max }) {
                 tested.run(part.corrupt.into_iter().map(StoreOp::Discard));
                 tested.run(part.damaged.into_iter().map(|key| put(key, record(b"fetched"))));

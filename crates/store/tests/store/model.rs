@@ -60,7 +60,9 @@ fn all(
     records_max: u32,
     bytes_max: usize,
 ) -> Vec<(RecordKey, Arc<Record>)> {
-    let (mut found, class, is_background) = (Vec::new(), class_of(rest.bucket), false);
+    let mut found = Vec::new();
+    let class = class_of(rest.bucket);
+    let is_background = false;
     loop {
         let range = rest.clone();
         let page = tested.page(StoreOp::Scan {
@@ -88,7 +90,8 @@ proptest! {
     #[ignore = "needs an optimised build: cargo xtask ci tests"]
     fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120)) {
         let mut tested = Dir::in_memory().open();
-        let (mut model, mut commits) = (BTreeMap::new(), Vec::new());
+        let mut model = BTreeMap::new();
+        let mut commits = Vec::new();
         for step in steps.into_iter().chain([Step::Scan(7, 20_000, None)]) {
             if !matches!(step, Step::Commit(..)) {
                 tested.run(commits.drain(..));

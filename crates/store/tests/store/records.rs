@@ -25,10 +25,8 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
         let name = |sort: u16| RecordKey::new(bucket, 5, key, &sort.to_be_bytes());
         let names: Vec<RecordKey> = (0..count).map(name).collect();
         tested.run(names.iter().map(|name| put(name.clone(), record(b"v"))));
-        let (start, end) = (
-            names[0].to_bytes(),
-            torc_core::model::key::after_prefix(names[0].group()),
-        );
+        let start = names[0].to_bytes();
+        let end = torc_core::model::key::after_prefix(names[0].group());
         let range = Range { bucket, start, end };
         for is_background in [false, true] {
             let scan = scan(range.clone(), 1_000, usize::MAX, is_background);
@@ -111,7 +109,8 @@ fn facts_and_heads_are_found_at_the_next_boot() {
         since: Wall(7),
     };
     let scrub = |position: Option<&'static [u8]>, ended| {
-        let (position, begun) = (position.map(Bytes::from_static), Wall(5));
+        let position = position.map(Bytes::from_static);
+        let begun = Wall(5);
         ScrubMemory { position, begun, ended }
     };
     for fact in [

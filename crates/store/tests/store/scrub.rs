@@ -139,7 +139,8 @@ fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     let mut tested = filled().open();
-    let (table, aside) = (tested.dir.table(), tested.dir.join("aside"));
+    let table = tested.dir.table();
+    let aside = tested.dir.join("aside");
     // The tables keep the handles that these reads open. Otherwise they would keep one of the directory.
     tested.holds((0..COUNT).step_by(499), value);
     // A directory can be opened, and every read of it fails.
@@ -192,7 +193,8 @@ fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     };
     write(&mut tested, &|store| store.stats().flushes >= 8);
     tested.tells(|health| health.is_damaged);
-    let (from, bytes_max) = (Bytes::from_static(&[2]), 1);
+    let from = Bytes::from_static(&[2]);
+    let bytes_max = 1;
     let StoreReply::Scrubbed(mut part) = tested.ask(StoreOp::Scrub { from, bytes_max }) else {
         panic!("no part of a scrub")
     };
@@ -232,7 +234,8 @@ fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() 
     tested.run((0..COUNT).map(|number| put(key(number), record(&value(number)))));
     assert_eq!(scrub(&mut tested, 1 << 30).map(|found| found.damaged_segments), Ok(0));
     let segment = tested.dir.segments().remove(0);
-    let (bytes, seventh) = (std::fs::read(&segment).expect("readable"), value(7));
+    let bytes = std::fs::read(&segment).expect("readable");
+    let seventh = value(7);
     let at = bytes.windows(seventh.len()).position(|bytes| bytes == seventh);
     let file = std::fs::File::options().write(true).open(&segment).expect("writable");
     file.write_all_at(&[!seventh[0]], at.expect("there") as u64)

@@ -27,7 +27,9 @@ fn the_caches_keep_their_bounds_and_give_way_to_memory_buckets_until_the_store_i
         let stats = tested.store.stats();
         assert!(stats.cache_bytes < full.cache_bytes / 4, "{full:?}, then {stats:?}");
         // A discard empties the cache, and must not give it more space.
-        let (first, last, file) = (Bytes::new(), Bytes::new(), String::new());
+        let first = Bytes::new();
+        let last = Bytes::new();
+        let file = String::new();
         let nothing = StoreOp::Discard(Corruption { first, last, file });
         tested.run([nothing]);
         tested.fill(0..5_000, |_| vec![1; 1_000]);

@@ -105,7 +105,8 @@ async fn open(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
 
 /// Commits an empty transaction over all slots, which turns the feed on or renews it.
 async fn cut(coordinator: &mut Coordinator, kept_ms: u64) -> Option<HeldLocks> {
-    let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+    let all = SlotRange::ALL.into();
+    let reads = Reads::default();
     let locks = coordinator.lock(&all, LockMode::Exclusive, &reads).await?;
     if coordinator.yields_to_reconciling(&locks).await {
         return None;
@@ -121,12 +122,14 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     let Some(locks) = cut(coordinator, kept_ms).await else {
         return Ok(None);
     };
-    let (root, wall_ms) = (locks.root(0), locks.wall_ms);
+    let root = locks.root(0);
+    let wall_ms = locks.wall_ms;
     let lowest = locks.grants.iter().map(|granted| granted.grant.revision).min();
     let mark = Mark {
-        revision: lowest
-            .filter(|_| active(Mutant::MarkWithoutLocks))
-            .unwrap_or(root.revision),
+        revision: match lowest {
+            Some(lowest) if active(Mutant::MarkWithoutLocks) => lowest,
+            _ => root.revision,
+        },
         time_ms: locks.time_ms(),
         wall_ms,
         root: root.encode(),
@@ -215,7 +218,8 @@ async fn tails(link: &Link, after: u64, revision_min: u64) -> Result<Option<Tail
                 records,
                 ..
             }) if revision < NUMBER_MAX => {
-                (all.revision, all.closed) = (all.revision.max(revision), all.closed.min(closed));
+                all.revision = all.revision.max(revision);
+                all.closed = all.closed.min(closed);
                 all.records.extend(records);
             }
             Some(Reply::Refused(refusal)) => return Err(refusal),
@@ -246,7 +250,8 @@ async fn page(link: &Link, cursor: Name) -> Attempt {
     if first >= SLOTS {
         return Err(Refusal::Malformed);
     }
-    let (group, from) = (link.map().group_of(first), cursor.slice(cursor.len().min(2)..));
+    let group = link.map().group_of(first);
+    let from = cursor.slice(cursor.len().min(2)..);
     match link.call(group, &Request::Records { first, from }).await {
         Some(Reply::Page(mut page, end)) => {
             let next = page

@@ -53,10 +53,13 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
     }
     // Clients wait for reconciling, so it counts as the oldest transaction in all lock queues.
     let mut coordinator = Coordinator::new(link.clone(), Some(0));
-    let (mut from, mut last_eras, mut failures) = (Name::new(), Vec::new(), 0);
+    let mut from = Name::new();
+    let mut last_eras = Vec::new();
+    let mut failures = 0;
     while failures < FAILURES_MAX {
         failures += 1;
-        let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+        let all = SlotRange::ALL.into();
+        let reads = Reads::default();
         let Some(locks) = coordinator.lock(&all, LockMode::Exclusive, &reads).await else {
             continue;
         };
@@ -67,7 +70,8 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
         let eras =
             Vec::from_iter((locks.grants.iter()).map(|GroupGrant { group, grant }| (*group, grant.revision_min)));
         if eras != last_eras {
-            (from, last_eras) = (Name::new(), eras);
+            from = Name::new();
+            last_eras = eras;
         }
         let Some((held, next)) = read_page(&mut coordinator, &locks, &from).await else {
             coordinator.release(&locks);
@@ -80,7 +84,8 @@ pub(crate) async fn reconcile(link: &Link, languages: &Languages, group: GroupNu
         if coordinator.commit(&locks, effects).await == CommitOutcome::Committed {
             coordinator.finish(&locks).await;
             let Some(next) = next else { return };
-            (from, failures) = (next, 0);
+            from = next;
+            failures = 0;
         }
     }
 }
@@ -92,10 +97,13 @@ async fn read_page(
     locks: &HeldLocks,
     from: &Name,
 ) -> Option<(Vec<GroupPage>, Option<Name>)> {
-    let (link, count) = (coordinator.link.clone(), locks.grants.len());
+    let link = coordinator.link.clone();
+    let count = locks.grants.len();
     let bytes = (PAGES_BYTES_MAX / count).min(SHARED_PAGE_BYTES_MAX);
     let ask = |index| {
-        let (group, held, from) = (locks.group(index), locks.handle(index), from.clone());
+        let group = locks.group(index);
+        let held = locks.handle(index);
+        let from = from.clone();
         link.send(group, &Request::Shared { held, from, bytes }, 0, TIMEOUT_MS)
     };
     let numbers = Vec::from_iter((0..count).map(ask));
@@ -103,7 +111,8 @@ async fn read_page(
         coordinator.renew(locks);
     }
     let replies = link.answers(numbers);
-    let (mut all, mut ends) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut ends = Vec::new();
     for (reply, GroupGrant { grant, .. }) in replies.await.into_iter().zip(&locks.grants) {
         let Some(Reply::Shared(stamp, page)) = reply else {
             return None;
@@ -150,7 +159,8 @@ fn newest(all: &[GroupPage]) -> SharedRecords {
 }
 
 fn effects(locks: &HeldLocks, all: &[GroupPage], wanted: &SharedRecords, is_last: bool) -> Vec<Effects> {
-    let (stamp, mut root) = (newest_stamp(all), locks.root(0));
+    let stamp = newest_stamp(all);
+    let mut root = locks.root(0);
     // The feed needs a revision for every change.
     root.revision += 1;
     let mut shares = locks.effects(&root, Vec::new(), Vec::new());

@@ -75,7 +75,8 @@ impl CoordinatorTask {
 async fn release(link: &Link, parent: GroupNumber, retained: SlotRange) {
     let mut questions = Vec::new();
     for (child, slots) in link.map().ranges() {
-        let (first, end) = (slots.first.max(retained.first), slots.end.min(retained.end));
+        let first = slots.first.max(retained.first);
+        let end = slots.end.min(retained.end);
         questions.extend((first < end).then_some((child, Request::Replicated(SlotRange { first, end }))));
     }
     let replies = link.call_all(questions).await;

@@ -123,7 +123,9 @@ impl CoordinatorTask {
     pub fn advance(&mut self, now_ms: u64, wall_ms: u64, map: &Rc<Map>) -> Vec<Report> {
         {
             let state = &mut *self.link.state();
-            (state.now_ms, state.context.wall_ms, state.due_ms) = (now_ms, wall_ms, u64::MAX);
+            state.now_ms = now_ms;
+            state.context.wall_ms = wall_ms;
+            state.due_ms = u64::MAX;
             state.map.clone_from(map);
         }
         let mut poll_context = Context::from_waker(Waker::noop());
@@ -317,7 +319,8 @@ impl Link {
 
     /// Waits for `ms`. With 0 it only yields, so that the node can do other things.
     pub(crate) async fn sleep(&self, ms: u64) {
-        let (until_ms, mut has_stopped) = (self.now_ms().saturating_add(ms), false);
+        let until_ms = self.now_ms().saturating_add(ms);
+        let mut has_stopped = false;
         poll_fn(|_| {
             let state = &mut *self.state();
             if std::mem::replace(&mut has_stopped, true) && state.now_ms >= until_ms {

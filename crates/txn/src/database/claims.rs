@@ -28,7 +28,8 @@ impl Database {
         let mut has_claims = false;
         for claim in group.locks.claims.by_key.values_mut().flatten() {
             if claim.rank.id == id_of(call) {
-                (claim.until_ms, has_claims) = (0, true);
+                claim.until_ms = 0;
+                has_claims = true;
             }
         }
         has_claims

@@ -105,7 +105,9 @@ impl Memory {
 
     fn drive(&mut self) -> Done {
         self.context.seed = self.context.seed.wrapping_add(1);
-        let (abort_after, mut steps, mut given) = (self.abort_after.take(), 0, Given::Nothing);
+        let abort_after = self.abort_after.take();
+        let mut steps = 0;
+        let mut given = Given::Nothing;
         let done = loop {
             if abort_after == Some(steps) {
                 self.database.abort(Self::ABORT);

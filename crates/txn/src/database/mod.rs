@@ -162,7 +162,7 @@ impl Database {
             .scope
             .group()
             .is_some_and(|group| !group.stored.has_orphaned_range);
-        state.root.bytes.filter(|_| is_settled)
+        if is_settled { state.root.bytes } else { None }
     }
 
     /// In a split bucket: how many transactions hold or wait for locks in the group.
@@ -208,9 +208,12 @@ impl Database {
     /// of those that the table lacks. Names depend on the root, so they are only guesses until the first job has run.
     pub fn prefetch(&self, keys: &[impl AsRef<[u8]>]) -> Vec<Name> {
         let state = self.tx.state();
-        let Some(table) = state.table.as_ref().filter(|_| !keys.is_empty()) else {
+        let Some(table) = state.table.as_ref() else {
             return Vec::new();
         };
+        if keys.is_empty() {
+            return Vec::new();
+        }
         let key_prefix = self.languages.key_prefix();
         let name_of = |key: &[u8]| {
             let key = &key[..key.len().min(KEY_BYTES_MAX)];
@@ -234,7 +237,8 @@ impl Database {
 
     fn start(&mut self, call: Option<RunningCall>, context: JobContext, coroutine: Coroutine) {
         assert!(self.running.is_none(), "one job runs at a time");
-        (self.call, self.running) = (call, Some(coroutine));
+        self.call = call;
+        self.running = Some(coroutine);
         let mut state = self.tx.state();
         state.context = context;
         state.write_set.writes.begin(context.seed);
@@ -245,7 +249,9 @@ impl Database {
         let mut state = self.tx.state();
         state.abort();
         let language = self.call.and_then(|call| self.languages.find(call.language));
-        if let Some(language) = language.filter(|_| !matches!(error, Error::OverReplyLimit | Error::OutOfReach)) {
+        if let Some(language) = language
+            && !matches!(error, Error::OverReplyLimit | Error::OutOfReach)
+        {
             language.refuse(error, &mut state.write_set.replies);
         }
     }
@@ -287,7 +293,11 @@ impl Database {
         }
         let is_timed_out = !write_set.signals.waits.is_empty();
         // A pipeline that has some replies just ends early. Only a job without any is blocked or redirected.
-        let obstacle = write_set.access.obstacle.filter(|_| write_set.replies.is_empty());
+        let obstacle = if write_set.replies.is_empty() {
+            write_set.access.obstacle
+        } else {
+            None
+        };
         let ending = match (ending, self.call) {
             (Some(ending), _) => ending,
             (None, None) => Ending::Swept { is_more: false },

@@ -9,16 +9,17 @@ impl Tx {
     pub fn note_swept(&self, index: TimeIndex, records: u64, lag_ms: Option<u64>) {
         let was_behind = self.state().backlog.indexes[index as usize].is_some();
         // A new leader first skips the tombstones of records that were swept long ago. That is no backlog.
-        match lag_ms.filter(|_| records > 0 || was_behind) {
-            Some(lag_ms) => self.note_left_due(index, records, lag_ms),
-            None => self.state().backlog.indexes[index as usize] = None,
+        match lag_ms {
+            Some(lag_ms) if records > 0 || was_behind => self.note_left_due(index, records, lag_ms),
+            _ => self.state().backlog.indexes[index as usize] = None,
         }
     }
 
     /// Like [`Tx::note_swept`], for a piece that has seen a due record and left it, such as in a locked slot.
     pub fn note_left_due(&self, index: TimeIndex, records: u64, lag_ms: u64) {
         let backlog = &mut self.state().backlog;
-        let (now_ms, behind) = (backlog.now_ms, &mut backlog.indexes[index as usize]);
+        let now_ms = backlog.now_ms;
+        let behind = &mut backlog.indexes[index as usize];
         let due_ms = now_ms.saturating_sub(lag_ms);
         let behind = behind.get_or_insert(Behind {
             since_ms: now_ms,

@@ -56,7 +56,8 @@ pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
 
 /// Follows the next notes of an unsplit bucket, in the order of their numbers.
 pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
-    let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
+    let mut records_left = PAGE_RECORDS_MAX;
+    let work_max = tx.work_done() + trims_work;
     for _ in 0..NOTES_PER_PIECE {
         let root = tx.state().root;
         if root.notes_swept >= root.notes || records_left == 0 {
@@ -86,7 +87,8 @@ pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
 pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
     let Some(start) = from else { return false };
     let notes = tx.scan(rest_under(names::NOTES, start, NOTES_PER_PIECE as u32)).await;
-    let (mut records_left, work_max) = (PAGE_RECORDS_MAX, tx.work_done() + trims_work);
+    let mut records_left = PAGE_RECORDS_MAX;
+    let work_max = tx.work_done() + trims_work;
     for (name, record) in notes.records {
         *from = Some(name.clone());
         if tx.has_left(&name) {

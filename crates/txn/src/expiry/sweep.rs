@@ -23,7 +23,8 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     // An abort rolls the deletions back, so the cursors are saved only at the end.
     let mut cursors = tx.state().sweep.clone();
     let may_expire = !tx.keeps_expired();
-    let (mut is_more, mut expired) = (false, 0);
+    let mut is_more = false;
+    let mut expired = 0;
     if may_expire && cursors.expiries_from.at_ms < now_ms {
         let next = expire_keys(tx, &cursors.expiries_from, now_ms, keys_max, &mut expired).await;
         // A locked key stops the scan, and trying again at once would not help.
@@ -63,10 +64,8 @@ async fn expire_keys(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32
     let generation = tx.state().root.generation();
     // Renewed ttls leave tombstones in the future part of the index, so the scan does not look far ahead.
     let end_ms = now_ms.saturating_add(LOOK_AHEAD_MS);
-    let (start, end) = (
-        names::expiry(generation, from.at_ms, &from.key),
-        names::expiry(generation, end_ms, &[]),
-    );
+    let start = names::expiry(generation, from.at_ms, &from.key);
+    let end = names::expiry(generation, end_ms, &[]);
     let page = tx.scan(Range::forwards(start, end, records_max)).await;
     for (name, _) in page.records {
         match names::split_expiry(&name) {

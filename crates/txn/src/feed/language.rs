@@ -118,15 +118,18 @@ pub(crate) fn is_due(root: &Root, stage: u64) -> std::result::Result<bool, Refus
 
 fn load(tx: &Tx, stage: u64, writes: &Bytes) -> std::result::Result<(), Refusal> {
     let writes = writes_in(writes).filter(|writes| writes.iter().all(|(name, _)| names::is_data(name)));
-    let (writes, state) = (
-        writes.filter(|_| stage > 0).ok_or(Refusal::Malformed)?,
-        &mut *tx.state(),
-    );
+    if stage == 0 {
+        return Err(Refusal::Malformed);
+    }
+    let writes = writes.ok_or(Refusal::Malformed)?;
+    let state = &mut *tx.state();
     if state.context.is_full {
         return Err(Refusal::DiskFull);
     }
     if is_due(&state.root, stage)? {
-        (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None);
+        state.root.restored.stage = stage;
+        state.root.bytes = None;
+        state.count = None;
         writes
             .into_iter()
             .for_each(|(name, value)| state.write_set.write(name, value));

@@ -42,7 +42,8 @@ impl Tx {
         let until_ms = self.context().time_ms.saturating_add(kept_ms);
         let feed = &mut self.state().root.feed;
         if until_ms >= feed.until_ms {
-            (feed.kept_ms, feed.until_ms) = (kept_ms, until_ms);
+            feed.kept_ms = kept_ms;
+            feed.until_ms = until_ms;
         }
         Ok(())
     }
@@ -133,7 +134,9 @@ impl Tx {
         } else {
             Default::default()
         };
-        let (mut records, mut bytes, mut next) = (Vec::new(), 0, page.next);
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        let mut next = page.next;
         for (name, value) in page.records {
             if bytes >= PAGE_BYTES {
                 next = Some(name);
@@ -148,7 +151,7 @@ impl Tx {
             .map_or(end, |last| end.max(Position::after(last.position.revision)));
         // A page may end at a name that no record has.
         let rest = next.map(|name| Position::of(&name).ok_or(Error::Damaged)).transpose()?;
-        let rest = rest.filter(|_| !active(Mutant::FeedPageSkipsRest));
+        let rest = if active(Mutant::FeedPageSkipsRest) { None } else { rest };
         Ok(Records {
             records,
             next: rest.unwrap_or(end).max(from),

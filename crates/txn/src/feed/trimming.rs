@@ -69,8 +69,10 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
         // earlier mark (the point in history that a backup has reached), so that a backup can't miss them.
         let root = &mut tx.state().root;
         root.revision += 1;
-        (root.feed.kept_ms, root.feed.until_ms) = (0, 0);
-        (state.floor, state.closed_ms) = (root.revision, Some(context.time_ms));
+        root.feed.kept_ms = 0;
+        root.feed.until_ms = 0;
+        state.floor = root.revision;
+        state.closed_ms = Some(context.time_ms);
     }
     let kept_ms = if topic == Topic::BUCKET {
         feed.kept_ms
@@ -81,7 +83,8 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     let mut range = topic.from(Position::after(state.swept.saturating_sub(1)), 1);
     let mut is_empty = false;
     let mut is_more = true;
-    let (mut swept, mut lag_ms) = (0, 0);
+    let mut swept = 0;
+    let mut lag_ms = 0;
     let mut stub: Option<(Name, Record)> = None;
     // Usually nothing has expired, so the first scan reads one record, and only the second a full page.
     for _ in 0..2 {
@@ -107,9 +110,9 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
             if let Some((earlier, _)) = stub.take() {
                 tx.delete(earlier);
             }
-            match young.filter(|_| topic != Topic::BUCKET && revision == state.floor) {
-                Some(record) => stub = Some((name, record)),
-                None => tx.delete(name),
+            match young {
+                Some(record) if topic != Topic::BUCKET && revision == state.floor => stub = Some((name, record)),
+                _ => tx.delete(name),
             }
         }
         is_empty = is_more && page.next.is_none();

@@ -66,7 +66,8 @@ impl Watcher {
 
     /// The next commits that have changed keys.
     pub fn on_replies(&mut self, replies: &Replies) -> Result<Vec<Commit>, Refusal> {
-        let (Records { records, next, is_last }, mut commits) = (Records::of(replies)?, Vec::new());
+        let Records { records, next, is_last } = Records::of(replies)?;
+        let mut commits = Vec::new();
         for record in records {
             for entry in Payload::decode(&record.payload).ok_or(Refusal::Malformed)?.entries {
                 // The first record may begin with entries up to the cursor.
@@ -75,7 +76,8 @@ impl Watcher {
                 }
             }
         }
-        (self.next, self.is_current) = (next, is_last);
+        self.next = next;
+        self.is_current = is_last;
         if is_last {
             self.revision = self.revision.max(next.revision.saturating_sub(1));
         }
@@ -85,7 +87,9 @@ impl Watcher {
     fn take(&mut self, entry: Entry, wall_ms: u64) -> Result<Option<Commit>, Refusal> {
         let head_names = names::heads_from(entry.generation, 0);
         for (name, record) in entry.writes {
-            if let Some((_, key)) = names::split_head(&name).filter(|_| head_names.contains(&name)) {
+            if let Some((_, key)) = names::split_head(&name)
+                && head_names.contains(&name)
+            {
                 let head = record.map(|record| Head::decode(&record).ok_or(Refusal::Malformed));
                 let head = head.transpose()?;
                 self.begun.changes.push(Change { key, head });

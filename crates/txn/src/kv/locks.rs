@@ -12,7 +12,8 @@ use crate::tx::Tx;
 ///
 /// An owner who asks again gets a new token. With the old one, its own late unlock could free the lock under it.
 pub async fn lock(tx: &Tx, name: &[u8], owner: &Bytes, ttl_ms: u64) -> Result<Option<u64>> {
-    let (old, expiry) = (tx.head_of(name, Kind::String).await?, tx.expiry_in(ttl_ms));
+    let old = tx.head_of(name, Kind::String).await?;
+    let expiry = tx.expiry_in(ttl_ms);
     match &old {
         Some(old) if old.body != owner => return Ok(None),
         Some(old) if active(Mutant::SameTokenAgain) => {

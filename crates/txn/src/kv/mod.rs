@@ -116,7 +116,8 @@ pub async fn list(tx: &Tx, count: u32, from: Option<&[u8]>) -> Result<Listing<By
     if from.is_none() && !tx.is_passing() {
         tx.align_revisions()?;
     }
-    let (mut heads, mut items) = (Heads::new(tx, count, from)?, Vec::new());
+    let mut heads = Heads::new(tx, count, from)?;
+    let mut items = Vec::new();
     while let Some((key, record)) = heads.next(tx).await? {
         heads.bytes += key.len();
         items.extend(tx.meet(&key, &record)?.filter(|head| !tx.hides(head)).map(|_| key));

@@ -24,7 +24,8 @@ pub(crate) struct IdempotentWrite {
 impl IdempotentWrite {
     /// `None` if the write has no request id.
     pub(crate) fn of(write: Write<'_>, value: Option<Value<'_>>) -> Option<Self> {
-        let (key, id) = (write.key, write.request_id);
+        let key = write.key;
+        let id = write.request_id;
         if id.is_empty() {
             return None;
         }

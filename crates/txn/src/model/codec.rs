@@ -161,7 +161,8 @@ mod tests {
             let bytes = [vec![0x81; continued], vec![1; after]].concat();
             let mut rest = &bytes[..];
             let left = take_number(&mut rest).map(|_| rest.len());
-            assert_eq!(left, after.checked_sub(1).filter(|_| continued < 10), "{bytes:?}");
+            let expected = if continued < 10 { after.checked_sub(1) } else { None };
+            assert_eq!(left, expected, "{bytes:?}");
         }
     }
 }

@@ -75,7 +75,8 @@ impl CopyProgress {
 
     /// The estimate. It is 0 until the root has come, and rises when a kind of record shows for the first time.
     pub fn records_left(&self) -> u64 {
-        let weighed_left = match self.bytes.filter(|_| self.weighed > 0) {
+        let bytes = if self.weighed > 0 { self.bytes } else { None };
+        let weighed_left = match bytes {
             Some(bytes) => scale(
                 bytes.saturating_sub(self.weighed_bytes),
                 self.weighed,
@@ -111,7 +112,8 @@ mod tests {
 
     /// A group whose keys have `elements` elements each. Every other one expires.
     fn group(elements: u64, counts_bytes: bool) -> BTreeMap<Name, Bytes> {
-        let (mut root, mut records) = (Root::default(), BTreeMap::new());
+        let mut root = Root::default();
+        let mut records = BTreeMap::new();
         for id in 0..KEYS {
             let key = id.to_be_bytes();
             let head = Head {
@@ -129,7 +131,8 @@ mod tests {
         }
         let weighed = records.iter().filter(|(name, _)| names::has_weight(name, 1));
         let bytes = weighed.map(|(name, record)| (name.len() + record.len()) as u64).sum();
-        (root.keys, root.bytes) = (KEYS, counts_bytes.then_some(bytes));
+        root.keys = KEYS;
+        root.bytes = counts_bytes.then_some(bytes);
         records.insert(names::ROOT, root.encode());
         records
     }
@@ -148,7 +151,8 @@ mod tests {
     #[test]
     fn the_estimate_is_near_what_is_left_with_elements_and_expiries() {
         for (elements, counts_bytes) in [(0, false), (0, true), (20, false), (20, true)] {
-            let (records, mut progress) = (group(elements, counts_bytes), CopyProgress::default());
+            let records = group(elements, counts_bytes);
+            let mut progress = CopyProgress::default();
             let all = records.len() as u64;
             for (passed, (name, record)) in (1..).zip(&records) {
                 progress.pass(name, record);

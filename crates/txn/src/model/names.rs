@@ -71,7 +71,8 @@ pub const ELEMENT_PREFIX_BYTES: usize = 11;
 
 #[inline]
 pub(crate) fn head(generation: u16, place: u64, key: &[u8]) -> SmallVec<[u8; 64]> {
-    let (front, mut name) = (front(generation, b'H', place), [0; 64]);
+    let front = front(generation, b'H', place);
+    let mut name = [0; 64];
     let Some(rest) = name.get_mut(8..8 + key.len()) else {
         return SmallVec::from_vec([&front, key].concat());
     };
@@ -213,7 +214,8 @@ pub fn is_data(name: &[u8]) -> bool {
 
 /// The next range of [data](is_data) names, and where the range after it begins.
 pub(crate) fn data_from(from: Name, records_max: u32) -> (Range, Option<Name>) {
-    let (first, second) = (start_of(b"\0\0L"), start_of(b"\0\0S"));
+    let first = start_of(b"\0\0L");
+    let second = start_of(b"\0\0S");
     let from = start_of(&from[..from.len().min(4097)]);
     if from < ROOT {
         (Range::forwards(from.max(first), ROOT, records_max), Some(second))
@@ -347,7 +349,8 @@ mod tests {
 
     #[test]
     fn all_records_of_a_key_have_its_slot() {
-        let (key, slot) = (b"key", slot_of(b"key"));
+        let key = b"key";
+        let slot = slot_of(b"key");
         let id = id_in(slot, 77);
         for name in [
             head(3, place_in(slot, u64::MAX), key).to_vec().into(),

@@ -105,7 +105,9 @@ impl Page {
     /// The page with newer writes applied; `None` is a deletion. The writes lie in the range, and come in its
     /// direction.
     pub fn overlaid<'a>(self, range: &Range, newer: impl Iterator<Item = (&'a Name, Option<Bytes>)>) -> Page {
-        let (direction, records_max, next) = (range.direction, range.records_max.max(1) as usize, self.next);
+        let direction = range.direction;
+        let records_max = range.records_max.max(1) as usize;
+        let next = self.next;
         let is_covered = |name: &Name| match (&next, direction) {
             (Some(next), Direction::Forwards) => name < next,
             (Some(next), Direction::Backwards) => name >= next,

@@ -130,7 +130,8 @@ impl Root {
 
     /// Encodes the root in the oldest version that can hold it.
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
-        let (feed, restored) = (self.feed, self.restored);
+        let feed = self.feed;
+        let restored = self.restored;
         let version = match self.calendar_shift_ms {
             Some(_) => 4,
             None => 1 + u8::from((feed, restored) != Default::default()) + u8::from(feed.wall_ms > 0),

@@ -44,7 +44,10 @@ pub(crate) fn is_cached(name: &[u8]) -> bool {
 impl Script {
     /// The new script in a write of a transaction.
     pub(crate) fn in_write(name: &[u8], record: Option<&Bytes>) -> Option<Self> {
-        let record = record.filter(|_| space_of(name) == Some(NEW))?;
+        let record = record?;
+        if space_of(name) != Some(NEW) {
+            return None;
+        }
         postcard::from_bytes(record).ok().filter(Self::is_valid)
     }
 

@@ -149,7 +149,8 @@ impl From<SlotRange> for SlotSet {
 
 impl FromIterator<u16> for SlotSet {
     fn from_iter<I: IntoIterator<Item = u16>>(slots: I) -> Self {
-        let (mut sorted, mut ranges) = (Vec::from_iter(slots), Vec::<SlotRange>::new());
+        let mut sorted = Vec::from_iter(slots);
+        let mut ranges = Vec::<SlotRange>::new();
         sorted.sort_unstable();
         for first in sorted {
             match ranges.last_mut() {

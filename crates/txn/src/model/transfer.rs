@@ -22,7 +22,8 @@ pub(crate) fn are_shipped(writes: &[Write]) -> bool {
 /// The next range of names that may belong to a slot or to all groups, and where the range after it begins.
 pub(crate) fn slotted_from(from: Name) -> (Range, Option<Name>) {
     // The results of writes with request ids lie among the answers.
-    let (start, end) = (names::start_of(names::ANSWERS), names::end_of(names::ANSWERS));
+    let start = names::start_of(names::ANSWERS);
+    let end = names::end_of(names::ANSWERS);
     if from < end {
         (
             Range::forwards(from.max(start), end.clone(), PAGE_RECORDS_MAX),

@@ -44,19 +44,20 @@ pub(crate) async fn tail(tx: &Tx, after: u64, revision_min: u64) -> Result<Reply
     if !tx.context().is_full {
         checkpoints::raise(tx, revision_min);
     }
-    let (slots, revision) = (tx.slots(), tx.last_revision());
+    let slots = tx.slots();
+    let revision = tx.last_revision();
     let mut closed = tx.state().closed();
     if revision <= after {
         tx.state().write_set.signals.waits.push(FEED_SIGNAL);
     }
-    let (mut records, mut bytes, mut next) = (Vec::new(), 0, Position::after(after));
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    let mut next = Position::after(after);
     'pages: while next.revision <= closed {
         let page = tx.records(Topic::BUCKET, next, PAGE_RECORDS_MAX / 4).await?;
         for record in page.records {
-            let (at, last) = (
-                record.position.revision,
-                records.last().map(|last: &Record| last.position.revision),
-            );
+            let at = record.position.revision;
+            let last = records.last().map(|last: &Record| last.position.revision);
             if at > closed || (bytes >= TAIL_BYTES && last < Some(at)) {
                 closed = closed.min(at - 1);
                 break 'pages;
@@ -102,12 +103,17 @@ pub(crate) fn load(state: &mut State, stage: u64, writes: Vec<Write>) -> Reply {
         _ if writes.iter().any(is_foreign) => return Reply::Moved(own.end),
         Err(refusal) => return Reply::Refused(refusal),
         Ok(false) => return Reply::Done,
-        Ok(true) => (state.root.restored.stage, state.root.bytes, state.count) = (stage, None, None),
+        Ok(true) => {
+            state.root.restored.stage = stage;
+            state.root.bytes = None;
+            state.count = None;
+        }
     }
     for (mut name, record) in writes {
         if names::is_head(&name) && !active(Mutant::RestoreKeepsSalt) {
             // The name of a head has a salted hash, and the original bucket had another salt.
-            let (generation, key) = (names::generation_of(&name), &name[8..]);
+            let generation = names::generation_of(&name);
+            let key = &name[8..];
             name = Bytes::copy_from_slice(&names::head(generation, state.root.hash(key), key));
         }
         state.write_set.write(name, record);
@@ -128,8 +134,11 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
     let (range, after) = names::data_from(from, PAGE_RECORDS_MAX);
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
-    (state.root.restored.stage, state.root.flushes, state.root.bytes) = (REBUILDING, flushes, None);
-    let (time_ms, wall_ms) = (state.context.time_ms, state.context.wall_ms);
+    state.root.restored.stage = REBUILDING;
+    state.root.flushes = flushes;
+    state.root.bytes = None;
+    let time_ms = state.context.time_ms;
+    let wall_ms = state.context.wall_ms;
     for (name, record) in page.records {
         let is_flushed = ![0, state.root.generation()].contains(&names::generation_of(&name));
         if is_flushed && !active(Mutant::RestoreCountsFlushed) {

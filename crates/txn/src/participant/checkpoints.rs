@@ -89,7 +89,8 @@ pub(crate) fn on_transaction(tx: &Tx, revision: u64) {
 }
 
 pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
-    let (context, revision) = (tx.context(), tx.last_revision());
+    let context = tx.context();
+    let revision = tx.last_revision();
     let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
     // A renewal is a write too: whoever gets an answer relies on the feed for `kept_ms` from now.
     let must_write = alignment.kept_ms > 0 || alignment.revision_min > revision || alignment.checkpoint.is_some();
@@ -103,8 +104,11 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     if !context.is_full {
         tx.keep_feed(alignment.kept_ms, revision).await?;
     }
-    let (slots, memo) = (tx.slots(), tx.memo::<CheckpointState>());
-    if let Some(checkpoint) = alignment.checkpoint.filter(|_| slots.first == 0) {
+    let slots = tx.slots();
+    let memo = tx.memo::<CheckpointState>();
+    if let Some(checkpoint) = alignment.checkpoint
+        && slots.first == 0
+    {
         store(tx, checkpoint).await;
     }
     let latest = match slots.first {
@@ -160,7 +164,8 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
     if find(tx, since).await.start >= start {
         return;
     }
-    let (time_ms, memo) = (tx.context().time_ms, tx.memo::<CheckpointState>());
+    let time_ms = tx.context().time_ms;
+    let memo = tx.memo::<CheckpointState>();
     let kept_ms = tx.state().root.feed.kept_ms.max(KEPT_MS_MIN);
     let mut walk = Walk::new(name_of(memo.oldest.get()), name_of(since), DELETED_MAX + 1);
     let mut earlier = None;
@@ -184,7 +189,8 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
 
 /// Limits the rate of checkpoints, however many groups ask for them.
 pub(crate) fn take_turn(tx: &Tx) -> Reply {
-    let (now_ms, memo) = (tx.context().time_ms, tx.memo::<CheckpointState>());
+    let now_ms = tx.context().time_ms;
+    let memo = tx.memo::<CheckpointState>();
     tx.state().write_set.is_provisional = true;
     let until_ms = memo.turns_until_ms.get().max(now_ms) + EVERY_MS;
     if until_ms - now_ms > BURST * EVERY_MS {
@@ -201,7 +207,8 @@ pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     if !tx.is_split() || !tx.state().root.feed.is_on() {
         return false;
     }
-    let (context, memo) = (tx.context(), tx.memo::<CheckpointState>());
+    let context = tx.context();
+    let memo = tx.memo::<CheckpointState>();
     let is_uncovered = memo.changed(tx.last_revision()) > memo.covered.get();
     is_uncovered && context.time_ms >= memo.asks_at_ms.get() && context.has_split_recovery && !context.may_split
 }

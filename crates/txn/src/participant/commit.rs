@@ -40,7 +40,8 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         Ok(ticket) => ticket,
         Err(refusal) => return refusal,
     };
-    let (mut heads, mut bytes) = (Vec::new(), 0);
+    let mut heads = Vec::new();
+    let mut bytes = 0;
     let keys = reads.keys.iter().filter(|key| key.len() <= KEY_BYTES_MAX);
     let of_keys = keys.map(|key| Bytes::copy_from_slice(&tx.state().root.head_name(key)));
     for name in of_keys.chain(reads.names) {
@@ -65,7 +66,8 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
             ..Statistics::default()
         }
     };
-    let (size_bytes, is_out_of_room) = (tx.size_bytes(), tx.is_out_of_room());
+    let size_bytes = tx.size_bytes();
+    let is_out_of_room = tx.is_out_of_room();
     let state = tx.state();
     let bytes_max = state.bytes_max();
     let deletions = deletions_of(&state, &reads.keys);
@@ -123,16 +125,21 @@ fn deletions_of(state: &State, keys: &[Bytes]) -> LastDeletions {
 
 /// Grants a lock or queues the request. Returns the lock's ticket, or else the reply that refuses it.
 pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) -> std::result::Result<u64, Reply> {
-    let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
+    let txn = wanted.txn;
+    let mode = wanted.mode;
+    let slots = &wanted.slots;
     state.write_set.is_provisional = true;
-    let (now_ms, node, floor) = (state.context.time_ms, state.context.asker.node, state.root.revision);
+    let now_ms = state.context.time_ms;
+    let node = state.context.asker.node;
+    let floor = state.root.revision;
     let mapped_end = state.has_lost_split().then(|| state.mapped_slots().end);
     let group = state.scope.group_mut().expect("the job runs in a group");
     group.locks.waiters.remove(&txn);
     if let Some(lock) = group.locks.held.get_mut(&txn) {
         // The release of the earlier grant may still be on its way. With a new ticket, it can't end this one.
         if wanted.round > lock.round && lock.prepared.is_none() {
-            (lock.ticket, lock.round) = (ticket, wanted.round);
+            lock.ticket = ticket;
+            lock.round = wanted.round;
         }
         return (lock.slots == *slots && lock.mode == mode)
             .then_some(lock.ticket)
@@ -245,7 +252,8 @@ pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber,
         if !fits {
             return Reply::Lost;
         }
-        let (slots, floor) = (lock.slots.clone(), lock.floor);
+        let slots = lock.slots.clone();
+        let floor = lock.floor;
         let index = state.group().prepared_txns.take_index();
         state.group().prepared_txns.note_size(index, &effects);
         let entry = TxnRecord::Prepared {
@@ -272,16 +280,16 @@ pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, 
         return Ok(Reply::Lost);
     }
     apply(tx, effects, first_slot).await?;
-    let (state, txn) = (&mut *tx.state(), held.txn);
+    let state = &mut *tx.state();
+    let txn = held.txn;
     if !others.is_empty() {
-        let (told_ms, prepared_txns) = (state.context.time_ms, &mut state.group().prepared_txns);
-        let (index, entry) = (
-            prepared_txns.take_index(),
-            TxnRecord::Decided {
-                txn,
-                others: others.clone(),
-            },
-        );
+        let told_ms = state.context.time_ms;
+        let prepared_txns = &mut state.group().prepared_txns;
+        let index = prepared_txns.take_index();
+        let entry = TxnRecord::Decided {
+            txn,
+            others: others.clone(),
+        };
         prepared_txns.decisions.insert(txn, Decision { index, others, told_ms });
         state.write_set.write(names::txn_record(index), Some(entry.encode()));
     }

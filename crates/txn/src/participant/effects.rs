@@ -30,7 +30,8 @@ impl Effects {
         {
             let state = &mut *tx.state();
             // Other jobs may have had the same revision meanwhile, but none with this slot.
-            let (revision, part) = (self.revision, Position::OF_TRANSACTION | (u32::from(first_slot) << 16));
+            let revision = self.revision;
+            let part = Position::OF_TRANSACTION | (u32::from(first_slot) << 16);
             state.write_set.feed_buffer.fixed = Some(FixedEntry {
                 position: Position { revision, part },
                 wall_ms: self.wall_ms,
@@ -89,7 +90,8 @@ impl State {
             self.on_slotted_note(&name);
         } else if name.starts_with(names::ANSWERS) {
             // Stored answers expire by this group's time, which differs from that of their origin.
-            let (answer, time_ms) = (record.as_ref().and_then(Answer::decode), self.context.time_ms);
+            let answer = record.as_ref().and_then(Answer::decode);
+            let time_ms = self.context.time_ms;
             let time_ms = if self.awaits_slots() { None } else { Some(time_ms) };
             record = answer.map(|answer| {
                 let time_ms = time_ms.unwrap_or(answer.time_ms);

@@ -38,7 +38,8 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
 impl PreparedTransactions {
     /// Reads the stored transactions, and locks the slots of the prepared ones again.
     pub(crate) async fn read(tx: &Tx, locks: &mut LockTable) -> Result<Self> {
-        let (mut prepared_txns, mut entries) = (Self::default(), Walk::under(names::TXN_RECORDS, 16));
+        let mut prepared_txns = Self::default();
+        let mut entries = Walk::under(names::TXN_RECORDS, 16);
         while let Some((name, record)) = entries.next(tx).await {
             let index = name.last_chunk().map(|index| u32::from_be_bytes(*index));
             let (index, entry) =

@@ -19,7 +19,8 @@ pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     // These deletions must not show in the feed: the keys still exist, in another group.
     state.settle();
     state.write_set.feed_buffer.is_on = false;
-    let (mut keys, mut bytes) = (0, 0);
+    let mut keys = 0;
+    let mut bytes = 0;
     for (name, record) in page.records {
         if matches!(names::owner_of(&name), Owner::Slot(slot) if !slots.contains(slot) && !state.group().retains(slot))
         {
@@ -31,12 +32,14 @@ pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
         }
     }
     state.root.keys = state.root.keys.saturating_sub(keys);
-    let (group, next) = (state.group(), page.next.or(after));
+    let group = state.group();
+    let next = page.next.or(after);
     group.stored.orphaned_keys.count = group.stored.orphaned_keys.count.saturating_sub(keys);
     if let Some(orphaned_range) = &mut group.orphaned_range {
         orphaned_range.bytes = orphaned_range.bytes.saturating_sub(bytes);
     }
-    (group.stored.has_orphaned_range, group.orphaned_from) = (next.is_some(), next.unwrap_or_default());
+    group.stored.has_orphaned_range = next.is_some();
+    group.orphaned_from = next.unwrap_or_default();
     if keys > 0 || !group.stored.has_orphaned_range {
         state.save_group();
     }

@@ -24,7 +24,8 @@ impl State {
     /// saves the group's record.
     pub(crate) fn release_copy(&mut self, first: u16) {
         let foreign_bytes = self.foreign_bytes();
-        let (own_keys, retained) = (self.own_keys(), &mut self.group().stored.recovery.retained);
+        let own_keys = self.own_keys();
+        let retained = &mut self.group().stored.recovery.retained;
         retained.retain(|retained| retained.slots.first != first);
         let retained_keys: u64 = self.unflushed_copies().map(|retained| retained.keys).sum();
         let orphaned_keys = OrphanedKeys {
@@ -69,10 +70,8 @@ pub(crate) async fn offer(tx: &Tx, slots: SlotRange) -> Result<Reply> {
     state.root.revision += 1;
     let inheritance = state.inheritance_for(slots, state.root.revision, feed_floor);
     let stored = &state.group().stored;
-    let (retained, last) = (
-        &stored.recovery.retained,
-        stored.handover.as_ref().map(|last| last.fork),
-    );
+    let retained = &stored.recovery.retained;
+    let last = stored.handover.as_ref().map(|last| last.fork);
     let mut forks = retained.iter().map(|retained| retained.fork).chain(last);
     Ok(Reply::Offer(Box::new(Offer {
         inheritance,
@@ -89,7 +88,9 @@ pub(crate) async fn reread(tx: &Tx, slots: SlotRange, from: Name) -> Reply {
     let (range, after) = slotted_from(skip_to(from, slots));
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
-    let (flushes, generation, group) = (state.root.flushes, state.root.generation(), state.group());
+    let flushes = state.root.flushes;
+    let generation = state.root.generation();
+    let group = state.group();
     // A copy that was released is partly deleted.
     let is_kept = |name: &Name| matches!(names::owner_of(name), Owner::Slot(slot) if group.retains(slot));
     let records = page.records.into_iter();
@@ -140,7 +141,8 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
     inheritance.feed_floor = inheritance.feed_floor.map(|_| revision);
     inherit(tx, &inheritance, fork).await?;
     let state = &mut *tx.state();
-    (state.root.revision, state.deletions.any) = (revision, revision);
+    state.root.revision = revision;
+    state.deletions.any = revision;
     if !active(Mutant::ResumedServesAtOnce) {
         state.group().stored.aligned_min = UNALIGNED;
         state.save_group();
@@ -150,7 +152,8 @@ pub(crate) async fn resume(tx: &Tx, offer: Offer, is_copied: bool) -> Result<Rep
     if before.keys > 0 {
         // The child's keys belong to the generation that it had before, which may have been flushed since.
         let flushes = state.root.flushes;
-        (state.root.flushes, state.root.flushes_swept) = (before.flushes, before.flushes);
+        state.root.flushes = before.flushes;
+        state.root.flushes_swept = before.flushes;
         if flushes > before.flushes {
             state.flush_to(flushes, revision);
         }

@@ -21,8 +21,11 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
     }
     let stamp = tx.get(&names::STAMP).await;
     let stamp = stamp.and_then(|record| record.first_chunk().copied());
-    let (start, end) = (names::start_of(b"\0\0L"), names::start_of(&[0xff]));
-    let (mut records, mut bytes, mut next) = (Vec::new(), 0, Some(names::start_of(from).max(start)));
+    let start = names::start_of(b"\0\0L");
+    let end = names::start_of(&[0xff]);
+    let mut records = Vec::new();
+    let mut bytes = 0;
+    let mut next = Some(names::start_of(from).max(start));
     for _ in 0..SPACES_MAX {
         let Some(from) = next.take_if(|_| bytes < bytes_max) else {
             break;

@@ -42,14 +42,16 @@ impl State {
     pub(crate) fn note_for_copy(&mut self, writes: &[Write]) {
         let Some(group) = self.scope.group_mut() else { return };
         let Some(copy) = &mut group.copy else { return };
-        for (name, _) in writes.iter().filter(|_| !active(Mutant::SplitMissesWrites)) {
-            if !is_copied(name, copy.slots, self.root.generation()) {
-                continue;
-            }
-            copy.recent_writes += 1;
-            if copy.next.as_ref().is_none_or(|next| name < next) {
-                // The name may share the memory of a whole job.
-                copy.written.insert(Bytes::copy_from_slice(name));
+        if !active(Mutant::SplitMissesWrites) {
+            for (name, _) in writes.iter() {
+                if !is_copied(name, copy.slots, self.root.generation()) {
+                    continue;
+                }
+                copy.recent_writes += 1;
+                if copy.next.as_ref().is_none_or(|next| name < next) {
+                    // The name may share the memory of a whole job.
+                    copy.written.insert(Bytes::copy_from_slice(name));
+                }
             }
         }
         let is_flushed = copy.flushes != self.root.flushes && !active(Mutant::CopyOutlastsFlush);
@@ -105,10 +107,12 @@ impl State {
 /// Serves `Request::Measure`: sums up one page of records by slot.
 pub(crate) async fn measure(tx: &Tx, from: Name) -> Reply {
     let (range, after) = names::data_from(from, tx.context().background_page(PAGE_RECORDS_MAX));
-    let (page, mut sizes) = (tx.scan(range).await, BTreeMap::<u16, u64>::new());
+    let page = tx.scan(range).await;
+    let mut sizes = BTreeMap::<u16, u64>::new();
     let state = &mut *tx.state();
     state.write_set.is_provisional = true;
-    let (slots, generation) = (state.group().slots(), state.root.generation());
+    let slots = state.group().slots();
+    let generation = state.root.generation();
     for (name, record) in page
         .records
         .iter()
@@ -139,7 +143,8 @@ pub(crate) fn begin(state: &mut State, first: u16) -> Reply {
         state.stamp();
     }
     state.root.revision += 1;
-    let (attempt, slots) = (state.root.revision, SlotRange { first, ..own });
+    let attempt = state.root.revision;
+    let slots = SlotRange { first, ..own };
     let share = |all| scale(all, slots.len().into(), own.len().into());
     let bytes = (state.root.bytes.zip(state.foreign_bytes())).map(|(all, foreign)| share(all.saturating_sub(foreign)));
     let progress = CopyProgress::of_slots(state.root.generation(), share(state.own_keys()), bytes);
@@ -172,7 +177,9 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
         }
         _ => return Reply::Lost,
     };
-    let (generation, mut writes, mut bytes) = (tx.state().root.generation(), Vec::new(), 0);
+    let generation = tx.state().root.generation();
+    let mut writes = Vec::new();
+    let mut bytes = 0;
     for read in (0..wanted).step_by(PAGE_RECORDS as usize) {
         let Some(from) = next.take_if(|_| bytes < PAGE_BYTES) else {
             break;
@@ -189,7 +196,8 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
         writes.extend(copied.inspect(|write| bytes += length_of(write)));
     }
     // Rewritten records get a budget of their own, or the writers would get ever further ahead.
-    let (new, bytes_max) = (writes.len(), bytes.max(PAGE_BYTES) + PAGE_BYTES);
+    let new = writes.len();
+    let bytes_max = bytes.max(PAGE_BYTES) + PAGE_BYTES;
     for name in written {
         if bytes >= bytes_max {
             break;
@@ -215,7 +223,8 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
         backlog: next.is_none().then_some(copy.written.len() as u64),
     };
     copy.next = next;
-    (copy.last_number, copy.last_piece) = (number, piece.clone());
+    copy.last_number = number;
+    copy.last_piece = piece.clone();
     Reply::Piece(piece)
 }
 
@@ -241,8 +250,10 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
     state.note_fork(fork.parent, fork);
     let inheritance = state.inheritance_for(slots, attempt, feed_floor);
     let handover = SplitHandover { inheritance, fork };
-    let (flushes, group) = (state.root.flushes, state.group());
-    (group.stored.slots.end, group.copy) = (slots.first, None);
+    let flushes = state.root.flushes;
+    let group = state.group();
+    group.stored.slots.end = slots.first;
+    group.copy = None;
     group.stored.handover = Some(handover.clone());
     group.stored.recovery.retained.push(RetainedCopy {
         slots,
@@ -292,11 +303,13 @@ pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     let (range, after) = slotted_from(from);
     let page = tx.scan(range).await;
     let state = &mut *tx.state();
-    for (name, _) in page.records.into_iter().filter(|_| !active(Mutant::OldCopyKept)) {
-        if names::owner_of(&name) != Owner::Group {
-            // After a rescue the child may serve whatever this page leaves, so the count must be right for that.
-            state.root.keys = state.root.keys.saturating_sub(names::is_head(&name).into());
-            state.write_set.write(name, None);
+    if !active(Mutant::OldCopyKept) {
+        for (name, _) in page.records {
+            if names::owner_of(&name) != Owner::Group {
+                // After a rescue the child may serve whatever this page leaves, so the count must be right for that.
+                state.root.keys = state.root.keys.saturating_sub(names::is_head(&name).into());
+                state.write_set.write(name, None);
+            }
         }
     }
     state.root.bytes = None;
@@ -308,7 +321,8 @@ pub(crate) async fn clear(tx: &Tx, attempt: u64, from: Name) -> Reply {
     match page.next.or(after) {
         Some(next) => Reply::More(next),
         None => {
-            (state.root.keys, state.root.bytes) = (0, Some(0));
+            state.root.keys = 0;
+            state.root.bytes = Some(0);
             Reply::Done
         }
     }
@@ -395,7 +409,8 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
 
 pub(crate) fn take_mapped_slots(state: &mut State) -> Reply {
     if state.has_lost_split() {
-        let (mapped, group) = (state.mapped_slots(), state.group());
+        let mapped = state.mapped_slots();
+        let group = state.group();
         if group.slots().is_empty() {
             group.stored.slots = mapped;
         }

@@ -83,7 +83,9 @@ pub(crate) async fn wait(tx: &Tx, held: LockHandle, position: QueuePosition) -> 
 
 /// Locks the slots again when the wait is over. `claimed` is a slot that an earlier client is to have first.
 fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u64) {
-    let (txn, node, now_ms) = (waiter.wanted.txn, state.context.asker.node, state.context.time_ms);
+    let txn = waiter.wanted.txn;
+    let node = state.context.asker.node;
+    let now_ms = state.context.time_ms;
     if claimed.is_some() {
         state.unlock(txn);
     }
@@ -102,7 +104,8 @@ fn lock_again(state: &mut State, waiter: Waiter, claimed: Option<u16>, ticket: u
 
 /// Unlocks and begins to wait in one job, so no element is missed. If the time to wait is already over, the lock stays.
 fn begin(state: &mut State, held: LockHandle, position: QueuePosition) {
-    let (now_ms, may_wait) = (state.context.time_ms, state.context.may_wait);
+    let now_ms = state.context.time_ms;
+    let may_wait = state.context.may_wait;
     let Some(lock) = state.lock_of(held).filter(|lock| may_wait && lock.prepared.is_none()) else {
         return;
     };
@@ -131,7 +134,8 @@ fn park(state: &mut State, waiter: Waiter, position: QueuePosition) {
 
 /// One of these slots in which an earlier client claims a key that has elements.
 async fn claimed_slot(tx: &Tx, slots: &SlotSet, rank: Rank) -> Option<u16> {
-    let (own, since_us) = (slots.within(tx.slots()), tx.context().asker.since_us);
+    let own = slots.within(tx.slots());
+    let since_us = tx.context().asker.since_us;
     let claimed = tx.state().group().locks.claims.ahead_of(&own, since_us, rank);
     for candidate in claimed {
         if has_key(tx, &candidate.key).await {

@@ -16,7 +16,11 @@ use crate::state::scope::Scope;
 
 impl State {
     pub(crate) fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
-        let obstacle = obstacle.filter(|_| !self.write_set.access.is_unchecked);
+        let obstacle = if self.write_set.access.is_unchecked {
+            None
+        } else {
+            obstacle
+        };
         self.write_set.access.obstacle = self.write_set.access.obstacle.or(obstacle);
         self.write_set.access.obstacle.is_none()
     }
@@ -74,7 +78,8 @@ impl State {
             self.check_read(&range.start);
             return None;
         };
-        let (is_of_heads, is_of_keys) = (names::is_head(&range.start), names::generation_of(&range.start) > 0);
+        let is_of_heads = names::is_head(&range.start);
+        let is_of_keys = names::generation_of(&range.start) > 0;
         let is_by_place = is_of_heads || !(is_of_keys || range.start.starts_with(b"\0\0L"));
         let goes_beyond = |slot: u16| slot < SLOTS && names::at_slot(&range.start, slot) < range.end;
         let is_wide = is_by_place && goes_beyond(first + 1);

@@ -29,7 +29,8 @@ impl State {
                 && !(is_split && names::is_expiry(name))
                 && (has_scripts || !script_records::is_cached(name))
         };
-        let (root, feed_buffer) = (&mut self.root, &mut self.write_set.feed_buffer);
+        let root = &mut self.root;
+        let feed_buffer = &mut self.write_set.feed_buffer;
         let writes = self.write_set.writes.since(&savepoint.mark);
         let mut writes = writes.filter(|(name, _)| is_in_feed(name)).peekable();
         let flags = if root.flushes == savepoint.root.flushes {

@@ -17,7 +17,8 @@ impl State {
     /// Starts the steady calendar (a date that is set from the wall clock once, then follows the group's time), unless
     /// it has been started, the leader's clock is far off, or some member could not read it.
     pub(crate) fn start_steady_calendar(&mut self) {
-        let (context, serves) = (self.context, self.scope.group().is_some() && !self.awaits_slots());
+        let context = self.context;
+        let serves = self.scope.group().is_some() && !self.awaits_slots();
         if serves && context.has_split_recovery && !context.is_wall_clock_skewed {
             (self.root.calendar_shift_ms).get_or_insert(context.wall_ms.wrapping_sub(context.time_ms));
         }
@@ -48,9 +49,12 @@ impl State {
         // serve.
         let keeps_slots = self.is_unaligned() && !active(Mutant::RescueDropsSlots);
         let is_rescued_leader = self.context.revision_min > 0 && !self.context.keeps_expired;
-        let Some(group) = self.scope.group_mut().filter(|_| !split.slots.is_empty()) else {
+        let Some(group) = self.scope.group_mut() else {
             return;
         };
+        if split.slots.is_empty() {
+            return;
+        }
         // The rescue has lost a split, and the group may have been reconciled before the map showed the child.
         let is_late_child = is_rescued_leader && group.slots().end > split.slots.end;
         if is_late_child && !keeps_slots && self.context.has_split_recovery {
@@ -71,7 +75,8 @@ impl State {
 
     /// True if a rescue has lost a split of this group, or the one that made it.
     pub(crate) fn has_lost_split(&self) -> bool {
-        let (mapped, own) = (self.mapped_slots(), self.scope.group().map(Group::slots));
+        let mapped = self.mapped_slots();
+        let own = self.scope.group().map(Group::slots);
         !mapped.is_empty() && own.is_some_and(|own| own.is_empty() || own.end > mapped.end)
     }
 

@@ -124,7 +124,11 @@ impl HeldLocks {
     /// The size of the bucket, if all its groups have told theirs.
     pub(crate) fn size_bytes(&self) -> Option<u64> {
         let mut sizes = self.each(|grant| grant.appendix.size.map(|size| size.bytes));
-        (sizes.try_fold(0_u64, |sum, bytes| sum.checked_add(bytes?))).filter(|_| self.is_bucket)
+        if self.is_bucket {
+            sizes.try_fold(0_u64, |sum, bytes| sum.checked_add(bytes?))
+        } else {
+            None
+        }
     }
 
     /// The share of the bucket's size that the group with this slot has, if it has told it.
@@ -184,10 +188,12 @@ impl HeldLocks {
 
     /// Extrapolates the bucket's statistics: slots that are not locked are assumed to have as many keys as the others.
     pub(crate) fn statistics(&self, keys: u64) -> Statistics {
-        let (mut expiring, mut sum_ms) = (0_u128, 0_u128);
+        let mut expiring = 0_u128;
+        let mut sum_ms = 0_u128;
         for of_group in self.each(|grant| grant.statistics) {
             let count = u128::from(of_group.expiring_keys.min(of_group.keys));
-            (expiring, sum_ms) = (expiring + count, sum_ms + count * u128::from(of_group.mean_ttl_ms));
+            expiring += count;
+            sum_ms += count * u128::from(of_group.mean_ttl_ms);
         }
         let seen: u128 = self.each(|grant| u128::from(grant.slots.bounds().len())).sum();
         let scaled = |count: u128| (count * u128::from(SLOTS) / seen.max(1)) as u64;

@@ -30,7 +30,8 @@ impl State {
     /// Takes the job's signals, each once and in order. A key that no longer has the signalled type wakes nobody: the
     /// jobs that wait there would fail.
     pub(crate) fn take_signals(&mut self) -> Vec<Bytes> {
-        let (mut signals, mut seen) = (std::mem::take(&mut self.write_set.signals.of_keys), BTreeSet::new());
+        let mut signals = std::mem::take(&mut self.write_set.signals.of_keys);
+        let mut seen = BTreeSet::new();
         signals.retain(|signal| {
             let head = self
                 .write_set
@@ -81,7 +82,9 @@ impl State {
 
     pub(crate) fn replace_traces(&mut self, key: &[u8], old: Traces, new: Traces) {
         self.replace_expiry(key, old.expiry_ms, new.expiry_ms);
-        if let Some(id) = old.id.filter(|_| old.id != new.id) {
+        if let Some(id) = old.id
+            && old.id != new.id
+        {
             self.discard(Some(id));
         }
     }
@@ -105,7 +108,8 @@ impl State {
         self.end_passing_locks();
         self.deletions.any = self.deletions.any.max(revision);
         self.backlog.flushed_keys += self.root.keys;
-        (self.root.flushes, self.root.keys) = (flushes, 0);
+        self.root.flushes = flushes;
+        self.root.keys = 0;
         self.root.bytes = self.counts_bytes().then_some(0);
     }
 

@@ -27,7 +27,8 @@ const KEY_CLAIMS_MAX: usize = 256;
 impl State {
     /// Claims a key for the running job's client. A claim that the client already has is not extended.
     pub(crate) fn claim(&mut self, rank: Rank, key: &[u8]) {
-        let (asker, until_ms) = (self.context.asker, self.context.time_ms + CLAIM_MS);
+        let asker = self.context.asker;
+        let until_ms = self.context.time_ms + CLAIM_MS;
         let claims = &mut self.group().locks.claims;
         if key.len() > KEY_BYTES_MAX || claims.count >= CLAIMS_MAX {
             return;

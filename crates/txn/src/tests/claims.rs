@@ -42,7 +42,8 @@ fn a_job_within_the_group_yields_by_both_arrival_and_rank_too() {
     let one = claimed();
     let state = &mut *one.database.tx.state();
     let name = state.root.head_name(b"queue");
-    (state.context.asker.since_us, state.context.asker.blocking) = (101, Blocking::Yes);
+    state.context.asker.since_us = 101;
+    state.context.asker.blocking = Blocking::Yes;
     for (since_wall_ms, is_held_up) in [(6, true), (4, false)] {
         state.context.asker.since_wall_ms = since_wall_ms;
         assert_eq!(state.claim_against(slot_of(b"queue"), &name).is_some(), is_held_up);
@@ -51,7 +52,8 @@ fn a_job_within_the_group_yields_by_both_arrival_and_rank_too() {
 
 #[test]
 fn a_claim_ends_when_its_call_is_cancelled() {
-    let (mut one, own) = (claimed(), CallId::default());
+    let mut one = claimed();
+    let own = CallId::default();
     assert!(!one.database.on_cancelled(CallId { number: 1, ..own }));
     assert!(one.database.on_cancelled(own));
     one.sweep();

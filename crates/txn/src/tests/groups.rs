@@ -27,7 +27,8 @@ pub(crate) fn lock(group: &mut Memory, slots: SlotRange) -> LockHandle {
     let Reply::Granted(grant) = ask(group, Request::Lock(wanted, Reads::default())) else {
         panic!("nobody else has a lock");
     };
-    let (txn, ticket) = (1, grant.ticket);
+    let txn = 1;
+    let ticket = grant.ticket;
     LockHandle { txn, ticket }
 }
 
@@ -50,7 +51,8 @@ pub(crate) fn drive<F: Future<Output = ()> + 'static>(
         .iter()
         .map(|group| group.context.split.expect("it is split").slots.first);
     let map = Rc::new(Map::new(firsts.zip(0..), false));
-    let (mut task, mut called) = (CoordinatorTask::new(map.clone(), groups[0].context, run), Vec::new());
+    let mut task = CoordinatorTask::new(map.clone(), groups[0].context, run);
+    let mut called = Vec::new();
     for now_ms in 0..100 {
         for report in task.advance(now_ms, 0, &map) {
             let Report::Call(call) = report else { continue };

@@ -19,7 +19,8 @@ fn whoever_needs_all_slots_locks_none_while_a_group_is_down() {
     let mut context = group(SlotRange::ALL).context;
     context.has_split_recovery = true;
     let mut task = CoordinatorTask::new(map.clone(), context, async |link| {
-        let (all, reads) = (SlotRange::ALL.into(), Reads::default());
+        let all = SlotRange::ALL.into();
+        let reads = Reads::default();
         assert!(
             Coordinator::new(link, None)
                 .lock(&all, LockMode::Exclusive, &reads)

@@ -81,12 +81,14 @@ fn held_by(reply: Reply) -> LockHandle {
     let Reply::Granted(grant) = reply else {
         panic!("{reply:?}")
     };
-    let (txn, ticket) = (1, grant.ticket);
+    let txn = 1;
+    let ticket = grant.ticket;
     LockHandle { txn, ticket }
 }
 
 fn prepare(group: &mut Memory, held: LockHandle) -> Reply {
-    let (primary, effects) = (2, Effects::default());
+    let primary = 2;
+    let effects = Effects::default();
     ask(group, Request::Prepare { held, primary, effects })
 }
 
@@ -95,14 +97,12 @@ fn prepare(group: &mut Memory, held: LockHandle) -> Reply {
 fn a_late_copy_of_a_redirected_call_does_not_run() {
     let mut one = Memory::new(Languages::default().with(OfBucket));
     one.context.split = group(SlotRange::ALL).context.split;
-    let (held, call) = (
-        lock(&mut one, LockMode::Shared),
-        CallId {
-            caller: 5,
-            lane: 0,
-            number: 1,
-        },
-    );
+    let held = lock(&mut one, LockMode::Shared);
+    let call = CallId {
+        caller: 5,
+        lane: 0,
+        number: 1,
+    };
     let redirect = one.submit(call, &job(true)).ending;
     assert!(matches!(redirect, Ending::Redirected(_)));
     assert_eq!(ask(&mut one, Request::Confirm(held)), Reply::Done);
@@ -152,7 +152,8 @@ fn a_leader_does_not_say_alone_that_slots_have_left() {
 /// Otherwise the job would wait until its own lock expires.
 #[test]
 fn a_job_that_needs_more_slots_gives_its_own_back_first() {
-    let (mut one, map) = (group(SlotRange::ALL), Rc::new(Map::new([(0, 0)], false)));
+    let mut one = group(SlotRange::ALL);
+    let map = Rc::new(Map::new([(0, 0)], false));
     let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(
         map.clone(),
@@ -190,17 +191,16 @@ fn a_new_group_takes_no_piece_of_an_earlier_attempt() {
             from: Name::new(),
         },
     );
-    let (attempt, piece) = (1, Piece::default());
+    let attempt = 1;
+    let piece = Piece::default();
     assert_eq!(ask(&mut child, Request::Take { attempt, piece }), Reply::Lost);
 }
 
 #[test]
 fn a_reader_that_has_lost_a_lock_reads_again() {
     let mut groups = [(0, 9_000), (9_000, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
-    let (map, languages) = (
-        Rc::new(Map::new([(0, 0), (9_000, 1)], false)),
-        Languages::default().with(OfBucket),
-    );
+    let map = Rc::new(Map::new([(0, 0), (9_000, 1)], false));
+    let languages = Languages::default().with(OfBucket);
     let mut needs = Needs::default();
     needs.add(Need::Bucket);
     let mut task = CoordinatorTask::transaction(
@@ -241,9 +241,11 @@ fn a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one() {
         group(SlotRange { first, end })
     }));
     let map = Rc::new(Map::new(firsts.into_iter().zip(0..), false));
-    let (other, mut needs) = (lock(&mut groups[0], LockMode::Exclusive), Needs::default());
+    let other = lock(&mut groups[0], LockMode::Exclusive);
+    let mut needs = Needs::default();
     needs.add(Need::Bucket);
-    let (context, languages) = (groups[0].context, Languages::default().with(OfBucket));
+    let context = groups[0].context;
+    let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut held = 0;
     for now_ms in 0..18 {
@@ -271,7 +273,8 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
     let mut busy = group(SlotRange::ALL);
     lock(&mut busy, LockMode::Exclusive);
     busy.context.may_wait = false;
-    let (map, mut needs) = (Rc::new(Map::new([(0, 0)], false)), Needs::default());
+    let map = Rc::new(Map::new([(0, 0)], false));
+    let mut needs = Needs::default();
     needs.add(Need::Bucket);
     let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(
@@ -300,10 +303,13 @@ fn a_transaction_waits_twice_as_long_after_each_refusal() {
 fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group() {
     let mut groups = [(0, 5), (5, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
     lock(&mut groups[1], LockMode::Exclusive);
-    (groups[1].context.may_wait, groups[0].context.has_split_recovery) = (false, true);
-    let (map, mut needs) = (Rc::new(Map::new([(0, 0), (5, 1)], false)), Needs::default());
+    groups[1].context.may_wait = false;
+    groups[0].context.has_split_recovery = true;
+    let map = Rc::new(Map::new([(0, 0), (5, 1)], false));
+    let mut needs = Needs::default();
     needs.add(Need::Bucket);
-    let (context, languages) = (groups[0].context, Languages::default().with(OfBucket));
+    let context = groups[0].context;
+    let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..30 {
@@ -325,9 +331,11 @@ fn a_transaction_over_all_slots_keeps_its_locks_for_four_waits_in_a_busy_group()
 fn a_transaction_that_meets_a_split_keeps_its_locks_on_lower_slots() {
     let mut groups =
         [(0, 100), (100, 200), (200, SlotRange::ALL.end)].map(|(first, end)| group(SlotRange { first, end }));
-    let (mut map, mut needs) = (Rc::new(Map::new([(0, 0), (100, 1)], false)), Needs::default());
+    let mut map = Rc::new(Map::new([(0, 0), (100, 1)], false));
+    let mut needs = Needs::default();
     needs.add(Need::Bucket);
-    let (context, languages) = (groups[0].context, Languages::default().with(OfBucket));
+    let context = groups[0].context;
+    let languages = Languages::default().with(OfBucket);
     let mut task = CoordinatorTask::transaction(map.clone(), context, languages, (job(false), needs), None, (0, 1_000));
     let mut asked = Vec::new();
     for now_ms in 0..100 {

@@ -14,10 +14,8 @@ use crate::tests::groups::{ask, lock};
 fn prepare_large(group: &mut Memory, meanwhile: impl FnOnce(&mut Memory)) -> Reply {
     let held = lock(group, SlotRange { first: 0, end: 1 });
     meanwhile(group);
-    let (name, record) = (
-        names::at_slot(b"\0\x01E", 0),
-        vec![0; JobLimits::LARGE.writes_bytes / 2],
-    );
+    let name = names::at_slot(b"\0\x01E", 0);
+    let record = vec![0; JobLimits::LARGE.writes_bytes / 2];
     let effects = Effects {
         writes: vec![(name, Some(record.into()))],
         ..Effects::default()
@@ -49,7 +47,8 @@ fn effects_that_no_entry_could_hold_twice_never_meet_the_feed() {
     assert!(!turn_feed_on(&mut one));
     one.change_leader();
     assert!(!turn_feed_on(&mut one));
-    let (txn, is_committed) = (1, true);
+    let txn = 1;
+    let is_committed = true;
     ask(&mut one, Request::End { txn, is_committed });
     assert_eq!(prepare_large(&mut one, |one| assert!(turn_feed_on(one))), Reply::Lost);
 }

@@ -111,7 +111,8 @@ fn a_child_serves_at_once_only_if_its_parent_does() {
         let mut groups = equal_groups(2);
         groups[0].context.split.as_mut().expect("it is split").slots = SlotRange::ALL;
         for group in &mut groups {
-            (group.records, group.context.has_split_recovery) = (SharedRecords::new(), true);
+            group.records = SharedRecords::new();
+            group.context.has_split_recovery = true;
             group.change_leader();
         }
         ask(&mut groups[0], Request::Serves);
@@ -141,7 +142,8 @@ fn nothing_is_reconciled_while_a_child_serves_that_the_map_does_not_show() {
 fn serves_after(revision: u64, signals: Vec<Bytes>) -> bool {
     let mut group = equal_groups(1).remove(0);
     group.context.has_split_recovery = true;
-    let (held, primary) = (lock(&mut group, SlotRange::ALL), 2);
+    let held = lock(&mut group, SlotRange::ALL);
+    let primary = 2;
     let effects = Effects {
         revision,
         signals,
@@ -153,7 +155,8 @@ fn serves_after(revision: u64, signals: Vec<Bytes>) -> bool {
         Reply::Done
     );
     rescue(&mut group);
-    let (txn, is_committed) = (held.txn, true);
+    let txn = held.txn;
+    let is_committed = true;
     assert_eq!(ask(&mut group, Request::End { txn, is_committed }), Reply::Done);
     ask(&mut group, Request::IsAligned) == Reply::Done
 }
@@ -176,8 +179,10 @@ fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescu
     let Reply::Offer(mut offer) = ask(&mut groups[0], Request::Offer(slots)) else {
         panic!("it has slots");
     };
-    let (child, is_copied) = (&mut groups[1], true);
-    (child.records, child.context.has_split_recovery) = (SharedRecords::new(), true);
+    let child = &mut groups[1];
+    let is_copied = true;
+    child.records = SharedRecords::new();
+    child.context.has_split_recovery = true;
     child.change_leader();
     offer.inheritance.attempt = 0;
     assert_eq!(ask(child, Request::Resume { offer, is_copied }), Reply::Done);

@@ -34,7 +34,8 @@ impl Pair {
     /// Key `i` expires after `i` hours, and both halves have some.
     fn before_split() -> Self {
         let write = |number: usize| {
-            let (key, at_ms) = (format!("key{number}"), 3_600_000 * (number as u64 + 1));
+            let key = format!("key{number}");
+            let at_ms = 3_600_000 * (number as u64 + 1);
             let head = Head {
                 kind: Kind::String,
                 revision: 1,
@@ -126,7 +127,8 @@ impl Pair {
 
 fn empty_group(slots: SlotRange) -> Memory {
     let mut group = group(slots);
-    (group.context.has_split_recovery, group.page_records_max) = (true, 7);
+    group.context.has_split_recovery = true;
+    group.page_records_max = 7;
     group
 }
 
@@ -135,7 +137,8 @@ fn map_to(group: &mut Memory, slots: SlotRange) {
 }
 
 fn rescue(group: &mut Memory, records: BTreeMap<Name, Bytes>) {
-    (group.records, group.context.revision_min) = (records, 1 << 44);
+    group.records = records;
+    group.context.revision_min = 1 << 44;
     group.change_leader();
 }
 
@@ -145,7 +148,8 @@ fn revision_of(group: &Memory) -> u64 {
 
 #[test]
 fn a_parent_retains_its_copy_until_all_replicas_of_the_child_have_it() {
-    let (mut pair, release) = (Pair::after_split(), RecoveryAction::Release(UPPER.first, UPPER.end));
+    let mut pair = Pair::after_split();
+    let release = RecoveryAction::Release(UPPER.first, UPPER.end);
     let moved = pair.keys(1, UPPER);
     assert!((1..KEYS).contains(&moved.len()));
     pair.0[0].change_leader();
@@ -162,7 +166,8 @@ fn a_parent_retains_its_copy_until_all_replicas_of_the_child_have_it() {
 #[test]
 fn a_child_that_is_rescued_with_a_part_of_its_keys_gets_all_again() {
     let mut pair = Pair::after_split();
-    let (moved, mut survivor) = (pair.keys(1, UPPER), empty_group(SlotRange::default()));
+    let moved = pair.keys(1, UPPER);
+    let mut survivor = empty_group(SlotRange::default());
     // The survivor has begun the attempt that was handed over, and has got none of its pieces.
     let attempt = pair.0[1].database.tx.state().group().stored.attempt;
     reply_to(
@@ -183,7 +188,8 @@ fn a_child_that_is_rescued_with_a_part_of_its_keys_gets_all_again() {
 #[test]
 fn a_split_that_the_cluster_has_forgotten_is_repeated_with_greater_tokens() {
     let mut pair = Pair::after_split();
-    let (moved, lost_revision) = (pair.keys(1, UPPER), revision_of(&pair.0[1]) + 1_000_000);
+    let moved = pair.keys(1, UPPER);
+    let lost_revision = revision_of(&pair.0[1]) + 1_000_000;
     pair.0[1] = empty_group(SlotRange::default());
     pair.split();
     assert_eq!(pair.keys(1, UPPER), moved);

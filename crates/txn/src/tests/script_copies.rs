@@ -41,7 +41,8 @@ fn a_loaded_script_goes_to_the_other_groups_and_an_evaluated_one_stays() {
 
 #[test]
 fn a_script_that_a_second_group_needs_goes_to_all() {
-    let (mut groups, evaluated) = (equal_groups(4), script(b'a', Shelf::Evaluated));
+    let mut groups = equal_groups(4);
+    let evaluated = script(b'a', Shelf::Evaluated);
     let shas = [evaluated.sha.clone()];
     ask(&mut groups[2], Request::KeepScript(evaluated));
     drive(&mut groups, async move |link| {
@@ -78,7 +79,8 @@ fn get(group: &mut Memory, letter: u8) -> Option<Script> {
 
 #[test]
 fn a_group_that_has_lost_a_flush_in_a_rescue_can_still_give_copies() {
-    let (mut rescued, mut other) = (group(SlotRange::ALL), group(SlotRange::ALL));
+    let mut rescued = group(SlotRange::ALL);
+    let mut other = group(SlotRange::ALL);
     (other.records).insert(lasting(b'r', b""), 7_u64.to_be_bytes().to_vec().into());
     ask(&mut rescued, keep(b'a', 0));
     for (revision_min, expected) in [(0, Reply::Lost), (1 << 44, Reply::Done)] {

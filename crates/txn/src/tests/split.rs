@@ -23,7 +23,8 @@ fn a_child_that_is_half_cleared_counts_the_keys_that_are_left() {
     let head = (Name::copy_from_slice(&names::head(1, 0, b"a")), Some("head".into()));
     assert_eq!(ask(take(0, vec![head])), Reply::Keys(1));
 
-    let (attempt, mut from) = (1, Name::new());
+    let attempt = 1;
+    let mut from = Name::new();
     // The heads are on the last page.
     while let Reply::More(next) = ask(Request::Clear { attempt, from }) {
         assert_eq!(ask(take(attempt, Vec::new())), Reply::Keys(1));
@@ -46,7 +47,8 @@ fn hand_over_after(rewritten: usize, more_pieces: u64) -> (Memory, Reply) {
     for key in 0..rewritten {
         parent.database.tx.state().note_for_copy(&[(name(key), None)]);
     }
-    let (held, pieces) = (lock(&mut parent, slots), last + more_pieces);
+    let held = lock(&mut parent, slots);
+    let pieces = last + more_pieces;
     for number in last + 1..=pieces {
         ask(&mut parent, Request::Piece { attempt, number });
     }

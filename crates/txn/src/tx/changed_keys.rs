@@ -25,7 +25,8 @@ impl Tx {
     /// The next keys that earlier jobs have changed, and the cursor after them. `None` means that any key may have
     /// changed. If no key has changed, the job may wait for a change.
     pub fn changed_after(&self, cursor: ChangeCursor) -> (Option<Vec<Bytes>>, ChangeCursor) {
-        let (list, context) = ((self.random() >> 1) | 1, self.context());
+        let list = (self.random() >> 1) | 1;
+        let context = self.context();
         let state = &mut *self.state();
         // A stale read runs at a follower, which executes no writes, so a list there would miss changes.
         state.changed.take_if(|_| context.keeps_expired);
@@ -73,7 +74,8 @@ impl State {
             .is_some_and(|stored| stored.flushes != self.root.flushes && !active(Mutant::FlushUntracked))
         {
             // A flush changes every key, so it invalidates all cursors.
-            (changed.first.number, changed.bytes) = (before.number + 1, 0);
+            changed.first.number = before.number + 1;
+            changed.bytes = 0;
             changed.keys.clear();
         }
         let head_names = names::heads_from(self.root.generation(), 0);

@@ -24,7 +24,8 @@ impl Tx {
             || names::end_of(names::SPLITS),
             |end| names::at_slot(names::SPLITS, end),
         );
-        let (mut walk, mut forks) = (Walk::new(names::split(first.unwrap_or(0), 0), end, 64), Vec::new());
+        let mut walk = Walk::new(names::split(first.unwrap_or(0), 0), end, 64);
+        let mut forks = Vec::new();
         while let Some((_, record)) = walk.next(self).await {
             forks.push(read(&record).ok_or(Error::Damaged)?);
         }

@@ -141,7 +141,8 @@ impl Tx {
         }
         if state.root.keys > 0 {
             state.discard(None);
-            let (flushes, revision) = (state.root.flushes + 1, state.revision());
+            let flushes = state.root.flushes + 1;
+            let revision = state.revision();
             state.flush_to(flushes, revision);
         }
         Ok(())

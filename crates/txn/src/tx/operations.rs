@@ -79,7 +79,8 @@ impl Tx {
     pub fn reply(&self, encode: impl FnOnce(&mut Vec<u8>, usize) -> bool) -> Result<()> {
         self.check_writes()?;
         let mut state = self.state();
-        let (limits, write_set) = (state.context.limits, &mut state.write_set);
+        let limits = state.context.limits;
+        let write_set = &mut state.write_set;
         let of_leader = limits.replies_bytes.min(limits.done_bytes - write_set.written_bytes());
         let of_caller = write_set.replies_bytes_max;
         let is_complete = encode(&mut write_set.replies, of_leader.min(of_caller));

@@ -30,7 +30,10 @@ impl Tx {
         if let Some(locks) = state.scope.held_locks() {
             return locks.size_bytes();
         }
-        let bytes = state.root.bytes.filter(|_| state.has_size())?;
+        let bytes = state.root.bytes?;
+        if !state.has_size() {
+            return None;
+        }
         let all = bytes.saturating_add_signed(state.growth(|_| true));
         Some(all.saturating_sub(state.foreign_bytes()?))
     }
@@ -83,14 +86,17 @@ impl Tx {
         if !state.has_size() || state.context.size.eviction == Eviction::Never {
             return;
         }
-        let (uses, hash, revision) = (&mut state.uses, state.root.hash(key), state.root.revision);
+        let uses = &mut state.uses;
+        let hash = state.root.hash(key);
+        let revision = state.root.revision;
         if !state.write_set.room.is_new_use(hash) {
             return;
         }
         if uses.recent.len() >= RECENT_KEYS_MAX
             || revision.saturating_sub(uses.replaced_at) > WRITES_PER_HALVING * state.root.keys
         {
-            (uses.older, uses.replaced_at) = (std::mem::take(&mut uses.recent), revision);
+            uses.older = std::mem::take(&mut uses.recent);
+            uses.replaced_at = revision;
         }
         let count = uses.of(hash).count + 1;
         uses.recent.insert(hash, Use { count, revision });

@@ -73,7 +73,8 @@ async fn count(tx: &Tx, root: Root, now_ms: u64) -> ExpiringKeys {
         let own_keys = tx.state().own_keys();
         let estimate = u128::from(own_keys) * sample.times.len() as u128 / sample.records.max(1) as u128;
         if estimate > keys.into() {
-            (keys, times) = (estimate as u64, sample.times);
+            keys = estimate as u64;
+            times = sample.times;
         }
     }
     tx.state().write_set.access.is_unchecked = was_unchecked;
@@ -101,7 +102,8 @@ async fn read(tx: &Tx, range: NameRange, time_of: impl Fn(&Name, &Bytes) -> Opti
     let NameRange { mut start, end } = range;
     let mut sample = Sample::default();
     while sample.pages < PAGES_MAX && !sample.is_whole {
-        let (end, records_max) = (end.clone(), PAGE_RECORDS_MAX);
+        let end = end.clone();
+        let records_max = PAGE_RECORDS_MAX;
         let page = tx.scan(Range::forwards(start, end, records_max)).await;
         sample.pages += 1;
         let own = Vec::from_iter(page.records.iter().filter(|(name, _)| !tx.has_left(name)));

@@ -80,7 +80,8 @@ fn only_a_majority_of_full_disks_empties_it_and_a_reader_is_told() {
     let mut memory = memory();
     let mut watcher = turn_on(&mut memory, 3_600_000);
     ask(&mut memory, "put a 1; put b 1");
-    (memory.context.is_full, memory.context.majority_has_room) = (true, true);
+    memory.context.is_full = true;
+    memory.context.majority_has_room = true;
     let before = feed_records(&memory);
     memory.sweep();
     assert_eq!(feed_records(&memory), before, "the other members have room");

@@ -6,7 +6,8 @@ use torc_txn::{CallId, Ending, Job, JobLimits, JobWriter, LanguageId};
 use crate::lines::{ask, job, job_in, languages, memory, shown};
 
 fn call(number: u64) -> CallId {
-    let (caller, lane) = (7, 1);
+    let caller = 7;
+    let lane = 1;
     CallId { caller, lane, number }
 }
 
@@ -65,7 +66,8 @@ fn a_job_of_another_node_is_checked_by_its_language() {
 
 #[test]
 fn a_repeated_call_gets_its_first_answer_from_every_leader() {
-    let (mut memory, job) = (memory(), job("put a 1"));
+    let mut memory = memory();
+    let job = job("put a 1");
     let first = memory.submit(call(5), &job);
     for _ in 0..2 {
         let again = memory.submit(call(5), &job);
@@ -78,7 +80,8 @@ fn a_repeated_call_gets_its_first_answer_from_every_leader() {
 
 #[test]
 fn a_job_never_runs_after_its_emptied_repeat() {
-    let (mut memory, job) = (memory(), job("put a 1"));
+    let mut memory = memory();
+    let job = job("put a 1");
     assert_eq!(shown(&memory.submit(call(1), &job.emptied())), "");
     assert_eq!(shown(&memory.submit(call(1), &job)), "");
     assert_eq!(ask(&mut memory, "get a"), "none");
@@ -86,7 +89,8 @@ fn a_job_never_runs_after_its_emptied_repeat() {
 
 #[test]
 fn a_job_that_only_reads_writes_nothing_but_expiries() {
-    let (mut memory, read) = (memory(), job_in(7, |_| {}, "get a"));
+    let mut memory = memory();
+    let read = job_in(7, |_| {}, "get a");
     ask(&mut memory, "put a 1 ttl=5");
     assert_eq!(memory.call(&read).writes, []);
     memory.pass(6);
@@ -111,7 +115,8 @@ fn an_abort_takes_back_what_is_not_settled() {
 
 #[test]
 fn a_job_ends_before_the_reply_that_its_caller_does_not_take() {
-    let (mut memory, mut job) = (memory(), job("put a 1; put b 2"));
+    let mut memory = memory();
+    let mut job = job("put a 1; put b 2");
     job.limit_replies(8);
     assert_eq!(shown(&memory.call(&job)), "true@1");
     assert_eq!(ask(&mut memory, "get a; get b"), "1; none");

@@ -49,7 +49,8 @@ fn pages_name_each_live_key_once() {
     let mut memory = memory();
     ask(&mut memory, "put a 1; put b 1; put c 1 ttl=1; put d 1; put e 1");
     memory.pass(2);
-    let (mut keys, mut line) = (Vec::new(), "list 2".to_owned());
+    let mut keys = Vec::new();
+    let mut line = "list 2".to_owned();
     for _ in 0..3 {
         let reply = ask(&mut memory, &line);
         let (page, next) = reply.split_once('>').unwrap();

@@ -63,7 +63,9 @@ async fn operation(tx: &Tx, language: u8, words: &[&str]) -> Result<String> {
             .await?
             .map_or("none".into(), |found| text(found.data)),
         ["put", _, data, ..] => {
-            let (data, content_type, ttl_ms) = (&bytes(data), &Bytes::new(), option("ttl=").parse().unwrap_or(0));
+            let data = &bytes(data);
+            let content_type = &Bytes::new();
+            let ttl_ms = option("ttl=").parse().unwrap_or(0);
             written(
                 kv::put(
                     tx,
@@ -100,7 +102,8 @@ async fn operation(tx: &Tx, language: u8, words: &[&str]) -> Result<String> {
         }
         [way @ ("forwards" | "backwards"), start, end] => {
             let begin = if way == "forwards" { Walk::new } else { Walk::backwards };
-            let (mut walk, mut found) = (begin(name(start), name(end), 1), String::new());
+            let mut walk = begin(name(start), name(end), 1);
+            let mut found = String::new();
             while let Some((_, record)) = walk.next(tx).await {
                 found += &text(record);
             }

@@ -49,7 +49,8 @@ proptest! {
         for &letter in &stored {
             ask(&mut memory, &format!("write {}", char::from(letter)));
         }
-        let (mut lines, mut left): (String, BTreeSet<u8>) = (String::new(), stored);
+        let mut lines = String::new();
+        let mut left: BTreeSet<u8> = stored;
         for (letter, is_put) in written {
             lines += &format!("{} {}; ", if is_put { "write" } else { "erase" }, char::from(letter));
             if is_put { left.insert(letter) } else { left.remove(&letter) };
@@ -57,7 +58,8 @@ proptest! {
         let bounds = format!("{} {}", char::from(start), char::from(end));
         let replies = ask(&mut memory, &format!("{lines}forwards {bounds}; backwards {bounds}"));
         let within = left.iter().copied().filter(|letter| (start..end).contains(letter)).map(char::from);
-        let (up, down): (String, String) = (within.clone().collect(), within.rev().collect());
+        let up: String = within.clone().collect();
+        let down: String = within.rev().collect();
         assert!(replies.ends_with(&format!("<{up}>; <{down}>")), "{replies}");
     }
 }

@@ -19,7 +19,8 @@ pub struct PreferenceList {
 
 /// That of each partition for buckets that want `n` copies. `members` are sorted by id.
 pub fn preference_lists(members: &[Member], partitions: u32, n: u8) -> Vec<PreferenceList> {
-    let (topology, copies) = (Topology::new(members), usize::from(n).min(members.len()));
+    let topology = Topology::new(members);
+    let copies = usize::from(n).min(members.len());
     let replicas = placement::replicas(&topology, partitions, copies);
     // Fallbacks are the replicas of the following partitions. Going round backwards, each partition's replicas move to
     // the front; twice round, so that the last partition knows the first.

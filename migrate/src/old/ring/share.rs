@@ -90,7 +90,8 @@ fn divide(total: f64, claims: &[Claim]) -> Vec<f64> {
                 0.0
             }
         };
-        let (mut short, mut over) = (0.0, 0.0);
+        let mut short = 0.0;
+        let mut over = 0.0;
         for at in (0..claims.len()).filter(free) {
             short += (claims[at].least - wanted(at)).max(0.0);
             over += (wanted(at) - claims[at].most).max(0.0);
@@ -103,7 +104,8 @@ fn divide(total: f64, claims: &[Claim]) -> Vec<f64> {
         let bounds: Vec<(usize, f64)> = (0..claims.len())
             .filter(free)
             .filter_map(|at| {
-                let (least, most) = (claims[at].least, claims[at].most);
+                let least = claims[at].least;
+                let most = claims[at].most;
                 if short >= over && wanted(at) < least {
                     Some((at, least))
                 } else if short <= over && wanted(at) > most {

@@ -47,7 +47,8 @@ impl Topology {
             capacity: member.capacity.max(1),
         };
         let mut nodes: Vec<Place> = members.iter().map(place).collect();
-        let (mut racks_of, mut nodes_of) = (Vec::new(), Vec::new());
+        let mut racks_of = Vec::new();
+        let mut nodes_of = Vec::new();
         for (dc, racks) in tree.into_values().enumerate() {
             racks_of.push((nodes_of.len()..nodes_of.len() + racks.len()).collect());
             for members in racks.into_values() {

@@ -67,7 +67,8 @@ impl Reading {
 
     /// Waits for flushes, compactions and rewrites: they belong to the run that caused them, and would slow the next.
     pub fn at_rest(pids: &[u32]) -> anyhow::Result<Self> {
-        let (started, mut before) = (Instant::now(), Self::now(pids)?);
+        let started = Instant::now();
+        let mut before = Self::now(pids)?;
         loop {
             std::thread::sleep(POLL_EVERY);
             let after = Self::now(pids)?;
@@ -121,7 +122,9 @@ mod tests {
 
     fn reading(threads: &[(u32, &str, u64)], ticks_us: f64) -> Reading {
         let thread = |&(id, name, us): &(u32, &str, u64)| {
-            let (is_main, name, ran_ns) = (id == 1, name.to_owned(), us * 1_000);
+            let is_main = id == 1;
+            let name = name.to_owned();
+            let ran_ns = us * 1_000;
             (id, Thread { is_main, name, ran_ns })
         };
         Reading {

@@ -86,7 +86,8 @@ impl Pace {
 impl Run {
     /// Reads the CPU times around `load`, which runs a generator to its end.
     pub fn observe(server: &Server, load: impl FnOnce() -> anyhow::Result<Answered>) -> anyhow::Result<Self> {
-        let (before, generators_us) = (Reading::now(&server.pids)?, cpu::of_ended_children_us()?);
+        let before = Reading::now(&server.pids)?;
+        let generators_us = cpu::of_ended_children_us()?;
         let answered = load()?;
         let spent = Reading::at_rest(&server.pids)?.since(&before);
         let count = answered.operations as f64;

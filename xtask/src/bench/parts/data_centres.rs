@@ -122,7 +122,8 @@ impl DataCentres {
 /// Keys whose primary replica is in the second data centre.
 fn remote_keys(nodes: &Nodes, bucket: &str, count: u64) -> anyhow::Result<Vec<String>> {
     let remote = Vec::from_iter((usize::from(NODES / 2)..usize::from(NODES)).map(Nodes::name));
-    let (client, mut keys) = (Client::new(), Vec::new());
+    let client = Client::new();
+    let mut keys = Vec::new();
     for key in (0..1_000 * count).map(|number| format!("key-{number}")) {
         let ring = client.json(
             "GET",
@@ -145,7 +146,8 @@ fn time(nodes: &Nodes, bucket: &str, keys: &[String], command: &str, arguments: 
     let mut connections = connections.collect::<anyhow::Result<Vec<_>>>()?;
     let mut times_ms = Vec::new();
     for (key, at) in keys.iter().zip((0..connections.len()).cycle()) {
-        let (words, began) = ([&[command, key], arguments].concat(), Instant::now());
+        let words = [&[command, key], arguments].concat();
+        let began = Instant::now();
         let reply = connections[at].ask(&words).with_context(|| key.clone())?;
         times_ms.push(began.elapsed().as_secs_f64() * 1e3);
         // A command that finds nothing to change writes nothing, and would seem quick.

@@ -114,7 +114,8 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Level>)
         let length = Duration::from_secs_f64(rising_seconds + 60.0 * options.level_minutes);
         let asked = options.rate.map_or(SHARE * highest, |rate| rate as f64);
         println!("{life:?}: {asked:.0} keys a second for {length:?}");
-        let (server, mut samples) = (life.start(bench)?, Vec::new());
+        let server = life.start(bench)?;
+        let mut samples = Vec::new();
         let keys_per_second = write_beside(&server, life, asked, || samples = sample(&server, length))?;
         level.runs.push(Run {
             life,
@@ -129,7 +130,9 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Level>)
 }
 
 fn sample(server: &Server, length: Duration) -> Vec<Sample> {
-    let (client, started, mut samples) = (Client::new(), Instant::now(), Vec::new());
+    let client = Client::new();
+    let started = Instant::now();
+    let mut samples = Vec::new();
     while started.elapsed() < length {
         std::thread::sleep(SAMPLE_EVERY);
         let disk_of = |node| {
@@ -171,7 +174,8 @@ fn write_beside(server: &Server, life: Life, keys_per_second: f64, wait: impl Fn
         taken: AtomicU64::new(0),
     };
     std::thread::scope(|scope| {
-        let (writers, addresses) = (&writers, server.addresses.iter().cycle());
+        let writers = &writers;
+        let addresses = server.addresses.iter().cycle();
         let spawn = |(number, address): (u64, &String)| {
             let address = address.clone();
             scope.spawn(move || writers.write(number, &address))

@@ -58,16 +58,19 @@ struct Row {
 }
 
 pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Merging>) -> anyhow::Result<()> {
-    let (pace, keys) = (bench.options.pace(PACE), bench.options.scaled(KEYS));
+    let pace = bench.options.pace(PACE);
+    let keys = bench.options.scaled(KEYS);
     let generator = ValkeyBenchmark::install(bench, keys)?;
     disks.push(bench.disk()?);
     let rows = Vec::new();
     let merging = result.insert(Merging { pace, keys, rows });
     for kind in [Kind::Torc, Kind::TorcDev] {
         for (shape, arguments) in SHAPES {
-            let (mut entrants, mut commands) = (Vec::new(), Vec::new());
+            let mut entrants = Vec::new();
+            let mut commands = Vec::new();
             for ((name, conflict), arguments) in COMMANDS.into_iter().zip(arguments) {
-                let (entrant, command) = (start(bench, kind, name, conflict)?, format!("{name} {arguments}"));
+                let entrant = start(bench, kind, name, conflict)?;
+                let command = format!("{name} {arguments}");
                 let count = keys.next_multiple_of(FILL_PIPELINE);
                 generator.run(&entrant, &format!("--sequential {command}"), FILL_PIPELINE, count)?;
                 Reading::at_rest(&entrant.server.pids)?;

@@ -59,7 +59,8 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Restart
     let measured = result.insert(Restarts { runs: Vec::new() });
     for end in [End::Killed, End::Stopped] {
         let run = run(bench, end)?;
-        let (line, is_right) = (run.markdown(), run.has_right_total());
+        let line = run.markdown();
+        let is_right = run.has_right_total();
         println!("{line}");
         measured.runs.push(run);
         ensure!(is_right, "the counter's total is wrong: {line}");
@@ -74,10 +75,13 @@ fn run(bench: &Bench, end: End) -> anyhow::Result<Run> {
     let mut nodes = Nodes::start(&bench.program, &folder, base_ports, |_| format!("join = {join:?}"))?;
     nodes.make_bucket(BUCKET, &json!({"conflict": "merge"}))?;
     let urls = Vec::from_iter((0..NODES).map(|node| nodes.url(node, &format!("/v1/inspect/{BUCKET}/{KEY}"))));
-    let (load, restarts, began) = (Load::default(), bench.options.restarts, Instant::now());
+    let load = Load::default();
+    let restarts = bench.options.restarts;
+    let began = Instant::now();
     std::thread::scope(|scope| {
         for node in 0..NODES {
-            let (load, address) = (&load, nodes.resp_address(node));
+            let load = &load;
+            let address = nodes.resp_address(node);
             scope.spawn(move || load.increment(node, &address));
         }
         scope.spawn(|| load.watch(&urls));

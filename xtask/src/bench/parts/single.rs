@@ -67,7 +67,9 @@ impl Row {
 
 pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Single>) -> anyhow::Result<()> {
     let options = &bench.options;
-    let (pace, keys, rivals) = (options.pace(PACE), options.scaled(KEYS), options.rivals());
+    let pace = options.pace(PACE);
+    let keys = options.scaled(KEYS);
+    let rivals = options.rivals();
     let generator = ValkeyBenchmark::install(bench, keys)?;
     disks.push(bench.disk()?);
     let single = result.insert(Single {
@@ -84,7 +86,8 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Single>
         let rows: Vec<Row>;
         (rows, left) = left.iter().partition(|row| row.load() == load);
         let roles = Role::all(bench, &Vec::from_iter(rows.iter().map(|row| row.mode())), &rivals);
-        let (mut entrants, mut commands) = (Vec::new(), Vec::new());
+        let mut entrants = Vec::new();
+        let mut commands = Vec::new();
         for &role in &roles {
             let entrant = Entrant::start(bench, role, durability, Kind::Torc, "")?;
             commands.push(workload.prepare(&entrant, keys, VALUE_BYTES)?);

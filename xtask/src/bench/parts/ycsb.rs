@@ -49,7 +49,9 @@ pub struct Ycsb {
 
 pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Ycsb>) -> anyhow::Result<()> {
     let options = &bench.options;
-    let (pace, keys, rivals) = (options.pace(PACE), options.scaled(KEYS), options.rival(Rival::Kvrocks));
+    let pace = options.pace(PACE);
+    let keys = options.scaled(KEYS);
+    let rivals = options.rival(Rival::Kvrocks);
     let roles = Role::all(bench, &MODES, &rivals);
     disks.push(bench.disk()?);
     let make = |at: usize| Cgroup::make(options.cgroup.as_deref(), &at.to_string(), CGROUP_MIB << 20);

@@ -71,7 +71,8 @@ enum Outcome {
 impl<'a> Merging<'a> {
     /// Creates the bucket.
     pub fn new(cluster: &'a Cluster) -> anyhow::Result<Self> {
-        let (path, settings) = (format!("/v1/buckets/{BUCKET}"), json!({"conflict": "merge"}));
+        let path = format!("/v1/buckets/{BUCKET}");
+        let settings = json!({"conflict": "merge"});
         cluster.order("PUT", &path, Some(&settings))?;
         cluster.await_rest()?;
         let sent = Mutex::default();
@@ -87,7 +88,8 @@ impl<'a> Merging<'a> {
     }
 
     fn run_client(&self, client: u64, seed: u64, is_over: &AtomicBool) {
-        let (mut draw, mut kept) = (Draw::new(seed, u64::MAX / 4 - client), None);
+        let mut draw = Draw::new(seed, u64::MAX / 4 - client);
+        let mut kept = None;
         for turn in (0..).take_while(|_| !is_over.load(Relaxed)) {
             std::thread::sleep(PAUSE);
             let open = || Connection::open_in(draw.one_of(&self.cluster.members()), BUCKET).ok();
@@ -104,7 +106,8 @@ impl<'a> Merging<'a> {
 
     fn increment(&self, connection: &mut Connection, draw: &mut Draw) -> Outcome {
         let among = draw.one_of(&[HOT_KEYS, KEYS]);
-        let (number, amount) = (draw.below(among), 1 + draw.below(9));
+        let number = draw.below(among);
+        let amount = 1 + draw.below(9);
         let counter = match draw.below(2) {
             0 => Counter::Key(format!("counter-{number}")),
             _ => Counter::Field(format!("hash-{number}")),
@@ -120,7 +123,8 @@ impl<'a> Merging<'a> {
 
     /// Adds a new member, and removes one in four again.
     fn add_member(&self, connection: &mut Connection, member: u64, draw: &mut Draw) -> Outcome {
-        let (set, name) = (format!("set-{}", draw.below(SETS)), member.to_string());
+        let set = format!("set-{}", draw.below(SETS));
+        let name = member.to_string();
         let mut outcome = self.send(connection, &["SADD", &set, &name]);
         let presence = match outcome {
             Outcome::Refused => return outcome,

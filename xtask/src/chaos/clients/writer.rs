@@ -185,7 +185,8 @@ impl Writer {
     ) -> Result<Answer, String> {
         let node = self.draw.one_of(&self.cluster.members());
         let url = node.url(&format!("/v1/kv/default/{}?strict={}", self.name(key), self.strict));
-        let (at_s, began) = (self.cluster.seconds(), Instant::now());
+        let at_s = self.cluster.seconds();
+        let began = Instant::now();
         let answer = send(&self.client.with_key(self.cluster.access.client_key()), &url).and_then(served);
         let took = began.elapsed();
         let answer = answer.map_err(|error| {

@@ -47,7 +47,8 @@ impl Change {
         let mut members = cluster.members();
         let first = draw.below(members.len() as u64) as usize;
         members.rotate_left(first);
-        let (node, count) = (members[0], draw.one_of(&[1, 1, 2]));
+        let node = members[0];
+        let count = draw.one_of(&[1, 1, 2]);
         let words = match self {
             Self::None => "the ring stays".to_owned(),
             Self::Join => {

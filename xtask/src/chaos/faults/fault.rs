@@ -52,7 +52,8 @@ impl Fault {
     }
 
     pub fn words(self, strike: &Strike) -> String {
-        let (name, other) = (&strike.node.name, &strike.other.name);
+        let name = &strike.node.name;
+        let other = &strike.other.name;
         match self {
             Self::Kill => format!("{name} is killed"),
             Self::KillTwo => format!("{name} and {other} are killed"),

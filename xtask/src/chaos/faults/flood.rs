@@ -32,7 +32,8 @@ impl Flood {
         let noise: String = (0..VALUE_BYTES_MAX)
             .map(|_| char::from(b'0' + draw.below(64) as u8))
             .collect();
-        let (is_over, noise) = (&AtomicBool::new(false), &noise);
+        let is_over = &AtomicBool::new(false);
+        let noise = &noise;
         std::thread::scope(|scope| {
             for bucket in BUCKETS {
                 for client in 0..CLIENTS {
@@ -52,7 +53,8 @@ impl Flood {
         };
         let keys: Vec<String> = (0..keys).map(|key| format!("flood-{client}-{key}")).collect();
         let mut connection = Connection::open_in(node, bucket)?;
-        let (began, mut written) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut written = 0;
         while !is_over.load(Ordering::Relaxed) {
             for key in keys.iter().take_while(|_| !is_over.load(Ordering::Relaxed)) {
                 drop(connection.ask(&["SET", key, &noise[..length]])?);

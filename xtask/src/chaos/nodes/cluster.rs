@@ -41,9 +41,11 @@ impl Cluster {
         shares_machines: bool,
         is_secured: bool,
     ) -> anyhow::Result<Self> {
-        let (base, access) = (server::free_base_port()?, Arc::default());
+        let base = server::free_base_port()?;
+        let access = Arc::default();
         let node = |number| {
-            let (name, dc) = (format!("n{}", number + 1), format!("dc{}", number % data_centres + 1));
+            let name = format!("n{}", number + 1);
+            let dc = format!("dc{}", number % data_centres + 1);
             let mut node = Node::new(name, dc, base + 8 * number, partitions, program, dir, &access);
             if shares_machines {
                 node.machine = format!("m{}", number % MACHINES + 1);
@@ -123,7 +125,8 @@ impl Cluster {
     /// Starts spare nodes with these capacities. Clients ask them once they are ready.
     pub fn add(&self, capacities: &[u64]) -> anyhow::Result<Vec<&Node>> {
         let spare = self.nodes.iter().filter(|node| node.standing() == Standing::Spare);
-        let (new, members): (Vec<_>, _) = (spare.take(capacities.len()).collect(), self.members());
+        let new: Vec<_> = spare.take(capacities.len()).collect();
+        let members = self.members();
         for (node, capacity) in new.iter().zip(capacities) {
             node.start_empty(if members.is_empty() { &new } else { &members }, *capacity)?;
         }
@@ -139,7 +142,8 @@ impl Cluster {
         for node in &self.nodes {
             settings.clone_into(&mut node.settings.lock().expect("no holder panics"));
         }
-        let (members, view) = (self.members(), self.view()?);
+        let members = self.members();
+        let view = self.view()?;
         for node in &members {
             node.stop()?;
             node.configure(&members, view.row(node).map_or(1, |row| row.capacity))?;
@@ -216,7 +220,8 @@ impl Cluster {
     /// Waits until the replicas of these keys hold the same, without anybody reading them. Says how many do not in the
     /// end.
     pub fn await_equal(&self, bucket: &str, mut keys: Vec<String>) -> anyhow::Result<u64> {
-        let (client, copies) = (self.client(), self.copies(bucket)?);
+        let client = self.client();
+        let copies = self.copies(bucket)?;
         let are_equal = |replicas: Vec<Value>| {
             let is_as_first = |replica: &Value| {
                 (replica["state"] == "record" || replica["state"] == "absent")
@@ -250,8 +255,10 @@ impl Cluster {
 }
 
 fn is_at_rest(node: &Node, members: &[&Node]) -> anyhow::Result<()> {
-    let (name, view) = (&node.name, node.view()?);
-    let (state, moves) = (&view.state, view.moves());
+    let name = &node.name;
+    let view = node.view()?;
+    let state = &view.state;
+    let moves = view.moves();
     ensure!(
         state == "settled",
         "{name} says {state}, with {moves} moves left; blocked: {}",

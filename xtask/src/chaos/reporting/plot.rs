@@ -65,7 +65,8 @@ pub fn draw(report: &Report) -> String {
 
 fn panel(svg: &mut Svg, top: f64, lines: [Line; 2], samples: &[Sample], x: impl Fn(f64) -> f64) {
     let values = lines.iter().flat_map(|(_, of)| samples.iter().map(of));
-    let (high, bottom) = (values.fold(1, u64::max), top + PANEL_HEIGHT);
+    let high = values.fold(1, u64::max);
+    let bottom = top + PANEL_HEIGHT;
     svg.line(GREY, [(LEFT, top), (LEFT, bottom), (RIGHT, bottom)]);
     svg.text(LEFT - 6.0, top + 10.0, "end", GREY, &high.to_string());
     svg.text(LEFT - 6.0, bottom, "end", GREY, "0");

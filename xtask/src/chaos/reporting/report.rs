@@ -54,7 +54,9 @@ impl Report {
         let mut broken = tally.broken.clone();
         let is_too_large = peak_bytes > MEMORY_BYTES_MAX;
         if is_too_large {
-            let (name, took, may) = (&largest.name, peak_bytes >> 20, MEMORY_BYTES_MAX >> 20);
+            let name = &largest.name;
+            let took = peak_bytes >> 20;
+            let may = MEMORY_BYTES_MAX >> 20;
             let words = format!("{name} took {took} MiB of memory, and may take {may} MiB");
             cluster.note(format!("BROKEN: {words}"));
             broken.push(words);

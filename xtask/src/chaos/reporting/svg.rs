@@ -35,7 +35,9 @@ impl Svg {
 
     /// A grey area, never too narrow to be seen. It shows its title to whoever points at it.
     pub fn band(&mut self, x: Range<f64>, y: Range<f64>, opacity: f64, title: &str) {
-        let (width, height, title) = ((x.end - x.start).max(0.5), y.end - y.start, escaped(title));
+        let width = (x.end - x.start).max(0.5);
+        let height = y.end - y.start;
+        let title = escaped(title);
         self.0 += &format!(
             "<rect x='{:.1}' y='{:.1}' width='{width:.1}' height='{height:.1}' fill='{GREY}' fill-opacity='{opacity}'>\
              <title>{title}</title></rect>\n",

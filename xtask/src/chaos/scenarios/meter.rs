@@ -95,9 +95,13 @@ impl<'a> Meter<'a> {
     }
 
     fn measure(&mut self, task: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
-        let (from, began_s, began) = (self.cluster.members().len(), self.cluster.seconds(), ticks()?);
+        let from = self.cluster.members().len();
+        let began_s = self.cluster.seconds();
+        let began = ticks()?;
         under_load(self.writers, |_| {}, task)?;
-        let (to, seconds, ended) = (self.cluster.members().len(), self.cluster.seconds() - began_s, ticks()?);
+        let to = self.cluster.members().len();
+        let seconds = self.cluster.seconds() - began_s;
+        let ended = ticks()?;
         let name = match from == to {
             true => format!("{from} nodes at rest"),
             false => format!("{from} to {to} nodes"),
@@ -111,10 +115,12 @@ impl<'a> Meter<'a> {
     /// Prints each node's bytes against its share.
     pub fn weigh(&mut self) -> anyhow::Result<()> {
         let keys: Vec<String> = self.writers.iter().flat_map(Writer::names).collect();
-        let (held, members) = (bytes_by_node(self.cluster, &keys)?, self.cluster.members());
+        let held = bytes_by_node(self.cluster, &keys)?;
+        let members = self.cluster.members();
         self.bytes = held.values().sum::<u64>() as f64;
         for (at, node) in members.iter().enumerate() {
-            let (bytes, count) = (held.get(&node.name).copied().unwrap_or(0), members.len());
+            let bytes = held.get(&node.name).copied().unwrap_or(0);
+            let count = members.len();
             let percent = (bytes as f64 / (self.bytes * share(at, count)) - 1.0) * 100.0;
             self.off_percent = self.off_percent.max(percent.abs());
             println!(
@@ -235,7 +241,8 @@ fn copied(cluster: &Cluster) -> anyhow::Result<Vec<u64>> {
 
 /// The bytes of keys and records at each node. The size of its files would count what no merge has removed yet.
 fn bytes_by_node(cluster: &Cluster, keys: &[String]) -> anyhow::Result<BTreeMap<String, u64>> {
-    let (client, mut held) = (Client::new(), BTreeMap::new());
+    let client = Client::new();
+    let mut held = BTreeMap::new();
     for key in keys {
         for replica in cluster.replicas(&client, "default", key)? {
             let node = replica["node"].as_str().context("a replica has a name")?;

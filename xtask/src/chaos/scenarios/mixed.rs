@@ -48,8 +48,10 @@ pub fn check_upkeep(cluster: &Cluster, old: &Node, new: &Node) -> anyhow::Result
 
 /// Trims one more sorted set, and reads those that were trimmed under earlier leaders.
 pub fn check_trims(cluster: &Cluster, earlier: u64) -> anyhow::Result<()> {
-    let (key, numbers) = (format!("trimmed-{earlier}"), (1..=MEMBERS).map(|at| at.to_string()));
-    let (numbers, last) = (Vec::from_iter(numbers), (MEMBERS - MEMBERS_KEPT).to_string());
+    let key = format!("trimmed-{earlier}");
+    let numbers = (1..=MEMBERS).map(|at| at.to_string());
+    let numbers = Vec::from_iter(numbers);
+    let last = (MEMBERS - MEMBERS_KEPT).to_string();
     let pairs = numbers.iter().flat_map(|number| [number.as_str(); 2]);
     let add = Vec::from_iter(["ZADD", &key].into_iter().chain(pairs));
     insist(cluster.contact(), BUCKET, &add)?;
@@ -63,7 +65,9 @@ pub fn check_trims(cluster: &Cluster, earlier: u64) -> anyhow::Result<()> {
 
 /// Shortens the wait of tombstone GC, until no replica holds anything of these keys.
 fn collect(cluster: &Cluster, keys: &[String]) -> anyhow::Result<()> {
-    let (members, client, mut left) = (cluster.members(), cluster.client(), keys.to_vec());
+    let members = cluster.members();
+    let client = cluster.client();
+    let mut left = keys.to_vec();
     (members.iter()).try_for_each(|node| node.faults(|| json!({"reap_age_ms": GRACE_MS})))?;
     let is_gone = |key: &String| {
         let shown = cluster.contact().ask(&format!("/v1/inspect/{WRITTEN}/{key}"));

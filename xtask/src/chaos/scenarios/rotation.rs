@@ -11,7 +11,8 @@ use crate::chaos::nodes::cluster::{Cluster, REST_TIME_MAX};
 
 /// Rotates for as long as `faults` takes, and finishes the rotation that is under way then.
 pub fn during(cluster: &Cluster, faults: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
-    let (is_over, first) = (AtomicBool::new(false), agreed(cluster, 1)?);
+    let is_over = AtomicBool::new(false);
+    let first = agreed(cluster, 1)?;
     let (rotated, ended) = std::thread::scope(|scope| {
         let rotations = scope.spawn(|| {
             let mut count = 0;
@@ -38,7 +39,8 @@ pub fn during(cluster: &Cluster, faults: impl FnOnce() -> anyhow::Result<()>) ->
 
 fn rotate(cluster: &Cluster) -> anyhow::Result<()> {
     let node = &cluster.nodes()[0];
-    let (old, new) = (node.token()?, node.draw_token()?);
+    let old = node.token()?;
+    let new = node.draw_token()?;
     let before = agreed(cluster, 1)?;
     hand_out(cluster, &[&old, &new])?;
     let both = agreed(cluster, 2)?;

@@ -46,7 +46,8 @@ pub fn run(
 ) -> anyhow::Result<()> {
     let until_s = cluster.seconds() + options.minutes as f64 * 60.0;
     let mut draw = Draw::new(options.seed, 0);
-    let (mut faults, mut changes) = (Vec::new(), Vec::new());
+    let mut faults = Vec::new();
+    let mut changes = Vec::new();
     while cluster.seconds() < until_s && tally.lock().expect("no holder panics").broken_count == 0 {
         let fault = deal(&mut faults, &options.faults, &mut draw);
         let change = match deal(&mut changes, &options.changes, &mut draw) {
@@ -63,7 +64,8 @@ pub fn run(
         tables.map_or(Ok(()), Tables::drill)?;
         bank.map_or(Ok(()), Bank::await_rest)?;
         let tally = tally.lock().expect("no holder panics");
-        let (done, failed) = (tally.reads + tally.writes, tally.errors.values().sum::<u64>());
+        let done = tally.reads + tally.writes;
+        let failed = tally.errors.values().sum::<u64>();
         cluster.note(format!(
             "at rest with {} nodes; so far {done} requests done, {failed} failed",
             cluster.members().len()
@@ -114,7 +116,8 @@ fn round(cluster: &Cluster, change: Change, fault: Fault, lasts: Duration, draw:
         other,
         meanwhile: &|| std::thread::sleep(lasts),
     };
-    let (words, began_s) = (fault.words(&strike), cluster.seconds());
+    let words = fault.words(&strike);
+    let began_s = cluster.seconds();
     let mut roles: Vec<_> = roles.into_iter().filter(|role| role.is_of(node, &view)).collect();
     roles.dedup();
     cluster.note(format!(

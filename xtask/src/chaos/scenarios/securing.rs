@@ -124,7 +124,8 @@ fn keyless_connections(node: &Node) -> anyhow::Result<u64> {
 }
 
 fn check_closed(node: &Node) -> anyhow::Result<()> {
-    let (name, security) = (&node.name, node.ask("/v1/security")?);
+    let name = &node.name;
+    let security = node.ask("/v1/security")?;
     let is_closed = security["cluster_secured"] == true && security["allow"] == json!([]);
     ensure!(is_closed, "{name} says {security}");
     let answer = Client::new().get(&node.url("/v1/kv/default/any"));

@@ -58,7 +58,8 @@ struct Scenario<'a> {
 
 /// Runs all cases on five nodes, and prints the table.
 pub fn run(options: &Options, cluster: &Cluster, marks: &mut Vec<Mark>) -> anyhow::Result<()> {
-    let (paths, mut draw) = (paths(cluster)?, Draw::new(options.seed, 0));
+    let paths = paths(cluster)?;
+    let mut draw = Draw::new(options.seed, 0);
     let mut table = format!("| | {} |\n|---|--:|--:|--:|--:|\n", STAGES.join(" | "));
     for case in Case::all() {
         table += &format!("| {} |", case.words());
@@ -107,17 +108,18 @@ impl Case {
         draw: &mut Draw,
     ) -> anyhow::Result<Mark> {
         for misses in 0..TRIES_MAX {
-            let (scenario, moves_left) = (Scenario::set(cluster, paths, draw)?, cluster.view()?.moves());
-            let late: Vec<&Node> = scenario
-                .iter()
-                .filter(|_| misses > 0)
-                .flat_map(|scenario| [scenario.cast[SOURCE], scenario.cast[TARGET]])
-                .collect();
+            let scenario = Scenario::set(cluster, paths, draw)?;
+            let moves_left = cluster.view()?.moves();
+            let late: Vec<&Node> = match &scenario {
+                Some(scenario) if misses > 0 => vec![scenario.cast[SOURCE], scenario.cast[TARGET]],
+                _ => Vec::new(),
+            };
             late.iter()
                 .try_for_each(|node| node.faults(|| json!({"delay_ms": [DELAY_MS, DELAY_MS]})))?;
             let pace = if stage == "copying" { PACE_SLOW } else { PACE };
             set_transfers(cluster, &json!({"paused": false, "bytes_per_second": pace}))?;
-            let (mut what, mut is_hit) = (format!("{} while {stage}", self.words()), false);
+            let mut what = format!("{} while {stage}", self.words());
+            let mut is_hit = false;
             let scenario = scenario.filter(|scenario| scenario.reaches(stage));
             let began_s = cluster.seconds();
             if let Some(scenario) = scenario {
@@ -153,7 +155,9 @@ impl Case {
             Self::Abort => return scenario.abort(stage),
             Self::KillAll => return scenario.kill_all(stage),
         };
-        let (cluster, node, other) = (scenario.cluster, scenario.cast[node], scenario.cast[other]);
+        let cluster = scenario.cluster;
+        let node = scenario.cast[node];
+        let other = scenario.cast[other];
         let is_hit = Cell::new(false);
         let meanwhile = &|| {
             std::thread::sleep(NEWS_TIME);
@@ -180,7 +184,8 @@ impl<'a> Scenario<'a> {
     /// Changes a capacity while transfers are paused. Finds a move in which the leader neither gives nor takes.
     fn set(cluster: &'a Cluster, paths: &'a [String], draw: &mut Draw) -> anyhow::Result<Option<Self>> {
         set_transfers(cluster, &json!({"paused": true}))?;
-        let (view, mut others) = (cluster.view()?, cluster.members());
+        let view = cluster.view()?;
+        let mut others = cluster.members();
         let Some(leader) = others
             .extract_if(.., |node| view.leader.as_ref() == Some(&node.name))
             .next()
@@ -197,7 +202,8 @@ impl<'a> Scenario<'a> {
         })?;
         // The last partitions are copied last.
         Ok(paths.iter().rev().find_map(|path| {
-            let (seen, mut others) = (leader.ask(path).ok()?, others.clone());
+            let seen = leader.ask(path).ok()?;
+            let mut others = others.clone();
             let mut take = |field| {
                 others
                     .extract_if(.., |node| seen["moves"][0][field] == node.name)
@@ -266,7 +272,8 @@ impl<'a> Scenario<'a> {
 
     /// The leader starts first. Alone it can decide nothing, so it shows the stage that was on its disk.
     fn kill_all(&self, stage: &str) -> anyhow::Result<bool> {
-        let (mut nodes, leader) = (self.cluster.members(), self.cast[LEADER]);
+        let mut nodes = self.cluster.members();
+        let leader = self.cast[LEADER];
         nodes.iter().for_each(|node| node.signal(Signal::KILL));
         nodes.iter().for_each(|node| node.kill());
         leader.start()?;

@@ -84,7 +84,8 @@ fn grow(cluster: &Cluster, meter: &mut Meter, order: &Path) -> anyhow::Result<()
 }
 
 fn find_leavers(cluster: &Cluster) -> anyhow::Result<()> {
-    let (view, mut leavers) = (cluster.view()?, cluster.members());
+    let view = cluster.view()?;
+    let mut leavers = cluster.members();
     leavers.retain(|node| view.row(node).is_none_or(|row| row.capacity == 0));
     ensure!(
         !leavers.is_empty(),

@@ -127,7 +127,8 @@ impl Report<'_> {
 
     /// The step's remark, if all tests passed. The error names each test that failed or did not run.
     pub fn conclude(&self) -> anyhow::Result<String> {
-        let (mut failed, mut not_run) = (Vec::new(), Vec::new());
+        let mut failed = Vec::new();
+        let mut not_run = Vec::new();
         for (Test { name, .. }, ending) in &self.0 {
             match &ending.verdict {
                 Verdict::Passed => {}
@@ -135,7 +136,8 @@ impl Report<'_> {
                 Verdict::Failed(why) => failed.push(format!("{name} failed: {why}")),
             }
         }
-        let (count, all) = (self.0.len(), [&failed[..], &not_run[..]].concat().join("\n"));
+        let count = self.0.len();
+        let all = [&failed[..], &not_run[..]].concat().join("\n");
         ensure!(failed.is_empty(), "{} of {count} tests failed\n{all}", failed.len());
         if !not_run.is_empty() {
             bail!(NotRun(format!("{} of {count} tests did not run\n{all}", not_run.len())));
@@ -146,7 +148,8 @@ impl Report<'_> {
     fn times(&self) -> anyhow::Result<String> {
         let mut text = "CPU seconds, seconds, test\n".to_owned();
         for (test, ending) in &self.0 {
-            let (cpu, wall) = (ending.cpu_time.as_secs_f32(), ending.time.as_secs_f32());
+            let cpu = ending.cpu_time.as_secs_f32();
+            let wall = ending.time.as_secs_f32();
             writeln!(text, "{cpu:6.1} {wall:6.1} {}", test.name)?;
         }
         Ok(text)

@@ -32,7 +32,8 @@ impl Cut {
             until_ms,
         } = point;
         let Some(until_ms) = until_ms else { return Ok(None) };
-        let (saved, folder) = (source.saved(manifest)?, manifest.folder());
+        let saved = source.saved(manifest)?;
+        let folder = manifest.folder();
         let mut last = saved.last.clone();
         // A date long after the backup's end is wrong. Release 0.3.0 saved no `clock_ms` to correct it.
         if last.date_ms() > manifest.ended_ms.saturating_add(SKEW_MS_MAX) {
@@ -41,9 +42,9 @@ impl Cut {
         let found = if source.is_split {
             // The live bucket is not asked if the backup's last mark is after the moment, and not in the future.
             let is_enough = (until_ms..=worker.clock.now_ms() + SKEW_MS_MAX).contains(&last.date_ms());
-            let live = match source.live().filter(|_| !is_enough) {
-                Some(bucket) => live_mark(worker, bucket).await.map(Some),
-                None => Ok(None),
+            let live = match source.live() {
+                Some(bucket) if !is_enough => live_mark(worker, bucket).await.map(Some),
+                _ => Ok(None),
             };
             let live = live.or_else(|error| {
                 if until_ms <= last.date_ms() {
@@ -54,16 +55,15 @@ impl Cut {
             })?;
             SplitCut::new(until_ms, &saved.first, &last, live).map(|cut| Self::Split(Box::new(cut)))
         } else {
-            let (mut timeline, mut feed) = (
-                Timeline::new(until_ms, &saved.first),
-                SavedFeed::new(worker, folder, saved),
-            );
+            let mut timeline = Timeline::new(until_ms, &saved.first);
+            let mut feed = SavedFeed::new(worker, folder, saved);
             while let Some(records) = feed.next().await? {
                 records.iter().for_each(|record| timeline.on_record(record));
             }
             timeline.on_mark(&last);
             // Read on in the live bucket. Its failure matters only if the moment can't be placed without it.
-            if let Some(bucket) = source.live().filter(|_| !timeline.has_the_moment())
+            if let Some(bucket) = source.live()
+                && !timeline.has_the_moment()
                 && let Err(error) = follow(&mut timeline, worker, saved, bucket).await
                 && timeline.cut(worker.clock.now_ms()).is_err()
             {

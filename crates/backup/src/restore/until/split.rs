@@ -98,7 +98,8 @@ impl SplitCut {
 
     /// The date that a change gets: one up to the moment if it is to be loaded, and otherwise `LATE`.
     fn judge(&mut self, change: &[&mut Record]) -> u64 {
-        let (revision, wall_ms) = (change[0].position.revision, change[0].wall_ms);
+        let revision = change[0].position.revision;
+        let wall_ms = change[0].wall_ms;
         if revision <= self.early_to {
             return wall_ms.min(self.until_ms);
         }

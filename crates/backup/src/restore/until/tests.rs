@@ -48,7 +48,8 @@ fn record(revision: u64, slot: u16, time: u64, date: u64) -> Record {
 
 /// How many changes a restore loads. Each reading is a time and a date; the first and the last are those of marks.
 fn loaded(readings: &[(u64, u64)], until: u64) -> std::result::Result<usize, Outside> {
-    let (first, (end_time, now)) = (mark(0, readings[0].0, readings[0].1), readings[readings.len() - 1]);
+    let first = mark(0, readings[0].0, readings[0].1);
+    let (end_time, now) = readings[readings.len() - 1];
     let changes = (1..).zip(&readings[1..readings.len() - 1]);
     let records = Vec::from_iter(changes.map(|(revision, (time, date))| record(revision, 0, *time, *date)));
     loaded_of(&first, &records, &mark(records.len() as u64, end_time, now), until)
@@ -210,7 +211,8 @@ fn a_split_bucket_keeps_right_dates_and_raises_those_that_a_slow_clock_held_stil
         record(2, 0, 1_010, RIGHT + 1_010),
         record(3, 1, 1_025, RIGHT + 1_010),
     ];
-    let (first, end) = (mark(0, 1_000, RIGHT + 1_000), mark(3, 1_040, RIGHT + 1_040));
+    let first = mark(0, 1_000, RIGHT + 1_000);
+    let end = mark(3, 1_040, RIGHT + 1_040);
     assert_eq!(
         loaded_if_split(&first, end, &records, RIGHT + 1_020),
         [false, true, false]

@@ -163,7 +163,8 @@ impl Timeline {
         let latest = self.runs[self.runs.len() - 1].offset();
         let holding = (0..self.runs.len()).filter(|at| self.holds(*at));
         if let Some(at) = holding.min_by_key(|at| self.runs[*at].offset().abs_diff(latest)) {
-            let (run, cut) = (&self.runs[at], self.cut_in(at, self.runs[at].offset()));
+            let run = &self.runs[at];
+            let cut = self.cut_in(at, self.runs[at].offset());
             return Ok(WholeCut {
                 early_to: run.early.map_or(cut.early_to, |early| early.revision_before),
                 late_from: run.late.map_or(cut.late_from, |late| late.revision_after),
@@ -230,14 +231,16 @@ impl Timeline {
     /// The offset of each run. A run whose clock was wrong gets that of the next correct run, which errs towards later
     /// dates.
     fn right_offsets(&self, now_ms: u64) -> Vec<i128> {
-        let (skew, present_ms) = (i128::from(SKEW_MS_MAX), now_ms.saturating_add(SKEW_MS_MAX));
+        let skew = i128::from(SKEW_MS_MAX);
+        let present_ms = now_ms.saturating_add(SKEW_MS_MAX);
         // If the moment itself is in the future, this node's clock is behind, so it can't show that a run's clock was
         // ahead.
         let highest = match self.runs.iter().rfind(|run| run.last.date_ms <= present_ms) {
             Some(latest) if self.until_ms <= present_ms => latest.offset() + skew,
             Some(_) | None => i128::MAX,
         };
-        let (mut offsets, mut last_right) = (Vec::new(), None);
+        let mut offsets = Vec::new();
+        let mut last_right = None;
         for (at, run) in self.runs.iter().enumerate() {
             if run.offset() <= highest && last_right.is_none_or(|last| run.offset() >= last - skew) {
                 last_right = Some(run.offset());

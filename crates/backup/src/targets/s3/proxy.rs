@@ -121,11 +121,13 @@ fn covers(exception: &str, host: &str, port: u16) -> bool {
     let name = exception.strip_suffix(&format!(":{port}")).unwrap_or(exception);
     let name = name.trim_matches(['[', ']']);
     let Ok(address) = host.parse::<IpAddr>() else {
-        let (domain, host) = (
-            name.trim_start_matches('*').trim_matches('.'),
-            host.trim_end_matches('.'),
-        );
-        let subdomain = host.strip_suffix(domain).filter(|_| !domain.is_empty());
+        let domain = name.trim_start_matches('*').trim_matches('.');
+        let host = host.trim_end_matches('.');
+        let subdomain = if domain.is_empty() {
+            None
+        } else {
+            host.strip_suffix(domain)
+        };
         return name == "*" || subdomain.is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
     };
     let (network, bits) = name.split_once('/').unwrap_or((name, "128"));

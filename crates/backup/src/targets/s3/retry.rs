@@ -42,7 +42,8 @@ impl Retrying {
     /// Sends the request until it gets a final answer or the time is up. Returns the last answer, which may be a
     /// refusal.
     async fn send_with_retries(&self, request: &HttpRequest) -> Result<Response<Bytes>, String> {
-        let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let began = Instant::now();
+        let mut pause = FIRST_PAUSE;
         let mut silence = FIRST_SILENCE.min(self.outage_max / 3);
         loop {
             // Decide before the attempt whether it is the last: an attempt that began during an outage may hang until
@@ -63,14 +64,17 @@ impl Retrying {
             // The jitter keeps the nodes from returning all at once.
             let share = 0.5 + f64::from(random::<1>()[0]) / 512.0;
             sleep(pause.min(self.outage_max / 4).mul_f64(share)).await;
-            (pause, silence) = (PAUSE_MAX.min(2 * pause), SILENCE_MAX.min(2 * silence));
+            pause = PAUSE_MAX.min(2 * pause);
+            silence = SILENCE_MAX.min(2 * silence);
         }
     }
 
     async fn answer(&self, request: &HttpRequest) -> Result<HttpResponse, String> {
         let (mut head, mut body) = self.send_with_retries(request).await?.into_parts();
         let region = head.headers.get("x-amz-bucket-region");
-        if let Some(region) = region.filter(|_| head.status.is_redirection()) {
+        if let Some(region) = region
+            && head.status.is_redirection()
+        {
             return Err(format!(
                 "the bucket is in another region; set `backup.region = {region:?}`"
             ));

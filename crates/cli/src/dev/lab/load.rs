@@ -24,7 +24,8 @@ const VALUE_BYTES: usize = 100;
 /// # Errors
 /// The bucket is not there, and can't be created now.
 pub(super) async fn start(machines: &Arc<Machines>) -> Result<JoinSet<()>, Problem> {
-    let (nodes, path) = (machines.endpoints(), format!("/v1/buckets/{BUCKET}"));
+    let nodes = machines.endpoints();
+    let path = format!("/v1/buckets/{BUCKET}");
     if machines.ask(&nodes, Method::GET, &path, String::new()).await.status != StatusCode::OK {
         succeeded(
             &machines

@@ -71,8 +71,10 @@ impl Node {
             (true, true) => "paused",
             (true, false) => "running",
         };
-        let (cut, slow) = (!self.faults.cut.is_empty(), self.faults.fsync == FsyncFault::Slow);
-        let (name, dc) = (&self.entry.name, self.entry.dc());
+        let cut = !self.faults.cut.is_empty();
+        let slow = self.faults.fsync == FsyncFault::Slow;
+        let name = &self.entry.name;
+        let dc = self.entry.dc();
         let is_reached = |other: &Self| other.entry.name != *name && !self.faults.cut.contains(&other.entry.name);
         // It is cut off together with the rest of its data centre.
         let apart = cut && all.iter().any(is_reached);
@@ -105,7 +107,9 @@ impl Machines {
     }
 
     async fn ask(&self, nodes: &[Endpoint], method: Method, target: &str, body: String) -> HttpReply {
-        let (method, headers, body) = (&method, &HeaderMap::new(), body.into());
+        let method = &method;
+        let headers = &HeaderMap::new();
+        let body = body.into();
         self.upstream
             .relay(
                 nodes,
@@ -146,16 +150,14 @@ impl Lab {
     pub fn follow(&self, processes: &[Process]) {
         let mut nodes = self.machines.nodes();
         let mut faults = BTreeMap::from_iter(nodes.drain(..).map(|node| (node.entry.pid, node.faults)));
-        nodes.extend(processes.iter().map(|process| {
-            Node {
-                entry: process.entry(),
-                is_running: process.is_running(),
-                is_paused: process.is_paused,
-                faults: faults
-                    .remove(&process.pid)
-                    .filter(|_| process.is_running())
-                    .unwrap_or_default(),
-            }
+        nodes.extend(processes.iter().map(|process| Node {
+            entry: process.entry(),
+            is_running: process.is_running(),
+            is_paused: process.is_paused,
+            faults: match faults.remove(&process.pid) {
+                Some(faults) if process.is_running() => faults,
+                _ => Default::default(),
+            },
         }));
     }
 
@@ -232,7 +234,8 @@ impl Lab {
     async fn set_faults(&self, name: &str, change: impl FnOnce(&mut FaultSet)) -> Result<(), Problem> {
         let Node { entry, mut faults, .. } = self.machines.answering(name)?;
         change(&mut faults);
-        let (nodes, body) = ([entry.endpoint()], json!(faults).to_string());
+        let nodes = [entry.endpoint()];
+        let body = json!(faults).to_string();
         succeeded(&self.machines.ask(&nodes, Method::POST, "/v1/faults", body).await)?;
         if let Some(node) = self
             .machines

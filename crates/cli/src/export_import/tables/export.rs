@@ -24,7 +24,8 @@ pub const HASH_MARK: char = '~';
 
 /// The tables that the key may see, by the stems of their files in a backup.
 pub fn all(session: &mut Session) -> Result<BTreeMap<String, String>, Failure> {
-    let (mut names, mut request) = (Vec::new(), json!({}));
+    let mut names = Vec::new();
+    let mut request = json!({});
     loop {
         let page = call(session, Intent::Read, "ListTables", &request)?;
         names.extend(list(&page["TableNames"]).iter().map(|name| text(name).to_owned()));
@@ -77,9 +78,11 @@ pub fn write(
         let text = "the schema needs a file of its own, and this is that of the items; name another with --table";
         return Err(Failure::local("bad_request", text));
     }
-    let (mut sum, mut request) = (Sum::default(), json!({ "TableName": name, "ConsistentRead": true }));
+    let mut sum = Sum::default();
+    let mut request = json!({ "TableName": name, "ConsistentRead": true });
     loop {
-        let (mut page, mut lines) = (call(session, Intent::Read, "Scan", &request)?, String::new());
+        let mut page = call(session, Intent::Read, "Scan", &request)?;
+        let mut lines = String::new();
         let items = page.get_mut("Items").and_then(|items| items.as_array_mut());
         let items = items.ok_or_else(|| Failure::local("bad_answer", "the answer of a scan has no items"))?;
         let count = items.len() as u64;

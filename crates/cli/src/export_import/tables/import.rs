@@ -99,7 +99,9 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
                 origin: part.origin.clone(),
                 items,
             };
-            let (mut reader, mut items, mut bytes) = (part.reader()?, Vec::new(), 0);
+            let mut reader = part.reader()?;
+            let mut items = Vec::new();
+            let mut bytes = 0;
             while let Some(item) = reader.next()? {
                 bytes += item.json.len();
                 items.push(item);
@@ -139,7 +141,8 @@ fn merge(
         let advice = "when that is fixed, import all again: what is merged already stays as it is";
         failure.reworded(|why| at_line(item.line, &origin, &format!("{why}; {advice}")))
     };
-    let (all, mut records) = (items.len() as u64, 0);
+    let all = items.len() as u64;
+    let mut records = 0;
     while !items.is_empty() {
         let puts = Vec::from_iter(items.iter().map(|item| format!(r#"{{"Put":{}}}"#, put(&target, item))));
         let request = format!(r#"{{"TransactItems":[{}]}}"#, puts.join(","));
@@ -151,7 +154,8 @@ fn merge(
             Err(failure) if failure.error["error"] == "bad_request" => failure,
             Err(failure) => return Err(failed(&items[0], failure)),
         };
-        let (mut reasons, before) = (list(&failure.error["CancellationReasons"]).iter(), items.len());
+        let mut reasons = list(&failure.error["CancellationReasons"]).iter();
+        let before = items.len();
         items.retain(|_| {
             reasons
                 .next()
@@ -181,7 +185,9 @@ fn add(target: &Target, item: &Item, session: &mut Session) -> Result<bool, Fail
 /// A request to put an item unless its key exists. `torc:restore` lets in an item that does not fit the key of a global
 /// index, as one may that is older than the index.
 fn put(target: &Target, item: &Item) -> String {
-    let (table, key, item) = (json!(target.name), json!(target.keys.first()), &item.json);
+    let table = json!(target.name);
+    let key = json!(target.keys.first());
+    let item = &item.json;
     let condition =
         format!(r##""ConditionExpression":"attribute_not_exists(#k)","ExpressionAttributeNames":{{"#k":{key}}}"##);
     format!(r#"{{"TableName":{table},{condition},"torc:restore":true,"Item":{item}}}"#)

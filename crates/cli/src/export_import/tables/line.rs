@@ -36,7 +36,9 @@ fn item_of(mut line: Value) -> Result<Value, String> {
         return Err("it is a record of a bucket's export; import it into a bucket, without `ddb.`".into());
     }
     let is_alone = line.as_object().is_some_and(|members| members.len() == 1);
-    if let Some(attributes) = line["Item"].as_object().filter(|_| is_alone) {
+    if let Some(attributes) = line["Item"].as_object()
+        && is_alone
+    {
         return match attributes.iter().find(|(_, value)| !value.is_object()) {
             None => Ok(line["Item"].take()),
             Some((name, _)) => Err(format!(

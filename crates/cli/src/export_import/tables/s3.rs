@@ -40,7 +40,8 @@ struct Listed {
 /// The data files of the one export in or below a folder, each with the count of its items.
 pub fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, Failure> {
     let folder = find(folder)?;
-    let (summary_path, files_path) = (folder.join(SUMMARY), folder.join(FILES));
+    let summary_path = folder.join(SUMMARY);
+    let files_path = folder.join(FILES);
     let summary: Summary =
         serde_json::from_str(&whole_text(&summary_path, &BOUNDS)?).map_err(|why| bad(&summary_path, why))?;
     if summary.export_type.is_some_and(|kind| kind != "FULL_EXPORT") {
@@ -52,7 +53,8 @@ pub fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, 
         let why = format!("this export is in the format {format}; export with --export-format DYNAMODB_JSON");
         return Err(bad(&summary_path, why));
     }
-    let (mut files, mut items) = (Vec::new(), 0_u64);
+    let mut files = Vec::new();
+    let mut items = 0_u64;
     for listed in serde_json::Deserializer::from_str(&whole_text(&files_path, &BOUNDS)?).into_iter::<Listed>() {
         let listed = listed.map_err(|why| bad(&files_path, why))?;
         items = items.saturating_add(listed.item_count);
@@ -67,7 +69,8 @@ pub fn files(folder: &Path, doubts: &mut Doubts) -> Result<Vec<(PathBuf, u64)>, 
         }
     }
     if items != summary.item_count {
-        let (path, whole) = (files_path.display(), summary.item_count);
+        let path = files_path.display();
+        let whole = summary.item_count;
         doubts.found_gap(format!("{path} lists {items} items, and {SUMMARY} says {whole}"))?;
     }
     Ok(files)
@@ -82,7 +85,8 @@ fn find(top: &Path) -> Result<PathBuf, Failure> {
             [] => {}
             [only] => return Ok(only.clone()),
             [first, ..] => {
-                let (count, first) = (exports.len(), first.display());
+                let count = exports.len();
+                let first = first.display();
                 return Err(bad(top, format!("it holds {count} exports; name one, such as {first}")));
             }
         }

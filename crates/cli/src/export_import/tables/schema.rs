@@ -112,7 +112,7 @@ impl Schema {
     pub fn ttl(&self) -> Option<&str> {
         let ttl = &self.0["TimeToLiveDescription"];
         let is_on = ["ENABLED", "ENABLING"].contains(&text(&ttl["TimeToLiveStatus"]));
-        ttl["AttributeName"].as_str().filter(|_| is_on)
+        if is_on { ttl["AttributeName"].as_str() } else { None }
     }
 
     /// True if the schema describes the table's TTL. A plain DescribeTable answer does not.
@@ -151,7 +151,8 @@ impl Schema {
         let table = &self.0["Table"];
         let is_own = |tag: &&Value| !text(&tag["Key"]).starts_with("aws:");
         let tags = Vec::from_iter(list(&self.0["Tags"]).iter().filter(is_own).cloned());
-        let (global, local) = (self.indexes(GLOBAL_INDEXES), self.indexes(LOCAL_INDEXES));
+        let global = self.indexes(GLOBAL_INDEXES);
+        let local = self.indexes(LOCAL_INDEXES);
         let mut request = json!({
             "TableName": name,
             "KeySchema": table["KeySchema"],

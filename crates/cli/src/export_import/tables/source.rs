@@ -96,7 +96,8 @@ impl Part {
     }
 
     fn judge(&self, reader: Reader<'_>, doubts: &mut Doubts) -> Result<(), Failure> {
-        let (origin, found) = (&self.origin, reader.sum.records);
+        let origin = &self.origin;
+        let found = reader.sum.records;
         match (reader.cut, self.expected) {
             (Some(cut), _) => doubts.found_gap(cut),
             (None, Expected::Sum(Sum { records, .. }) | Expected::Count(records)) if records != found => doubts
@@ -146,7 +147,8 @@ impl Source {
         let own = own.map(|own| Schema::read(&own)).transpose()?;
         let sum = schema.iter().chain(&own).find_map(Schema::sum);
         let part = Part::of_input(path, sum.map_or(Expected::Anything, Expected::Sum))?;
-        let (schema, origin) = (schema.or(own), &part.origin);
+        let schema = schema.or(own);
+        let origin = &part.origin;
         if schema.is_none() {
             // The first line is read first: if this is no file of items at all, that is the better error.
             part.reader()?.next().map_err(|failure| part.explain(failure))?;
@@ -199,7 +201,8 @@ impl Source {
             return Err(Failure::local("no_such_bucket", text));
         };
         if let Some(schema) = schema.as_ref().filter(|schema| schema.keys() != binding.keys()) {
-            let (here, there) = (json!(binding.keys()), json!(schema.keys()));
+            let here = json!(binding.keys());
+            let there = json!(schema.keys());
             let text = format!(
                 "table '{name}' has the key {here} here and {there} in the export; drop it, or import into another"
             );
@@ -208,7 +211,9 @@ impl Source {
         let impossible = |why| Failure::local("bad_request", format!("table '{name}' can't have its schema: {why}"));
         let mut trial = Trial::new(binding).map_err(impossible)?;
         let keys = binding.keys().into_iter().map(|key| key.0.to_owned()).collect();
-        let (target, mut records, mut misfits) = (Target { name, keys }, 0, 0);
+        let target = Target { name, keys };
+        let mut records = 0;
+        let mut misfits = 0;
         for part in &mut parts {
             let mut reader = part.reader()?;
             while let Some(item) = reader.next().map_err(|failure| part.explain(failure))? {
@@ -216,7 +221,8 @@ impl Source {
             }
             let sum = reader.sum;
             part.judge(reader, doubts)?;
-            (part.checked, records) = (sum, records + sum.records);
+            part.checked = sum;
+            records += sum.records;
         }
         if misfits > 0 {
             note(&format!(

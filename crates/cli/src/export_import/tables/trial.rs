@@ -64,10 +64,8 @@ impl<'a> Trial<'a> {
             );
         }
         self.request("PutItem", &format!("{{{members}}}"))?;
-        let (mut key, keys) = (
-            serde_json::from_str::<Map<_, _>>(item).unwrap_or_default(),
-            self.schema.keys(),
-        );
+        let mut key = serde_json::from_str::<Map<_, _>>(item).unwrap_or_default();
+        let keys = self.schema.keys();
         key.retain(|name, _| keys.iter().any(|key| key.0 == name));
         self.request("DeleteItem", &json!({ "TableName": TABLE, "Key": key }).to_string())
     }

@@ -30,7 +30,8 @@ pub fn print(target: &Target<'_>, session: &mut Session) -> Result<(), Failure> 
         let revision = json!(revision);
         text = format!(r#"{{"type":"{name}","revision":{revision},{STRING_FIELDS},"items":["#);
     }
-    let (mut pages_read, mut is_empty) = (0_u64, true);
+    let mut pages_read = 0_u64;
+    let mut is_empty = true;
     while let Some(items) = pages.read(session)? {
         pages_read += 1;
         for item in &items {

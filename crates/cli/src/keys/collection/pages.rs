@@ -146,8 +146,11 @@ impl<'a> Pages<'a> {
     }
 
     fn command(&self) -> Value {
-        let (key, cursor, count) = (self.target.key, self.cursor.as_deref(), self.page_items);
-        let (first, last) = (self.items_read, self.items_read + count - 1);
+        let key = self.target.key;
+        let cursor = self.cursor.as_deref();
+        let count = self.page_items;
+        let first = self.items_read;
+        let last = self.items_read + count - 1;
         match self.kind {
             Kind::Hash => json!(["HSCAN", key, cursor.unwrap_or("0"), "COUNT", count]),
             Kind::Set => json!(["SSCAN", key, cursor.unwrap_or("0"), "COUNT", count]),

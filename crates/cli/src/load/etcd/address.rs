@@ -33,7 +33,13 @@ impl Address {
         let (is_tls, rest) = split_scheme(url).ok_or(FORM)?;
         let (login, place) = rest.rsplit_once('@').unwrap_or(("", rest));
         let place = place.strip_suffix('/').unwrap_or(place);
-        let host_and_port = match place.rsplit_once(':').filter(|_| !place.ends_with(']')) {
+        // The colons of `[::1]` set off no port.
+        let parts = if place.ends_with(']') {
+            None
+        } else {
+            place.rsplit_once(':')
+        };
+        let host_and_port = match parts {
             _ if place.contains(',') => return Err("name one member of the etcd; each has all keys"),
             _ if place.contains(['/', '?']) => return Err(FORM),
             Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => place.to_owned(),

@@ -77,7 +77,8 @@ pub(super) fn load(args: &LoadArgs, bucket: &str, session: &mut Session) -> Resu
         true => failure.with_advice(INCOMPLETE),
         false => before_anything(failure),
     })?;
-    let (records, leases) = (progress.finish(true), copy.leases.values().flatten().count());
+    let records = progress.finish(true);
+    let leases = copy.leases.values().flatten().count();
     // The copy is whole, so a source that fails now only leaves this number unknown.
     let later = source.revision_and_count().ok().map(|(now, _)| now - revision);
     let summary = json!({"records": records, "leases": leases, "revision": revision, "later_revisions": later});
@@ -110,7 +111,8 @@ impl Copy<'_> {
         let mut next = Some(Bytes::from_static(b"\0"));
         while let Some(start) = next {
             let page = source.page(start, self.part.revision)?;
-            next = (page.kvs.last().filter(|_| page.more)).map(|last| successor(&last.key));
+            let last = if page.more { page.kvs.last() } else { None };
+            next = last.map(|last| successor(&last.key));
             for kv in page.kvs {
                 let is_added = self.add(kv, source)?;
                 progress.add(is_added.into(), 1);
@@ -139,7 +141,8 @@ impl Copy<'_> {
             self.send()?;
         }
         if kv.lease != 0 {
-            let (id, is_known) = (kv.lease, self.leases.contains_key(&kv.lease));
+            let id = kv.lease;
+            let is_known = self.leases.contains_key(&kv.lease);
             let Some(ttl) = self.learn_lease(id, source)? else {
                 return Ok(false);
             };
@@ -188,7 +191,9 @@ impl Copy<'_> {
             self.is_begun |= !sent.as_ref().is_err_and(|why| why.error["outcome"] == "not_applied");
             sent?;
         }
-        (self.part.kvs, self.part.leases, self.part_bytes) = (Vec::new(), Vec::new(), 0);
+        self.part.kvs = Vec::new();
+        self.part.leases = Vec::new();
+        self.part_bytes = 0;
         Ok(())
     }
 
@@ -198,7 +203,8 @@ impl Copy<'_> {
 }
 
 fn put_part(part: &LoadRequest, bucket: &str, session: &mut Session) -> Result<(), Failure> {
-    let (path, body) = (etcd_path(bucket), part.as_json());
+    let path = etcd_path(bucket);
+    let body = part.as_json();
     let put = |session: &mut Session| session.send(Intent::Write, Method::PUT, &path, &[], &body);
     session.with_retries(put).map(drop)
 }

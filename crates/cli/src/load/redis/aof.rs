@@ -132,7 +132,8 @@ pub fn part(name: &str) -> Option<Part> {
 
 /// The words of a line. One with spaces or other than ASCII stands in double quotes, with `\xHH`, `\"` and `\\`.
 fn split(line: &str) -> Option<Vec<String>> {
-    let (mut words, mut rest) = (Vec::new(), line.as_bytes());
+    let mut words = Vec::new();
+    let mut rest = line.as_bytes();
     while let Some(&first) = rest.split_off_first() {
         let mut word = Vec::new();
         if first == b'"' {
@@ -176,7 +177,8 @@ pub fn read_command(source: &mut impl BufRead) -> io::Result<Logged> {
     if count == 0 {
         return Err(no_command());
     }
-    let (mut words, mut bytes) = (Vec::new(), 0_u64);
+    let mut words = Vec::new();
+    let mut bytes = 0_u64;
     for _ in 0..count {
         let length = read_length(source, b"$")?;
         bytes = bytes.saturating_add(length);

@@ -26,7 +26,8 @@ pub struct Claims {
 impl Claims {
     /// `primaries` has the id of each primary, and whether this load follows it.
     pub fn new<'a>(database: u64, holder: Bytes, primaries: impl Iterator<Item = (&'a str, bool)>) -> Self {
-        let (mut own, mut others) = (Vec::new(), Vec::new());
+        let mut own = Vec::new();
+        let mut others = Vec::new();
         for (id, is_followed) in primaries {
             let keys = if is_followed { &mut own } else { &mut others };
             keys.push(Bytes::from([PREFIX, id.as_bytes()].concat()));

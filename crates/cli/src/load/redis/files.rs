@@ -107,7 +107,8 @@ impl Saved {
             text => text.and_then(|text| Manifest::parse(&text)),
         };
         let manifest = manifest.map_err(|why| refused(path, &format!("no manifest of append-only files: {why}")))?;
-        let (folder, own_name) = (path.with_file_name("."), name_in(path));
+        let folder = path.with_file_name(".");
+        let own_name = name_in(path);
         let prefix = own_name.trim_end_matches("manifest");
         let is_newer = |path: &&PathBuf| name_in(path).starts_with(prefix) && manifest.is_older_than(&name_in(path));
         if let Some(newer) = entries(&folder)?.iter().find(is_newer) {
@@ -151,7 +152,8 @@ impl Saved {
 
     /// Reads all, and fails if a file is damaged.
     pub fn check(&self, args: &RedisArgs) -> Result<Contents, Failure> {
-        let (mut contents, mut progress) = (Contents::default(), ProgressMeter::new("checked", None));
+        let mut contents = Contents::default();
+        let mut progress = ProgressMeter::new("checked", None);
         let mut count = |found: Found| {
             if let Found::Key { database, piece, .. } = found
                 && args.wants(database)
@@ -218,7 +220,8 @@ impl Saved {
 
 /// Whether a file begins with a snapshot, and its content.
 fn open(file: &Rereadable) -> Result<(bool, impl BufRead), Failure> {
-    let (mut content, mut start) = (file.content(), Vec::new());
+    let mut content = file.content();
+    let mut start = Vec::new();
     let read = content.by_ref().take(MAGIC_BYTES).read_to_end(&mut start);
     read.map_err(|error| damaged(file, &error.to_string()))?;
     Ok((rdb::is_file(&start), BufReader::new(Cursor::new(start).chain(content))))
@@ -265,10 +268,13 @@ fn check_commands(
             }
             _ => None,
         };
-        lacking.filter(|_| !args.keep_going).map_or(Ok(()), |name| {
-            let why = format!("{} has the write \"{name}\", which Torc can't apply", file.name);
-            Err(Failure::local("left_out", why).with_advice(KEEP_GOING))
-        })
+        match lacking {
+            Some(name) if !args.keep_going => {
+                let why = format!("{} has the write \"{name}\", which Torc can't apply", file.name);
+                Err(Failure::local("left_out", why).with_advice(KEEP_GOING))
+            }
+            _ => Ok(()),
+        }
     })
 }
 
@@ -279,7 +285,8 @@ fn each_command(
     take: &mut dyn FnMut(Effect) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     const CUT: &str = "it is cut short; copy it again, or let `redis-check-aof --fix` drop its last write";
-    let (mut count, mut is_in_transaction) = (0_u64, false);
+    let mut count = 0_u64;
+    let mut is_in_transaction = false;
     let why = loop {
         match aof::next_command(content) {
             Ok(Some(logged)) => {

@@ -69,8 +69,11 @@ pub fn run(servers: &mut Servers, mut shards: Vec<Shard>, mut replay: Replay) ->
     let loaded = format!("{} keys are loaded; following {}", replay.report.keys, servers.name());
     replay.report.say(&loaded);
     check(servers, &mut shards, &replay)?;
-    let (mut checked_at, mut said_at, mut said) = (Instant::now(), Instant::now(), None);
-    let (mut wait, mut is_stopping) = (Duration::ZERO, false);
+    let mut checked_at = Instant::now();
+    let mut said_at = Instant::now();
+    let mut said = None;
+    let mut wait = Duration::ZERO;
+    let mut is_stopping = false;
     loop {
         let mut has_read = false;
         for (index, shard) in shards.iter_mut().enumerate() {
@@ -91,7 +94,8 @@ pub fn run(servers: &mut Servers, mut shards: Vec<Shard>, mut replay: Replay) ->
             checked_at = Instant::now();
             if said != Some(state) || (state != State::Quiet && said_at.elapsed() >= SAY_EVERY) {
                 say(state, shards.iter().map(Shard::lag_bytes).sum(), servers, replay.report);
-                (said, said_at) = (Some(state), checked_at);
+                said = Some(state);
+                said_at = checked_at;
             }
         }
     }
@@ -161,7 +165,8 @@ fn take(servers: &mut Servers, index: usize, logged: aof::Logged, replay: &mut R
 fn check(servers: &mut Servers, shards: &mut [Shard], replay: &Replay) -> Result<State, Failure> {
     let mut worst = State::Quiet;
     for (source, shard) in servers.all.iter_mut().zip(shards) {
-        let (was_level, position) = (shard.lag_bytes() == 0, source.position(&shard.replica)?);
+        let was_level = shard.lag_bytes() == 0;
+        let position = source.position(&shard.replica)?;
         shard.goal = position.offset;
         worst = worst.min(match shard.lag_bytes() {
             _ if position.is_cut_off => State::CutOff,
@@ -194,7 +199,8 @@ fn catch_signals() -> Arc<AtomicBool> {
     let flag = Arc::new(AtomicBool::new(false));
     let shared = Arc::clone(&flag);
     let listen = async move {
-        let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+        let mut interrupt = signal(SignalKind::interrupt())?;
+        let mut terminate = signal(SignalKind::terminate())?;
         loop {
             tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
             if shared.swap(true, Relaxed) {

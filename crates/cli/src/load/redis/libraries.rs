@@ -106,7 +106,9 @@ fn databases(target: &mut Target, report: &mut Report) -> Result<Vec<(u64, Bytes
 /// The databases into which the user can load libraries, with their dumps. There is at least one, and the others are
 /// named in notes.
 fn takers(target: &mut Target, report: &mut Report) -> Result<Vec<(u64, Bytes)>, Failure> {
-    let (mut takers, mut refusals, mut forbidden) = (Vec::new(), Vec::new(), Vec::new());
+    let mut takers = Vec::new();
+    let mut refusals = Vec::new();
+    let mut forbidden = Vec::new();
     for database in target.all_databases() {
         match dump_of_taker(database, target) {
             Ok(dump) => takers.push((database, dump)),

@@ -126,7 +126,8 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
         let claims = Claims::new(first_database, target.marker.clone(), servers.primaries());
         target.claim(claims).map_err(before_anything)?;
     }
-    let (mut report, mut progress) = (Report::new(session), ProgressMeter::new("loaded", Some(keys)));
+    let mut report = Report::new(session);
+    let mut progress = ProgressMeter::new("loaded", Some(keys));
     let shards = load_snapshots(&mut servers, replicas, &mut target, &mut progress, &mut report);
     progress.finish(true);
     let loaded = shards.and_then(|shards| match args.redis.follow {
@@ -162,7 +163,8 @@ fn load_snapshots(
 }
 
 fn say_checked(keys: u64, writes: u64, session: &Session) -> Result<(), Failure> {
-    let (mut summary, mut what) = (json!({ "records": keys }), format!("{keys} records"));
+    let mut summary = json!({ "records": keys });
+    let mut what = format!("{keys} records");
     if writes > 0 {
         summary["commands"] = writes.into();
         what += &format!(" and {writes} writes");

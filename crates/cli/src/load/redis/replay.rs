@@ -237,7 +237,8 @@ impl<'a> Replay<'a> {
     fn apply(&mut self, mut batch: Vec<Command>) -> Result<(), Failure> {
         while !batch.is_empty() {
             self.batches += 1;
-            let (marker, number) = (self.target.marker.clone(), self.batches.to_string());
+            let marker = self.target.marker.clone();
+            let number = self.batches.to_string();
             let run = |connection: &mut Connection| run_once(connection, &batch, &marker, &number);
             let (queued, outcome) = self.target.with_retries(self.database, run)?;
             let errors = match outcome {
@@ -262,7 +263,8 @@ impl<'a> Replay<'a> {
 
     /// Refuses each command whose reply is an error, and returns the others.
     fn without_refused(&mut self, batch: Vec<Command>, replies: &[Reply]) -> Result<Vec<Command>, Failure> {
-        let (mut others, mut errors) = (Vec::new(), replies.iter().map(error_in));
+        let mut others = Vec::new();
+        let mut errors = replies.iter().map(error_in);
         for words in batch {
             match errors.next().flatten() {
                 Some(error) => self.refuse(&words, &error)?,
@@ -275,7 +277,8 @@ impl<'a> Replay<'a> {
     /// Ends the load because of a write that can't be applied or, with `--keep-going`, counts it as left out.
     fn refuse(&mut self, words: &Command, error: &str) -> Result<(), Failure> {
         // The error for an unknown command repeats its arguments.
-        let (name, why) = (name_of(words), error.split(", with args").next().unwrap_or(error));
+        let name = name_of(words);
+        let why = error.split(", with args").next().unwrap_or(error);
         if !self.target.keeps_going {
             let why = format!(
                 "the write \"{}\" can't be applied: {}",
@@ -317,10 +320,8 @@ fn run_once(
     if ask(connection, &command([&"GET", &marker]))? == Reply::bulk(number.to_owned()) {
         return ask(connection, &command([&"UNWATCH"])).map(|_| (Vec::new(), Reply::Array(Vec::new())));
     }
-    let (begin, mark) = (
-        command([&"MULTI"]),
-        command([&"SET", &marker, &number, &"EX", &MARKER_SECONDS]),
-    );
+    let begin = command([&"MULTI"]);
+    let mark = command([&"SET", &marker, &number, &"EX", &MARKER_SECONDS]);
     connection.send([&begin].into_iter().chain(batch).chain([&mark, &command([&"EXEC"])]))?;
     let mut read = || wire::read_reply(&mut connection.stream);
     let queued = read().and_then(|_| batch.iter().map(|_| read()).collect::<io::Result<Vec<_>>>())?;

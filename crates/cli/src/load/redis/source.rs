@@ -85,7 +85,13 @@ impl Address {
         let (place, "") = place.split_once('/').unwrap_or((place, "")) else {
             return Err("leave the database out of the address: all are copied, or the one that --database names");
         };
-        let host_and_port = match place.rsplit_once(':').filter(|_| !place.ends_with(']')) {
+        // The colons of `[::1]` set off no port.
+        let parts = if place.ends_with(']') {
+            None
+        } else {
+            place.rsplit_once(':')
+        };
+        let host_and_port = match parts {
             _ if place.contains('?') => return Err(FORM),
             Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => place.to_owned(),
             None if !place.is_empty() => format!("{place}:{DEFAULT_PORT}"),
@@ -248,12 +254,14 @@ impl Origin {
             Reply::Status(text) => String::from_utf8_lossy(&text).into_owned(),
             _ => String::new(),
         };
-        let (mut words, start) = (answer.split(' ').skip(1), wire::read_line(&mut connection.stream)?);
-        let (id, offset) = (words.next(), words.next().and_then(|word| word.parse::<u64>().ok()));
-        let (id, offset) = (id.zip(offset))
-            .filter(|_| start.starts_with(b"$"))
-            .ok_or_else(|| io::Error::other("it sends no snapshot"))?;
-        let ((mut writer, stream), applied) = (spool(servers), Arc::new(AtomicU64::new(offset)));
+        let mut words = answer.split(' ').skip(1);
+        let start = wire::read_line(&mut connection.stream)?;
+        let id = words.next();
+        let offset = words.next().and_then(|word| word.parse::<u64>().ok());
+        let position = if start.starts_with(b"$") { id.zip(offset) } else { None };
+        let (id, offset) = position.ok_or_else(|| io::Error::other("it sends no snapshot"))?;
+        let (mut writer, stream) = spool(servers);
+        let applied = Arc::new(AtomicU64::new(offset));
         let acknowledged = Arc::clone(&applied);
         std::thread::spawn(move || {
             let Err(error) = receive(&mut connection, &mut writer, &acknowledged);
@@ -303,7 +311,8 @@ fn receive(
     applied: &AtomicU64,
 ) -> io::Result<std::convert::Infallible> {
     connection.socket.set_read_timeout(Some(ACKNOWLEDGE_EVERY))?;
-    let (mut heard_at, mut told_at) = (Instant::now(), Instant::now());
+    let mut heard_at = Instant::now();
+    let mut told_at = Instant::now();
     loop {
         match connection.stream.fill_buf() {
             Ok([]) => return Err(io::Error::other("it has closed the connection; its log says why")),

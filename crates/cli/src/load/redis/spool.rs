@@ -38,7 +38,8 @@ pub struct Reader {
 
 /// One of `count` spools.
 pub fn spool(count: usize) -> (Writer, Reader) {
-    let ((sender, chunks), memory_bytes) = (channel(), Arc::<AtomicUsize>::default());
+    let (sender, chunks) = channel();
+    let memory_bytes = Arc::<AtomicUsize>::default();
     let writer = Writer {
         chunks: sender,
         memory_bytes: Arc::clone(&memory_bytes),

@@ -279,12 +279,14 @@ impl Target {
             Some(claims) => self.attempts(claims.database, |connection| claims.release(connection))?,
             None => true,
         };
-        for database in self.used().into_iter().filter(|_| self.follows).collect::<Vec<_>>() {
-            if is_last {
-                self.hold(database, Duration::ZERO)?;
+        if self.follows {
+            for database in self.used() {
+                if is_last {
+                    self.hold(database, Duration::ZERO)?;
+                }
+                let delete = command([&"DEL", &self.marker]);
+                self.attempts(database, |connection| ask(connection, &delete))?;
             }
-            let delete = command([&"DEL", &self.marker]);
-            self.attempts(database, |connection| ask(connection, &delete))?;
         }
         renewed
     }
@@ -303,7 +305,8 @@ impl Target {
         database: u64,
         mut work: impl FnMut(&mut Connection) -> io::Result<T>,
     ) -> Result<T, Failure> {
-        let (began, mut attempts) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut attempts = 0;
         loop {
             let done = match self.connected(database) {
                 Ok(connection) => work(connection?),
@@ -336,7 +339,8 @@ impl Target {
         let (connection, chosen) = match &mut self.connection {
             Some(known) => known,
             none => {
-                let (endpoint, credentials) = (&self.endpoints[0], &self.credentials);
+                let endpoint = &self.endpoints[0];
+                let credentials = &self.credentials;
                 let is_tls = matches!(endpoint, Endpoint::Tls(_));
                 let tls = is_tls
                     .then(|| credentials.tls())

@@ -30,7 +30,9 @@ pub struct Primary {
 impl Topology {
     /// `None` if a line is malformed.
     pub fn parse(text: &str) -> Option<Self> {
-        let (mut primaries, mut is_migrating, mut own_shard) = (Vec::new(), false, "");
+        let mut primaries = Vec::new();
+        let mut is_migrating = false;
+        let mut own_shard = "";
         for line in text.lines() {
             let words = Vec::from_iter(line.split_ascii_whitespace());
             let [id, place, flags, primary, _, _, _, _, slots @ ..] = &words[..] else {
@@ -81,7 +83,8 @@ impl Topology {
 impl Primary {
     /// `HOST:PORT`. With TLS the hostname comes first, since that is what a certificate names.
     pub fn address(&self, is_tls: bool) -> String {
-        match self.hostname.as_ref().filter(|_| is_tls).unwrap_or(&self.ip) {
+        let hostname = if is_tls { self.hostname.as_ref() } else { None };
+        match hostname.unwrap_or(&self.ip) {
             host if host.contains(':') => format!("[{host}]:{}", self.port),
             host => format!("{host}:{}", self.port),
         }

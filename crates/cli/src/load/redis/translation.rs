@@ -113,7 +113,8 @@ fn sets_of(words: &[Bytes]) -> Option<Vec<Command>> {
 /// one, and left its LIMIT standing.
 fn stream_write(words: &[Bytes]) -> Option<Effect> {
     let (start, mut rest) = words.split_at_checked(2)?;
-    let (mut kept, mut is_rough) = (start.to_vec(), false);
+    let mut kept = start.to_vec();
+    let mut is_rough = false;
     loop {
         let (length, is_kept) = match rest {
             [name, sign, _, ..] if (is(name, "maxlen") || is(name, "minid")) && (is(sign, "=") || is(sign, "~")) => {

@@ -150,7 +150,8 @@ struct ColumnIndexes {
 impl<R: Read> Rows<R> {
     /// Finds the form, and the header of a table.
     pub fn new(mut text: R, layout: &Layout) -> Result<Self, Flaw> {
-        let (mut sample, mut notes) = (Vec::new(), Notes::default());
+        let mut sample = Vec::new();
+        let mut notes = Notes::default();
         let read = text.by_ref().take(SAMPLE_BYTES).read_to_end(&mut sample);
         read.map_err(|error| Flaw::of_reading(1 + line_breaks(&sample), &error))?;
         if sample.trim_ascii().is_empty() && (sample.len() as u64) < SAMPLE_BYTES {

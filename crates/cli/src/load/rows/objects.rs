@@ -103,7 +103,10 @@ impl<R: Read> Objects<R> {
 
     /// Reads up to the matching `}`, or until it is clear that there is none.
     fn read_object(&mut self) -> Result<(), Flaw> {
-        let (line, mut depth, mut is_in_string, mut is_escaped) = (self.line, 1_usize, false, false);
+        let line = self.line;
+        let mut depth = 1_usize;
+        let mut is_in_string = false;
+        let mut is_escaped = false;
         self.object.clear();
         self.object.push(b'{');
         while depth > 0

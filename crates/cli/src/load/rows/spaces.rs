@@ -58,7 +58,8 @@ impl ScanState {
 impl<R: Read> Read for Unspaced<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let (length, mut kept) = (self.text.read(buffer)?, 0);
+            let length = self.text.read(buffer)?;
+            let mut kept = 0;
             if length == 0 || self.delimiter.is_none() {
                 return Ok(length);
             }

@@ -102,7 +102,9 @@ impl<R: Read> Table<R> {
         let names = Vec::from_iter(written.iter().map(|name| bare(name)));
         let places = ColumnIndexes::find(&names, layout, true).map_err(flaw)?;
         let named = Vec::from_iter(names.iter().copied().filter(|name| !name.is_empty()));
-        if let Some(name) = repeated(&named).filter(|_| places.value.is_none()) {
+        if let Some(name) = repeated(&named)
+            && places.value.is_none()
+        {
             return Err(flaw(format!("two columns are named {}; rename one", quoted(name))));
         }
         let is_padded =
@@ -146,7 +148,9 @@ impl<R: Read> Table<R> {
             .padded
             .iter()
             .find(|&&at| is_bare(at) && record.get(at).is_some_and(has_padding));
-        if let Some(&at) = padded.filter(|_| self.trims.is_none()) {
+        if let Some(&at) = padded
+            && self.trims.is_none()
+        {
             return Err(format!(
                 "spaces stand around {}, as around the name of its column; say with --spaces keep or --spaces trim \
                  whether they belong to it",

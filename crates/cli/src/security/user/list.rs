@@ -18,7 +18,8 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
     let Users { users } = typed(&answer)?;
     let cluster = session.cluster()?;
     let mut lines = vec![table(&users)];
-    let (mut lacking, mut unheard) = (Vec::new(), Vec::new());
+    let mut lacking = Vec::new();
+    let mut unheard = Vec::new();
     for (name, told) in Members::of(session).read_each::<NodeSecurity>(members::listed(&cluster), "/v1/security") {
         match told {
             Ok(security) => {

@@ -78,7 +78,8 @@ pub enum KeyCommand {
 pub fn run(command: &UserCommand, session: &mut Session) -> Result<(), Failure> {
     match command {
         UserCommand::Create { name, grants, key } => {
-            let (user, grants) = (name.clone(), texts(grants));
+            let user = name.clone();
+            let grants = texts(grants);
             let request = |key, sigv4| {
                 json!(NewUser {
                     name: user,
@@ -95,13 +96,15 @@ pub fn run(command: &UserCommand, session: &mut Session) -> Result<(), Failure> 
         }
         UserCommand::List => list::run(session),
         UserCommand::Grant { name, grants } => {
-            let (add, remove) = (texts(grants), Vec::new());
+            let add = texts(grants);
+            let remove = Vec::new();
             let changed = change_grants(name, &GrantChange { add, remove }, session)?;
             warn_of_unaware(&changed, session);
             Ok(())
         }
         UserCommand::Revoke { name, grants } => {
-            let (add, remove) = (Vec::new(), texts(grants));
+            let add = Vec::new();
+            let remove = texts(grants);
             let changed = change_grants(name, &GrantChange { add, remove }, session)?;
             Failure::unless_all_know(&changed.unaware, "honour what was revoked")
         }

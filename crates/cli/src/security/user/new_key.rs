@@ -68,7 +68,8 @@ pub(super) fn add(
         print_line(&answer.to_string());
         return Ok(());
     }
-    let (grants, id) = (grants_of(&changed), changed.key_id.as_deref().unwrap_or_default());
+    let grants = grants_of(&changed);
+    let id = changed.key_id.as_deref().unwrap_or_default();
     let mut done = format!("User '{user}' has {grants}, and a new key with the id {id}.");
     if args.sigv4 {
         done += &format!(" For DynamoDB, set AWS_ACCESS_KEY_ID={id}, and AWS_SECRET_ACCESS_KEY to the key.");

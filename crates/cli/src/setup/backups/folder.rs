@@ -48,7 +48,8 @@ impl Folder {
     /// # Errors
     /// The folder can't be created, or given to the account.
     pub fn make(&self, account: Option<Account>, made: &mut Vec<String>) -> anyhow::Result<()> {
-        let (path, parent) = (&self.path, self.path.parent().unwrap_or(&self.path));
+        let path = &self.path;
+        let parent = self.path.parent().unwrap_or(&self.path);
         if !path.exists() {
             let create = || {
                 make_folders(parent)?;

@@ -77,7 +77,8 @@ impl Backups {
         if *args == BackupArgs::default() || text.parse::<Table>().is_err() {
             return Ok(None);
         }
-        let (held, mut wanted) = (settings_in(text), Table::new());
+        let held = settings_in(text);
+        let mut wanted = Table::new();
         let mut folder = None;
         if let Some(to) = &args.backup_to {
             ensure!(!to.is_empty(), "--backup-to needs a folder, or s3://BUCKET/PREFIX");

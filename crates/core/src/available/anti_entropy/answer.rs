@@ -47,7 +47,9 @@ impl Answers {
         digests: &[(u16, u128)],
         site: &mut Site,
     ) -> Vec<u16> {
-        let (mut equal, mut numbers, mut uncounted) = (Vec::new(), Vec::new(), Vec::new());
+        let mut equal = Vec::new();
+        let mut numbers = Vec::new();
+        let mut uncounted = Vec::new();
         for &(number, digest) in digests {
             match own_digest(group, level, number, site) {
                 Some(own) if own == digest => equal.push(number),

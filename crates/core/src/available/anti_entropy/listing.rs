@@ -136,7 +136,8 @@ impl Listing {
         }
         let entry = |(key, record): &(RecordKey, Arc<Record>)| (key.clone(), record_hash(key, record));
         let entries = own.records.iter().map(entry).collect();
-        let (op, range) = (flow.next_op(), covered(&page.range, &own));
+        let op = flow.next_op();
+        let range = covered(&page.range, &own);
         page.stage = Stage::Asked(op, own);
         page.deadline = if active(Mutant::LateAnswerMerged) {
             Time::NEVER
@@ -162,7 +163,8 @@ impl Listing {
         if let Some(next) = next.into_iter().chain(own.next).min() {
             self.list_later(&page.range, next, site);
         }
-        let (mut here, mut there) = (Vec::new(), Vec::new());
+        let mut here = Vec::new();
+        let mut there = Vec::new();
         for (key, theirs) in answer.records.into_iter().filter(|entry| is_within(&entry.0, &asked)) {
             let Some(mine) = find(&own.records, &key) else {
                 here.push((key, theirs));

@@ -70,7 +70,8 @@ impl Replay {
             if names > keys.len() {
                 self.left.push((place, names - keys.len()));
             }
-            let (op, epoch) = (flow.next_op(), site.routing.epoch_at(place));
+            let op = flow.next_op();
+            let epoch = site.routing.epoch_at(place);
             let read = Read {
                 session: site.peers.session_of(flow.peer),
                 charged_us: flow.begin_page(site),

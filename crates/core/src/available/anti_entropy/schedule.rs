@@ -274,7 +274,8 @@ impl AntiEntropy {
     fn end(&mut self, site: &mut Site) {
         let Some(exchange) = self.exchange.take() else { return };
         site.stats.entropy_exchanges += 1;
-        let (group, peer) = (exchange.group, exchange.flow.peer);
+        let group = exchange.group;
+        let peer = exchange.flow.peer;
         exchange.replay.give_back(peer, site);
         self.open = self.open.saturating_sub(exchange.descent.equal.len());
         for partition in exchange.descent.equal {
@@ -368,7 +369,8 @@ impl AntiEntropy {
                 digests,
                 ..
             } if is_replaying => {
-                let (numbers, uncounted) = (Vec::new(), digests.iter().map(|digest| digest.0).collect());
+                let numbers = Vec::new();
+                let uncounted = digests.iter().map(|digest| digest.0).collect();
                 let reply = AntiEntropyMessage::Differing { op, numbers, uncounted };
                 site.send(&[from], Message::AntiEntropy(reply));
             }

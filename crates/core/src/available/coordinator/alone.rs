@@ -47,7 +47,9 @@ impl WritesAlone {
 
     /// Handles the end of the commit, or the deadline.
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
-        let (needed, answered, n) = (1, 0, 1);
+        let needed = 1;
+        let answered = 0;
+        let n = 1;
         let cause = match event {
             Event::Wrote(_, _, WriteResult::Done { .. }) => None,
             Event::Wrote(..) => Some(Cause::NotEnoughReplicas { needed, answered, n }),

@@ -223,7 +223,7 @@ impl Batching {
             .outcomes
             .iter_mut()
             .zip(&self.may_write)
-            .filter_map(|(outcome, may_write)| outcome.as_mut().filter(|_| !may_write))
+            .filter_map(|(outcome, may_write)| if *may_write { None } else { outcome.as_mut() })
             .filter(|outcome| outcome.found_bytes() > 0);
         found.for_each(|outcome| *outcome = refused());
         refused()
@@ -232,7 +232,9 @@ impl Batching {
     /// Items that have not started by the deadline never start.
     fn give_up_waiting(&mut self) {
         self.later.clear();
-        let (needed, answered, n) = (1, 0, 1);
+        let needed = 1;
+        let answered = 0;
+        let n = 1;
         for (waiting, outcome) in self.waiting.iter_mut().zip(&mut self.outcomes) {
             if waiting.take().is_some() {
                 let cause = Cause::Deadline { needed, answered, n };

@@ -102,7 +102,8 @@ impl CoalescedUpdates {
         let (mut fields, mut weight) = size_of_update(&leader.update);
         let may_coalesce = |waiting: &&WaitingUpdate| {
             let (more_fields, more_weight) = size_of_update(&waiting.command.update);
-            (fields, weight) = (fields + more_fields, weight + more_weight);
+            fields += more_fields;
+            weight += more_weight;
             fields <= STEP_RECORDS_MAX as usize && weight <= WEIGHT_MAX && suits(leader, deadline, waiting, site)
         };
         let chosen = site.locks.waiting(group).take_while(may_coalesce).take(COALESCED_MAX);

@@ -108,7 +108,8 @@ impl DigestRound {
             above: Hlc::ZERO,
             summary: Some(detail),
         };
-        let (of_lister, of_others) = (want(detail), want(Detail::Nothing));
+        let of_lister = want(detail);
+        let of_others = want(Detail::Nothing);
         let attempt = Attempt {
             op: meta.id,
             number: site.next_attempt(),
@@ -146,7 +147,9 @@ impl DigestRound {
             }
             Event::Refused(node, ..) | Event::PeerDown(node) => self.on_failed(node),
             Event::Deadline => {
-                let (needed, answered, n) = (self.agreed.needed(), self.agreed.answered(), self.agreed.n());
+                let needed = self.agreed.needed();
+                let answered = self.agreed.answered();
+                let n = self.agreed.n();
                 return Agreement::Failed(Cause::Deadline { needed, answered, n });
             }
             Event::Read(..)
@@ -182,9 +185,12 @@ impl DigestRound {
         }
         let is_rebuilding = answer.rebuilding && !active(Mutant::RebuildingCounts);
         let summary = answer.summary.as_deref().copied();
-        let Some(summary) = summary.filter(|_| !is_rebuilding && answer.damaged.is_empty()) else {
+        let Some(summary) = summary else {
             return self.on_failed(from);
         };
+        if is_rebuilding || !answer.damaged.is_empty() {
+            return self.on_failed(from);
+        }
         self.heard.count(from);
         self.digests.push((from, summary.digest));
         if from == self.lister {
@@ -279,7 +285,8 @@ fn ranked(replicas: &Replicas, range: &Range, site: &mut Site) -> SmallVec<[Node
 
 /// Takes out the worst of some ranked replicas, as many as the quorum can do without.
 fn take_spares(ranked: &mut SmallVec<[NodeId; 3]>, tally: &Tally) -> SmallVec<[NodeId; 3]> {
-    let (mut spares, mut rest) = (SmallVec::new(), tally.clone());
+    let mut spares = SmallVec::new();
+    let mut rest = tally.clone();
     for at in (0..ranked.len()).rev() {
         let mut without = rest.clone();
         without.fail(ranked[at]);

@@ -208,7 +208,9 @@ impl Forwarding {
         if self.may_run_here {
             return self.run_here(RunsAt::Here, site);
         }
-        while let Some(node) = self.fallbacks.pop_front().filter(|_| self.may_be_fallback()) {
+        while let Some(node) = self.fallbacks.pop_front()
+            && self.may_be_fallback()
+        {
             if node == site.id && can_be_fallback(&self.command, site) {
                 return self.run_here(RunsAt::Fallback, site);
             } else if site.peers.is_up(node) {

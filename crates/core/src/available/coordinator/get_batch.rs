@@ -119,14 +119,18 @@ impl GetBatch {
     /// Asks the peers, and counts this node's copies. Returns the batch with its deadline, unless it is over.
     pub(crate) fn start(mut self, own: CopiesBuilder, site: &mut Site) -> Option<(Self, Time)> {
         self.asked.retain(|asked| !asked.positions.is_empty());
-        let (op, own_id) = (self.op, site.id);
+        let op = self.op;
+        let own_id = site.id;
         for peer in self.asked.iter_mut().filter(|asked| asked.node != own_id) {
             site.circuits.on_asked(peer.node, op, 0, site.now.time);
             let reads = std::mem::take(&mut peer.reads);
             site.send(&[peer.node], Message::ReadBatch(ReadBatch { op, reads }));
         }
         self.on_copies(own_id, &own.finish(), site);
-        let deadline = self.next_deadline().filter(|_| !self.is_over(site))?;
+        let deadline = self.next_deadline()?;
+        if self.is_over(site) {
+            return None;
+        }
         Some((self, deadline))
     }
 
@@ -160,10 +164,8 @@ impl GetBatch {
     fn plan(&mut self, key: &RecordKey, r: QuorumSize, site: &Site) -> Option<(Epoch, Tally, SmallVec<[usize; 3]>)> {
         let replicas = site.routing.serving(site.routing.place_of(key))?;
         let own_dc = site.routing.own_dc();
-        let (mut tally, mut asked) = (
-            Tally::new(replicas, r.need(replicas, own_dc).ok()?),
-            SmallVec::<[usize; 3]>::new(),
-        );
+        let mut tally = Tally::new(replicas, r.need(replicas, own_dc).ok()?);
+        let mut asked = SmallVec::<[usize; 3]>::new();
         for replica in replicas.iter() {
             let at = self.position_of(replica.node, site);
             match self.asked[at].state {
@@ -211,7 +213,9 @@ impl GetBatch {
 
     fn on_copies(&mut self, from: NodeId, copies: &Copies, site: &mut Site) {
         let positions = self.take_positions_of(from);
-        let (mut sent, mut outcomes, mut restarted) = (copies.iter(), Vec::new(), 0);
+        let mut sent = copies.iter();
+        let mut outcomes = Vec::new();
+        let mut restarted = 0;
         for &at in &positions {
             let copy = sent.next().flatten();
             let Some(get) = &mut self.gets[at] else { continue };
@@ -239,7 +243,9 @@ impl GetBatch {
             if let Some(BatchedGet { client, tally, .. }) = slot.take_if(|get| get.deadline <= site.now.time)
                 && let Some((origin, _)) = client
             {
-                let (needed, answered, n) = (tally.needed(), tally.answered(), tally.n());
+                let needed = tally.needed();
+                let answered = tally.answered();
+                let n = tally.n();
                 let failure = Failure::refused(Cause::Deadline { needed, answered, n });
                 site.stats.remote_reads += 1;
                 site.finish(origin, Outcome::Failed(failure));

@@ -67,7 +67,8 @@ pub(crate) fn parts_of(command: command::Import, site: &Site) -> Result<Vec<comm
     }
     named.sort_by(|a, b| a.0.cmp(&b.0));
     let mut parts: Vec<command::Import> = Vec::new();
-    let (mut last, mut bytes): (Option<RecordKey>, usize) = (None, 0);
+    let mut last: Option<RecordKey> = None;
+    let mut bytes: usize = 0;
     for (key, brought) in named {
         let is_beside = |last: RecordKey| last != key && site.routing.place_of(&last) == site.routing.place_of(&key);
         let weight = brought.1.weight();
@@ -76,7 +77,8 @@ pub(crate) fn parts_of(command: command::Import, site: &Site) -> Result<Vec<comm
         match parts.last_mut() {
             Some(part) if may_join && part.records.len() < STEP_RECORDS_MAX as usize => part.records.push(brought),
             Some(_) | None => {
-                let (records, options) = (vec![brought], command.options);
+                let records = vec![brought];
+                let options = command.options;
                 parts.push(command::Import { records, options });
                 bytes = weight;
             }
@@ -107,7 +109,8 @@ impl Importing {
         let stage = if plan.bucket.is_hidden {
             Stage::Spreading(replication(meta, &plan, size, &records, site))
         } else {
-            let (read_size, want) = (plan.read_size(&options, site)?, ReadWant::records(names_of(&records)));
+            let read_size = plan.read_size(&options, site)?;
+            let want = ReadWant::records(names_of(&records));
             let mut round = ReadRound::start(meta, &plan.replicas, read_size, want, false, site);
             if records.len() > 1 {
                 round.bytes_max = FIELDS_BYTES_MAX;
@@ -178,7 +181,9 @@ impl Importing {
                 cleared_at = cleared_at.max(brought.map_or(Hlc::ZERO, |brought| brought.1));
             }
             reconcile_one(record, merged.record(key), cleared_at, &self.plan.bucket, site)?;
-            if let Some(head) = record.as_lww().filter(|_| key.sort_key().is_empty()) {
+            if let Some(head) = record.as_lww()
+                && key.sort_key().is_empty()
+            {
                 brought_head = Some((key.clone(), head.cleared_at));
             }
         }
@@ -351,15 +356,14 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
     };
     // A record has a mark for each request id that it remembers. A sibling may have two, if two replicas coordinated
     // its request.
-    let (most, marks) = (
-        REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize,
-        merged.marks().as_slice().len(),
-    );
+    let most = REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize;
+    let marks = merged.marks().as_slice().len();
     if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {
         return too_much(format!("remember {marks} requests, and can remember {most}"));
     }
     let shares_in = |record: &Record| record.as_lww().map_or(0, |record| record.shares.as_slice().len());
-    let (most, shares) = (2 * SHARES_MAX, shares_in(merged));
+    let most = 2 * SHARES_MAX;
+    let shares = shares_in(merged);
     if shares > most.max(held.map_or(0, shares_in)) {
         return too_much(format!("have {shares} shares, and can have {most}"));
     }
@@ -368,17 +372,20 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
     };
     let nothing = SiblingsRecord::default();
     let held = held.and_then(Record::as_siblings).unwrap_or(&nothing);
-    let (limit, actual) = (bucket.siblings_max, merged.siblings.len() as u32);
+    let limit = bucket.siblings_max;
+    let actual = merged.siblings.len() as u32;
     if actual > limit && merged.siblings.len() > held.siblings.len() {
         return Err(Failure::refused(Cause::TooManySiblings { limit, actual }));
     }
     // More than a put may leave: concurrent puts at different replicas add up, and their backup must still be
     // restorable.
-    let (most, bytes) = (IMPORT_BYTES_MAX as u64, merged.value_bytes());
+    let most = IMPORT_BYTES_MAX as u64;
+    let bytes = merged.value_bytes();
     if bytes > most.max(held.value_bytes()) {
         return too_much(format!("have siblings of {bytes} bytes, and can have {most}"));
     }
-    let (most, entries) = (CONTEXT_ENTRIES_MAX + limit as usize, merged.seen.entries());
+    let most = CONTEXT_ENTRIES_MAX + limit as usize;
+    let entries = merged.seen.entries();
     if entries > most.max(held.seen.entries()) {
         return too_much(format!("have a context of {entries} entries, and can have {most}"));
     }

@@ -101,7 +101,9 @@ impl KeyRanges {
 
     /// Begins to read about `records_max` records from `start` on.
     pub(super) fn read(&mut self, start: Bytes, records_max: u32, site: &mut Site) -> RangeState {
-        (self.start, self.records_max, self.is_first) = (start, records_max, self.round.is_none());
+        self.start = start;
+        self.records_max = records_max;
+        self.is_first = self.round.is_none();
         self.begin(site)
     }
 
@@ -165,7 +167,8 @@ impl KeyRanges {
         match (state, &self.round) {
             (RoundState::Failed(cause), _) => RangeState::Failed(Failure::refused(cause)),
             (RoundState::Ready, Some(Round::Merge(round))) => {
-                let (merged, answered) = (round.merged(), round.answered());
+                let merged = round.merged();
+                let answered = round.answered();
                 round.repair(site);
                 self.records_to_merge = match merged.complete_up_to {
                     Some(_) => self.records_to_merge.saturating_sub(STEP_RECORDS_MAX),
@@ -193,7 +196,11 @@ impl KeyRanges {
         // `start` may come from the peer that answered the previous page.
         let scan_end = self.want.end().map(|hash| RecordKey::range_start(bucket, hash));
         let is_in_scan = |name: &Bytes| scan_end.as_ref().is_none_or(|end| name < end);
-        let hash = RecordKey::hash_from(bucket, &self.start).filter(|_| is_in_scan(&self.start));
+        let hash = if is_in_scan(&self.start) {
+            RecordKey::hash_from(bucket, &self.start)
+        } else {
+            None
+        };
         let hash = hash.ok_or_else(|| Failure::refused(Cause::BadRequest(NO_CURSOR.into())))?;
         let partitions = site.routing.partitions();
         let first = partitions.of_hash(hash);
@@ -209,7 +216,11 @@ impl KeyRanges {
             end: self.window_end.clone().or(scan_end),
         };
         let records_max = self.records_max.min(SUMMARY_RECORDS_MAX);
-        let detail = self.detail(site).filter(|_| width == Width::SameReplicas);
+        let detail = if width == Width::SameReplicas {
+            self.detail(site)
+        } else {
+            None
+        };
         let start = |detail| DigestRound::start(self.meta, (&replicas, r), (&range, records_max), detail, site);
         if let Some(round) = detail.and_then(start) {
             self.round = Some(Round::Digests(Box::new(round)));

@@ -91,7 +91,10 @@ impl Listing {
                 site,
             ))
         };
-        let (head, items, bytes, answered) = (None, Vec::new(), 0, None);
+        let head = None;
+        let items = Vec::new();
+        let bytes = 0;
+        let answered = None;
         Ok(Self {
             meta,
             plan,
@@ -172,7 +175,8 @@ impl Listing {
             return;
         }
         let answered = self.answered.unwrap_or_default();
-        let cleared_at = fields_cleared_at(head.filter(|_| key.is_field()), cleared_at);
+        let head_of_field = if key.is_field() { head } else { None };
+        let cleared_at = fields_cleared_at(head_of_field, cleared_at);
         let found = found(Some(record), cleared_at, wall, answered);
         if found.siblings.is_empty() {
             return;

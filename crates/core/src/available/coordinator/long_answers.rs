@@ -59,7 +59,8 @@ impl LongAnswers {
         let Self::Awaited(bytes, until, check_at, turn) = self else {
             return None;
         };
-        let (bytes, until) = (*bytes, *until);
+        let bytes = *bytes;
+        let until = *until;
         let share = site.memory_budget.take_in_turn(turn, bytes.saturating_mul(copies));
         let found = share.is_some().then_some(bytes);
         if found.is_none() && site.now.time < until {

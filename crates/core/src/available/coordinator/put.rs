@@ -183,7 +183,9 @@ impl Putting {
         };
         let body = body_hash(&command);
         let stage = Stage::Stamping;
-        let (base, attempt, stamped) = (None, 0, Stamped::Nothing);
+        let base = None;
+        let attempt = 0;
+        let stamped = Stamped::Nothing;
         Ok(Self {
             meta,
             plan,
@@ -424,7 +426,8 @@ impl Putting {
                 self.spread_again(site)
             }
             ReplicationState::Outdated => {
-                let (cause, certainty) = (ring_changed(), Certainty::Unknown);
+                let cause = ring_changed();
+                let certainty = Certainty::Unknown;
                 self.finish(Outcome::Failed(Failure { cause, certainty }), site)
             }
             ReplicationState::Failed(failure) => self.finish(Outcome::Failed(failure), site),

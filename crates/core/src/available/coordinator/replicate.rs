@@ -98,7 +98,8 @@ impl Replication {
         records: Vec<(RecordKey, Arc<Record>)>,
         site: &mut Site,
     ) -> Self {
-        let (op, epoch) = (meta.id, replicas.epoch);
+        let op = meta.id;
+        let epoch = replicas.epoch;
         let number = attempt;
         let attempt = Attempt { op, number, epoch };
         let mut to: SmallVec<[NodeId; 3]> = SmallVec::new();
@@ -276,7 +277,10 @@ impl Replication {
             return;
         }
         let is_fallback = self.tally.is_fallback(node);
-        if let Some((key, _)) = self.records.first().filter(|_| !is_fallback && node != site.id) {
+        if let Some((key, _)) = self.records.first()
+            && !is_fallback
+            && node != site.id
+        {
             let (partition, bucket) = site.routing.place_of(key);
             site.dirty.push((partition, bucket, node));
             self.note_missed(node, site);
@@ -354,7 +358,9 @@ impl Replication {
             } => {
                 // A write that had seen this one has replaced it: stamping again would undo that.
                 let had_seen = self.taken_by.contains(&timestamp.dot.actor.node);
-                self.outbid = self.outbid.max(Some(*timestamp).filter(|_| !had_seen));
+                if !had_seen {
+                    self.outbid = self.outbid.max(Some(*timestamp));
+                }
                 self.tally.count(from);
             }
             WriteResult::DiskFull => {
@@ -398,7 +404,9 @@ impl Replication {
     }
 
     fn not_enough(&self) -> Failure {
-        let (needed, answered, n) = (self.tally.needed(), self.tally.answered(), self.tally.n());
+        let needed = self.tally.needed();
+        let answered = self.tally.answered();
+        let n = self.tally.n();
         let cause = if self.full == n {
             Cause::DiskFull
         } else {
@@ -411,7 +419,9 @@ impl Replication {
     }
 
     fn deadline(&self) -> Failure {
-        let (needed, answered, n) = (self.tally.needed(), self.tally.answered(), self.tally.n());
+        let needed = self.tally.needed();
+        let answered = self.tally.answered();
+        let n = self.tally.n();
         Failure {
             cause: Cause::Deadline { needed, answered, n },
             certainty: Certainty::Unknown,

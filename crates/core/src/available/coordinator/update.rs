@@ -339,7 +339,8 @@ impl Updating {
             (key, Change::Registers(Registers { base, registers }))
         });
         let standing = standing.into_iter().map(|(key, record)| {
-            let (base, registers) = (Some(record), LwwRecord::default());
+            let base = Some(record);
+            let registers = LwwRecord::default();
             (key, Change::Registers(Registers { base, registers }))
         });
         let changes = written.chain(standing).collect();

@@ -67,7 +67,8 @@ impl Earlier {
         let found = found.unwrap_or(&nothing);
         let mut before = LwwRecord::clone(shown);
         if owns.0 {
-            (before.timestamp, before.payload) = (found.timestamp, found.payload.clone());
+            before.timestamp = found.timestamp;
+            before.payload = found.payload.clone();
             before.shares.merge(&found.shares);
         }
         if owns.1 {

@@ -175,7 +175,8 @@ pub(crate) fn update(update: &Update, bucket: &Bucket) -> Result<(), Failure> {
 pub(crate) fn one_step(want: &Want) -> Result<(), Failure> {
     match want {
         Want::Fields(fields) if fields.len() > STEP_RECORDS_MAX as usize => {
-            let (count, limit) = (fields.len(), STEP_RECORDS_MAX);
+            let count = fields.len();
+            let limit = STEP_RECORDS_MAX;
             let text = format!("{count} fields are named; {limit} are allowed at a time: name them in parts");
             Err(Failure::refused(Cause::BadRequest(text)))
         }
@@ -204,7 +205,8 @@ fn key_fits(bytes: &[u8], limit: usize) -> Result<(), Failure> {
 /// # Errors
 /// `ValueTooLarge`, or `BadRequest` for its content type.
 pub(crate) fn value(value: &Value, bucket: &Bucket) -> Result<(), Failure> {
-    let (limit, actual) = (u64::from(bucket.value_bytes_max), value.data.len() as u64);
+    let limit = u64::from(bucket.value_bytes_max);
+    let actual = value.data.len() as u64;
     if actual > limit {
         return Err(Failure::refused(Cause::ValueTooLarge { limit, actual }));
     }

@@ -219,7 +219,8 @@ impl Hints {
         let is_replica_up = site.peers.is_up(replica);
         let is_paused = site.background.hints.paused;
         let kept = self.kept.get(&replica).map_or(0, BTreeMap::len);
-        let (mut checked, mut last) = (0, None);
+        let mut checked = 0;
+        let mut last = None;
         let mut in_vain: Vec<RecordKey> = Vec::new();
         self.resting.remove(&replica);
         for (key, hint) in self.in_turn(replica).take(unseen.min(CHECKED_MAX)) {

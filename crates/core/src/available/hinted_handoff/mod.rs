@@ -365,7 +365,8 @@ impl Hints {
         if !self.has_for(place, site) {
             site.begin_keeping(place);
         }
-        let (record, now) = (&Arc::new(record.detached()), site.now.wall);
+        let record = &Arc::new(record.detached());
+        let now = site.now.wall;
         let of_replica = self.kept.entry(replica).or_default();
         let Some(hint) = of_replica.get_mut(key) else {
             let hint = Hint {

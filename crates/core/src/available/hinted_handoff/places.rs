@@ -58,13 +58,15 @@ impl Hints {
     /// Drops hints of places in which the ring gives this node no role, since tombstone GC would not ask for them.
     /// Either their bucket was dropped, or this node delivered them, said so, and now runs on an older disk.
     pub(super) fn drop_strays(&mut self, site: &mut Site) {
-        let (ring, own) = (Arc::clone(site.routing.ring()), site.id);
+        let ring = Arc::clone(site.routing.ring());
+        let own = site.id;
         let must_go = |place, hint: &Hint| {
             let Some(part) = ring.part(place) else { return true };
             // Replicas that were removed from the cluster never confirm a hint, so they are not waited for. This node
             // may succeed one after its cleanup, and will then read all the other replicas.
             let is_removed = |replica: &Replica| ring.member(replica.node).is_none();
-            let (replicas, (epoch, confirmed)) = (ring.replicas(place), &hint.confirmed);
+            let replicas = ring.replicas(place);
+            let (epoch, confirmed) = &hint.confirmed;
             let is_served = |replica: Replica| {
                 is_removed(&replica) || (*epoch == replicas.epoch && confirmed.contains(&replica.node))
             };

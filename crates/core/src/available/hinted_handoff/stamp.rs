@@ -99,7 +99,11 @@ impl Hints {
         let keeping = Keeping {
             _charge: site.backlog.charge(Account::Stamped, JOB_BYTES + weight(key, &record)),
             asker: site.id,
-            op: Some(op).filter(|_| !active(Mutant::FallbackCountsUndurable)),
+            op: if active(Mutant::FallbackCountsUndurable) {
+                None
+            } else {
+                Some(op)
+            },
             attempt,
             replica,
             records: vec![(key.clone(), record)],

@@ -144,7 +144,8 @@ impl LocalReplica {
         let Changed::New { record, .. } = &changed else {
             unreachable!("a put without a request id is new")
         };
-        let (key, new) = (key.clone(), Arc::clone(record));
+        let key = key.clone();
+        let new = Arc::clone(record);
         self.add_to_batch(batch, op, bucket, [Rewrite { key, old_hash, new }], site);
         Some(changed)
     }
@@ -161,9 +162,10 @@ impl LocalReplica {
         let sent = record.as_lww()?.last_write();
         let place = site.routing.place_of(key);
         let is_taken = is_in_time_at(write.epoch, place, site) && self.takes_at_once(batch, place, write.space, site);
-        let bucket = site
-            .bucket(key.bucket())
-            .filter(|_| is_taken && !key.is_partition_head())?;
+        let bucket = site.bucket(key.bucket())?;
+        if !is_taken || key.is_partition_head() {
+            return None;
+        }
         let old = self.latest(key, &bucket, storage)?;
         let Changed::New { record: new, .. } =
             apply::apply(key, Change::TakePut(Arc::clone(record)), old.as_ref(), site)

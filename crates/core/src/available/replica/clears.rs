@@ -302,7 +302,8 @@ mod tests {
     /// After a FLUSHDB, a range read must not carry the clears of all partitions.
     #[test]
     fn a_range_is_told_what_clears_its_own_partitions() {
-        let (bucket, partitions) = (BucketId(2), Partitions::new(16));
+        let bucket = BucketId(2);
+        let partitions = Partitions::new(16);
         let of_bucket = |bucket| partitions.all().map(move |partition| (partition, bucket));
         let places = [1, 2, 3].map(BucketId).into_iter().flat_map(of_bucket);
         let heads: Vec<_> = places.map(|place| (partitions.head(place), Hlc(5))).collect();

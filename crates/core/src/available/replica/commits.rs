@@ -26,7 +26,11 @@ impl LocalReplica {
         // those that clients use.
         let is_copy = job.purpose == Purpose::Merge && job.asker.is_some_and(|asker| !is_of_a_write(asker.attempt));
         let is_cold = job.purpose == Purpose::Rebuild || (is_copy && writes.len() > 1);
-        let counted = writes.iter().filter(|_| !active(Mutant::GrowthUncharged));
+        let counted = if active(Mutant::GrowthUncharged) {
+            [].iter()
+        } else {
+            writes.iter()
+        };
         let bytes: usize = counted.map(|write| bytes_of(&write.key, write.record.as_deref())).sum();
         let charge = site.backlog.charge(job.purpose.account(), JOB_BYTES + bytes);
         self.ask_commit(Committer::Job(id), charge, writes, durability, is_cold, site);

@@ -327,7 +327,10 @@ impl LocalReplica {
             }
         }
         match page.summary {
-            Some(_) => (job.answer.records, job.answer.summary) = (page.records, page.summary),
+            Some(_) => {
+                job.answer.records = page.records;
+                job.answer.summary = page.summary;
+            }
             None => job.add_uncleared(page.records, site),
         }
         self.wait_for_commit(id, commit);

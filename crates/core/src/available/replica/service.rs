@@ -205,7 +205,9 @@ impl LocalReplica {
 
     /// Checks a write, and loads its records.
     pub(super) fn begin(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
-        let (asker, purpose, changes) = (job.asker, job.purpose, &job.changes);
+        let asker = job.asker;
+        let purpose = job.purpose;
+        let changes = &job.changes;
         if let Some(asker) = asker.filter(|asker| !is_in_time(*asker, changes, site)) {
             return asker.refuse(site);
         }

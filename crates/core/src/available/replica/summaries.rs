@@ -16,7 +16,8 @@ use crate::site::Site;
 /// Builds the store request for a summary. `job.answer.cleared` must already list the FLUSHDB clocks of the range's
 /// partitions, since the summary leaves out what they hide.
 pub(super) fn summarize(job: &mut ReadJob, range: Range, records_max: u32, detail: Detail, site: &Site) -> StoreOp {
-    let (partitions, mut clears) = (site.routing.partitions(), Vec::new());
+    let partitions = site.routing.partitions();
+    let mut clears = Vec::new();
     for &(partition, _, at) in &job.answer.cleared {
         clears.push((partitions.first_hash(partition), at));
         let next = partition.0.checked_add(1).map(PartitionId);

@@ -153,14 +153,16 @@ impl LocalReplica {
     /// are still read, to retire the actor ids in their dots, so that no dot is issued twice.
     pub(crate) fn clear_out(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
         let Some((first, _)) = records.first() else { return };
-        let (place, class) = (site.routing.place_of(first), site.class_of(first.bucket()));
+        let place = site.routing.place_of(first);
+        let class = site.class_of(first.bucket());
         let is_writable = !site.out_of_service && !full_disk::refuses_removals(site);
         let is_still =
             site.replica_states.clearing().contains(&place) && !records.iter().any(|(key, _)| self.is_busy_with(key));
         if !is_writable || !is_still || (has_siblings(first, site) && !active(Mutant::ClearedDotsForgotten)) {
             return self.gc(records, Change::Gc, site);
         }
-        let (id, commit) = (self.new_job_id(), self.last_commit + 1);
+        let id = self.new_job_id();
+        let commit = self.last_commit + 1;
         site.stats.collected_records += records.len() as u64;
         let mut job = WriteJob::new(None, Purpose::Gc, Vec::new(), Space::NotNeeded);
         let deltas = records

@@ -150,7 +150,8 @@ impl Batch {
 
     /// What the replicas are told once all have pinned.
     pub(super) fn agreement(&self) -> GcMessage {
-        let ((partition, bucket), generation) = (self.place, self.generation);
+        let (partition, bucket) = self.place;
+        let generation = self.generation;
         let spared = self.differing.iter().copied().collect();
         match self.kind {
             Kind::Aged | Kind::Listed => GcMessage::Gc {
@@ -171,7 +172,8 @@ impl Batch {
 
     /// Takes out the records that some replica could not confirm, and leaves them to a later scan.
     pub(super) fn drop_differing(&mut self, site: &mut Site) {
-        let (differing, mut indexes) = (std::mem::take(&mut self.differing), 0..);
+        let differing = std::mem::take(&mut self.differing);
+        let mut indexes = 0..;
         let differs = |_: &mut Candidate| indexes.next().is_some_and(|at: u16| differing.contains(&at));
         let dropped = Vec::from_iter(self.records.extract_if(.., differs));
         leave_for_later(self.kind, &dropped, site);
@@ -180,7 +182,8 @@ impl Batch {
     /// Keeps the records that have something to fold, given the actor epochs of all replicas and of the possible
     /// fallbacks heard so far.
     pub(super) fn keep_foldable(&mut self, heard: &BTreeMap<NodeId, ActorEpoch>) {
-        let (actor_epochs, keepers) = (self.reported_epochs(), &self.keepers);
+        let actor_epochs = self.reported_epochs();
+        let keepers = &self.keepers;
         let may_go = |actor: &ActorId| {
             let is_keeper = keepers.contains(&actor.node);
             is_over(*actor, &actor_epochs) || (is_keeper && heard.get(&actor.node) != Some(&actor.actor_epoch))
@@ -196,10 +199,9 @@ impl Batch {
 /// Schedules a later scan of these records. Long contexts are revisited anyway.
 pub(super) fn leave_for_later(kind: Kind, records: &[Candidate], site: &mut Site) {
     let at = site.now.time.plus_ms(retry_ms(site));
-    for record in records
-        .iter()
-        .filter(|_| kind != Kind::Long && !active(Mutant::SkippedNotRevisited))
-    {
-        site.deaths.expect(&record.key, record.bytes, at);
+    if kind != Kind::Long && !active(Mutant::SkippedNotRevisited) {
+        for record in records.iter() {
+            site.deaths.expect(&record.key, record.bytes, at);
+        }
     }
 }

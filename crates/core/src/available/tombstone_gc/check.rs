@@ -160,7 +160,8 @@ impl Check {
 
     /// The index of the entry that is the head of this record's key.
     fn head_of(&self, key: &RecordKey) -> Option<usize> {
-        let (entries, head) = (&self.question.entries, key.group());
+        let entries = &self.question.entries;
+        let head = key.group();
         entries.binary_search_by(|entry| entry.0.as_bytes().cmp(head)).ok()
     }
 }
@@ -234,7 +235,8 @@ mod tests {
             timestamp: at(9),
             at: Some(Wall(1)),
         };
-        let (head, value) = (RecordKey::new(BucketId(1), 7, b"k", b""), Value::plain("v".into()));
+        let head = RecordKey::new(BucketId(1), 7, b"k", b"");
+        let value = Value::plain("v".into());
         let field = head.with_sort_key(&[FIELD_PREFIX, b'f']);
         let stored = record(Payload::Value(value), Expiry::default());
         let site = alone();

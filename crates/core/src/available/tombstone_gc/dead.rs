@@ -20,7 +20,7 @@ pub(crate) fn is_dead(key: &RecordKey, record: &Record, head: Option<&LwwRecord>
             !is_shown && !record.marks.may_be_asked_for(wall)
         }
         Record::Lww(record) => {
-            let head = head.filter(|_| key.is_field());
+            let head = if key.is_field() { head } else { None };
             let cleared = head.map_or(cleared, |head| cleared.max(head.cleared_at));
             let is_hidden = match head.and_then(LwwRecord::expires_at) {
                 Some(at) => at.0.saturating_add(EXPIRED_HEAD_MS) <= wall.0,

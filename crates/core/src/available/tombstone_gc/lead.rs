@@ -317,7 +317,8 @@ impl Lead {
         } else if batch.kind == Kind::Aged && batch.highest > batch.generation {
             // Aged batches have no comparison stage, so this node only now learns that a replica has promised a higher
             // generation.
-            (batch.stage, batch.due) = (Stage::Clearing, site.now.time);
+            batch.stage = Stage::Clearing;
+            batch.due = site.now.time;
             self.batches.push_back(batch);
         } else if batch.is_refused || site.now.time > batch.due {
             // The age that a late answer proves may have been reached only after the fallbacks were asked.
@@ -548,12 +549,14 @@ mod tests {
         let mut lead = Lead::new(1);
         let mut aged = batch(1, Kind::Aged, &site);
         aged.keepers.push(KEEPER);
-        (aged.generation, aged.waiting) = (1, aged.keepers.clone());
+        aged.generation = 1;
+        aged.waiting = aged.keepers.clone();
         lead.add(aged);
         site.now.time = site.now.time.plus_ms(each_ms);
         assert_eq!(pinning(&lead.on_clear(KEEPER, OpId(0), true, None, &mut site)), 1);
         site.now.time = site.now.time.plus_ms(each_ms);
-        let (own, op) = (site.id, lead.batches[0].op);
+        let own = site.id;
+        let op = lead.batches[0].op;
         lead.on_answer(own, op, &[], false, 1, None, &mut site).len()
     }
 
@@ -568,7 +571,8 @@ mod tests {
         let mut lead = Lead::new(1);
         lead.add(batch(1, Kind::Aged, &site));
         assert_eq!(pinning(&lead.advance(false, &mut site)), 1);
-        let (own, op) = (site.id, lead.batches[0].op);
+        let own = site.id;
+        let op = lead.batches[0].op;
         assert!(lead.on_answer(own, op, &[], true, 7, None, &mut site).is_empty());
         let again = lead.advance(false, &mut site);
         assert!(matches!(again[..], [(_, GcMessage::Ask { generation: 8, .. })]));

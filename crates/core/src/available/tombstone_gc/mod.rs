@@ -170,7 +170,8 @@ impl TombstoneGc {
         }
         if self.runs.needs_pass() && (self.is_asked || (is_idle && self.again_at <= now)) {
             if std::mem::take(&mut self.is_asked) {
-                (self.again, self.again_at) = (0, now);
+                self.again = 0;
+                self.again_at = now;
             }
             self.runs.begin_pass();
             self.walk.begin(true, site);

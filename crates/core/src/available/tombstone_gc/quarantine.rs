@@ -111,7 +111,8 @@ impl Quarantine {
             let known = known.unwrap_or(site.generation(partition, bucket)).pinned;
             if generation > known && is_concerned(place, site) {
                 let epoch = epochs.get(&place).copied().unwrap_or_default();
-                let (pinned, collected) = (generation, generation);
+                let pinned = generation;
+                let collected = generation;
                 self.behind.insert(
                     place,
                     Generation {

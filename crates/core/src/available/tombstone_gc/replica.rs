@@ -54,7 +54,8 @@ pub(super) struct ReplicaSide {
 impl ReplicaSide {
     /// Queues a question for its check, or returns the refusal.
     pub(super) fn on_ask(&mut self, question: Question, site: &Site) -> Option<GcMessage> {
-        let (place, entries) = (question.place, &question.entries);
+        let place = question.place;
+        let entries = &question.entries;
         let names = || entries.iter().map(|entry| &entry.0);
         let is_valid = (1..=AGED_ENTRIES_MAX).contains(&entries.len())
             && names().map(|name| name.as_bytes().len()).sum::<usize>() <= NAME_BYTES_MAX
@@ -111,7 +112,8 @@ impl ReplicaSide {
             )));
         }
         if let Some((check, differing)) = self.saving.remove(&token) {
-            let (asker, is_durable) = (check.question.asker, reply == StoreReply::Done);
+            let asker = check.question.asker;
+            let is_durable = reply == StoreReply::Done;
             return Ok(Some((asker, self.pin(check, differing, is_durable, site))));
         }
         let Some(mut check) = self.reading.remove(&token) else {
@@ -137,7 +139,8 @@ impl ReplicaSide {
         if !is_able(place, site) || !site.routing.is_in_time(check.epoch, place) {
             return Some(unable(op, place, site));
         }
-        let (own, differing) = (site.generation(place.0, place.1), check.differing(site));
+        let own = site.generation(place.0, place.1);
+        let differing = check.differing(site);
         if generation == 0 {
             return Some(answer(op, place, Some(differing), site));
         }
@@ -297,7 +300,8 @@ mod tests {
         let mut site = alone();
         let mut replica = ReplicaSide::default();
         let place = (PartitionId(3), BucketId(1));
-        let (first, second) = ((NodeId(8), OpId(1)), (NodeId(9), OpId(2)));
+        let first = (NodeId(8), OpId(1));
+        let second = (NodeId(9), OpId(2));
         for (asker, op) in [first, second] {
             assert_eq!(replica.on_clear(asker, op, place, 5, &mut site), None);
         }

@@ -110,7 +110,8 @@ impl Scan {
             wall: site.expiry_wall(),
         };
         self.found_at = self.found_at.max(judge.wall);
-        let (mut finds, mut next) = (Finds::default(), page.next.clone());
+        let mut finds = Finds::default();
+        let mut next = page.next.clone();
         for (at, (key, record)) in page.records.iter().enumerate() {
             // Only the next record tells whether a head has fields, so the next page begins with the head.
             let is_last_head = at > 0 && at + 1 == page.records.len() && next.is_some() && is_bare_head(key, record);
@@ -140,7 +141,8 @@ impl Scan {
         self.pages += u32::from(!self.aged.is_empty());
         if self.is_batch_full() || self.pages >= BATCH_PAGES_MAX || self.range.is_none() {
             finds.aged = std::mem::take(&mut self.aged);
-            (self.aged_name_bytes, self.pages) = (0, 0);
+            self.aged_name_bytes = 0;
+            self.pages = 0;
         }
         if self.range.is_none() {
             self.end(site);
@@ -215,7 +217,11 @@ impl Judge {
         site: &Site,
     ) -> Verdict {
         if !is_dead(key, record, head, self.cleared, self.wall) {
-            let dies_at = dies_at(record, head).filter(|_| !key.is_partition_head());
+            let dies_at = if key.is_partition_head() {
+                None
+            } else {
+                dies_at(record, head)
+            };
             return Verdict::Needed(dies_at.map(|at| site.garbage_at(at)));
         }
         if let Some((name, field)) = field {

@@ -167,12 +167,16 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     if replicas.first().is_none_or(|first| first.node != site.id) || !site.routing.is_at_rest(place) {
         return false;
     }
-    let replicas = replicas.iter().map(|replica| replica.node);
-    let replicas = replicas.filter(|_| !active(Mutant::GcWithoutAReplica));
+    let mut needed = Vec::new();
+    if !active(Mutant::GcWithoutAReplica) {
+        needed.extend(replicas.iter().map(|replica| replica.node));
+    }
     // Fallbacks (nodes that may keep hints) are asked only after the grace period. So they need not be up yet if
     // records still have to wait that out in memory.
-    let fallbacks = site.routing.fallbacks(place).into_iter().filter(|_| proves_age(site));
-    let away = replicas.chain(fallbacks).find(|&node| !site.is_reachable(node));
+    if proves_age(site) {
+        needed.extend(site.routing.fallbacks(place));
+    }
+    let away = needed.into_iter().find(|&node| !site.is_reachable(node));
     if let Some(node) = away {
         lead.block(node, Block::Away, site.now.time);
     }

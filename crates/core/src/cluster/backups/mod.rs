@@ -226,7 +226,8 @@ impl Job {
                 return Duty::Wait;
             }
             let error = "the nodes' settings in [backup] have changed, or differ; give all the same target and key";
-            let (worker, error) = (own.map(|_| me), Some(error.into()));
+            let worker = own.map(|_| me);
+            let error = Some(error.into());
             return Duty::Propose(JobChange::End { worker, error, at_ms });
         }
         let is_mine_to_check = |at: usize| at > 0 && self.tasks[at - 1].worker == Some(me) && idle_ms < CHECK_WAITS_MS;
@@ -330,7 +331,8 @@ impl Cluster {
         match (change, &mut backups.job) {
             (JobChange::NeedFull, _) => backups.needs_full = true,
             (JobChange::Begin(job), None) if job.is_valid() => {
-                (backups.job, backups.last_number) = (Some(Job { number: index, ..job }), index);
+                backups.job = Some(Job { number: index, ..job });
+                backups.last_number = index;
             }
             (JobChange::Begin(_), None) => return Err(Refusal::Invalid),
             (JobChange::Begin(_), Some(_)) | (_, None) => return Err(Refusal::Stale),
@@ -355,7 +357,8 @@ impl Cluster {
                 result,
                 at_ms,
             } => {
-                let (stage, is_last) = (job.stage(), task as usize + 1 == job.tasks.len());
+                let stage = job.stage();
+                let is_last = task as usize + 1 == job.tasks.len();
                 if result
                     .as_ref()
                     .is_some_and(|result| is_last || result.len() > TEXT_BYTES_MAX)
@@ -363,7 +366,8 @@ impl Cluster {
                     return Err(Refusal::Invalid);
                 }
                 let task = job.held(task, Some(worker))?;
-                (task.progress, task.result) = (progress, result);
+                task.progress = progress;
+                task.result = result;
                 if job.stage() != stage {
                     job.changed_ms = at_ms;
                 }
@@ -422,13 +426,15 @@ impl Cluster {
             other => other,
         };
         if job.kind == JobKind::Backup && error.is_none() {
-            (backups.last_good, backups.needs_full) = (Some((job.backup.clone(), job.began_ms)), false);
+            backups.last_good = Some((job.backup.clone(), job.began_ms));
+            backups.needs_full = false;
         }
         let hidden = self.buckets().filter(|(bucket, _)| bucket.is_hidden);
         for id in Vec::<BucketId>::from_iter(hidden.map(|(bucket, _)| bucket.id)) {
             self.drop_bucket(id)?;
         }
-        (job.plan, job.changed_ms) = (Bytes::new(), at_ms);
+        job.plan = Bytes::new();
+        job.changed_ms = at_ms;
         (job.tasks.iter_mut()).for_each(|task| task.result = task.result.take().map(|_| Bytes::new()));
         backups.ended.retain(|(other, _)| other.kind != job.kind);
         backups.ended.push((job, error));

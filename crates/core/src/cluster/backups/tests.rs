@@ -42,9 +42,11 @@ fn apply(cluster: &mut Cluster, change: JobChange) -> Result<Answer, Refusal> {
 
 /// What a worker proposes when its task is done.
 fn done(job: &Job, task: usize, worker: NodeId) -> JobChange {
-    let (at_ms, result) = (9, Some(Bytes::new()));
+    let at_ms = 9;
+    let result = Some(Bytes::new());
     if task + 1 == job.tasks.len() {
-        let (worker, error) = (Some(worker), None);
+        let worker = Some(worker);
+        let error = None;
         return JobChange::End { worker, error, at_ms };
     }
     JobChange::Report {
@@ -68,18 +70,19 @@ fn cancel() -> JobChange {
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn a_job_runs_its_stages_in_order_whatever_is_late_repeated_or_suspected() {
     for seed in 0..200 {
-        let (mut random, mut cluster, stages) = (Random::new(seed), founded(), [0, 1, 1, 1, 1, 2]);
+        let mut random = Random::new(seed);
+        let mut cluster = founded();
+        let stages = [0, 1, 1, 1, 1, 2];
         let mut sent = vec![command(&cluster, JobChange::Begin(job(JobKind::Backup, &stages)))];
-        let (mut views, mut ran) = (vec![cluster.clone()], [false; 6]);
+        let mut views = vec![cluster.clone()];
+        let mut ran = [false; 6];
         let mut pick = |count: usize| count - 1 - (random.next_u64() % count.min(8) as u64) as usize;
         for index in 2..5_000 {
             let _ = cluster.apply(index, sent[pick(sent.len())].clone());
             views.push(cluster.clone());
-            let (view, me, away) = (
-                &views[pick(views.len())],
-                NodeId(pick(3) as u32),
-                NodeId(pick(8) as u32),
-            );
+            let view = &views[pick(views.len())];
+            let me = NodeId(pick(3) as u32);
+            let away = NodeId(pick(8) as u32);
             let Some(job) = &view.backups().job else { continue };
             match job.duty(me, 7, |node| node == away, 0, 9) {
                 Duty::Wait => {}
@@ -117,7 +120,8 @@ fn a_node_with_other_settings_takes_no_task_and_ends_a_job_that_nobody_can_do() 
 fn a_hidden_bucket_is_found_by_no_name_and_goes_with_its_job_unless_it_is_published() {
     for replaces in [false, true] {
         let mut cluster = founded();
-        let (old, decided) = (cluster.catalog().named("strong").cloned(), cluster.epoch());
+        let old = cluster.catalog().named("strong").cloned();
+        let decided = cluster.epoch();
         let bucket = Bucket::consistent(BucketId(0), "strong");
         apply(&mut cluster, JobChange::Begin(job(JobKind::Restore, &[0]))).unwrap();
         assert_eq!(cluster.expect(decided), Ok(()), "a job makes no operator's plan stale");

@@ -175,7 +175,8 @@ impl JoinGate<'_> {
             features: self.own.member.features,
             ..known.clone()
         });
-        let (expected, id) = (self.cluster.epoch(), self.id);
+        let expected = self.cluster.epoch();
+        let id = self.id;
         (member != *known).then_some(Command::Describe { expected, id, member })
     }
 }

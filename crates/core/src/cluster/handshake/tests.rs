@@ -26,7 +26,8 @@ pub(crate) fn joiner(number: u32) -> Hello {
 }
 
 pub(crate) fn member(number: u32, ring: u64, to: Option<u32>) -> Hello {
-    let (cluster, node) = (CLUSTER_ID, NodeId(number));
+    let cluster = CLUSTER_ID;
+    let node = NodeId(number);
     Hello {
         standing: Some(Standing { cluster, node, ring }),
         to: to.map(NodeId),
@@ -124,7 +125,8 @@ fn a_node_founds_alone_only_if_it_lists_nobody_else() {
 
 #[test]
 fn a_member_with_the_secret_that_looks_for_a_peer_here_forbids_founding() {
-    let (mut bootstrap, caller) = (Bootstrap::new(joiner(1)), member(2, 1, Some(1)));
+    let mut bootstrap = Bootstrap::new(joiner(1));
+    let caller = member(2, 1, Some(1));
     bootstrap.reply(&caller, &Seals::new("a long and secret text", ""), Origin::Network);
     assert!(matches!(bootstrap.on_round(&[]), Next::Found(_)));
     bootstrap.reply(&caller, &Seals::public(), Origin::Network);
@@ -140,7 +142,8 @@ fn a_leaver_has_handed_over_only_if_no_partition_names_it() {
         .apply(cluster.epoch() + 1, Command::Join(NodeId(5), joiner(5).member))
         .expect("a joining node");
     for (number, has_handed_over) in [(2, false), (5, true)] {
-        let (id, expected) = (NodeId(number), cluster.epoch());
+        let id = NodeId(number);
+        let expected = cluster.epoch();
         let member = Member {
             capacity: 0,
             ..joiner(number).member
@@ -218,7 +221,8 @@ fn a_joiner_is_proposed_unless_something_about_it_is_wrong() {
 #[test]
 fn a_loopback_address_at_either_end_does_only_on_one_machine() {
     for address in ["127.0.0.1:7000", "[::1]:7000", "localhost:7000"] {
-        let (mut local, other) = (joiner(1), joiner(2));
+        let mut local = joiner(1);
+        let other = joiner(2);
         local.member.address = address.into();
         for (own, caller) in [(&local, &other), (&other, &local)] {
             let from = |origin| check(own, caller, &Seals::public(), origin);
@@ -309,7 +313,8 @@ fn only_a_secured_cluster_turns_away_members_and_joiners_that_take_plain_links()
 
 #[test]
 fn a_node_takes_plain_links_only_if_its_settings_and_its_cluster_both_allow_it() {
-    let (plain, strict) = (joiner(2), tls_only(joiner(2)));
+    let plain = joiner(2);
+    let strict = tls_only(joiner(2));
     let takes = |join_gate: JoinGate<'_>, own: &Hello| JoinGate { own, ..join_gate }.takes_plain_links();
     assert!(at_n2(|join_gate| takes(join_gate, &plain)));
     assert!(!at_n2(|join_gate| takes(join_gate, &strict)));

@@ -159,7 +159,8 @@ impl Search {
             if met_from[at] != Some(start) {
                 continue;
             }
-            let (end, mut circle) = (at, Vec::new());
+            let end = at;
+            let mut circle = Vec::new();
             while let Some((from, partition)) = self.reached[at] {
                 if from != anybody && at != anybody {
                     circle.push((partition, from, at));

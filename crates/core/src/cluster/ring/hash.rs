@@ -9,7 +9,8 @@ const SHORT_BYTES_MAX: usize = 128;
 /// The placement hash. Bucket names have no zero byte, so the pair is unambiguous.
 #[must_use]
 pub fn placement_hash(bucket_name: &str, partition_key: &[u8]) -> u64 {
-    let (name, mut short) = (bucket_name.as_bytes(), [0; SHORT_BYTES_MAX]);
+    let name = bucket_name.as_bytes();
+    let mut short = [0; SHORT_BYTES_MAX];
     let Some(bytes) = short.get_mut(..name.len() + 1 + partition_key.len()) else {
         return XxHash3_64::oneshot(&[name, &[0], partition_key].concat());
     };

@@ -161,7 +161,8 @@ mod tests {
         let hashes = (0..1_000_u64).map(|number| number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         for hash in hashes.chain([0, u64::MAX]) {
             let key = RecordKey::new(BucketId(3), hash, b"k", b"s");
-            let (whole, halves) = (Partitions::new(256), Partitions::new(512));
+            let whole = Partitions::new(256);
+            let halves = Partitions::new(512);
             assert_eq!(halves.of(&key).0 / 2, whole.of(&key).0);
             for partitions in [whole, halves] {
                 let range = partitions.range(partitions.place_of(&key));
@@ -176,13 +177,15 @@ mod tests {
 
     #[test]
     fn a_range_touches_the_partitions_whose_heads_it_reaches() {
-        let (bucket, partitions) = (BucketId(2), Partitions::new(16));
+        let bucket = BucketId(2);
+        let partitions = Partitions::new(16);
         let touched = |start: Bytes, end: Option<Bytes>| {
             let touched = partitions.touched(&Range { bucket, start, end });
             touched.map(|(first, last)| (first.0, last.0))
         };
         let of = |partition| partitions.range((PartitionId(partition), bucket));
-        let (start_of, end_of) = (|partition| of(partition).start, |partition| of(partition).end);
+        let start_of = |partition| of(partition).start;
+        let end_of = |partition| of(partition).end;
         assert_eq!(touched(start_of(3), end_of(3)), Some((3, 3)));
         let within = RecordKey::new(bucket, partitions.first_hash(PartitionId(3)) + 9, b"k", b"");
         assert_eq!(touched(within.to_bytes(), end_of(5)), Some((3, 5)));

@@ -219,7 +219,8 @@ impl Exchange for Draft {
     fn each_exit(&self, from: usize, visit: &mut dyn FnMut(usize, usize, u8)) {
         for &partition in &self.held[from] {
             let partition = partition as usize;
-            let (replicas, kept) = (&self.replicas[partition], &self.kept[partition]);
+            let replicas = &self.replicas[partition];
+            let kept = &self.kept[partition];
             let leaving_is_free = !kept.contains(&(from as u16));
             let mut tally = self.tallies[partition].clone();
             tally.remove(&self.topology, &self.spread, from);

@@ -71,7 +71,8 @@ fn machine_shares<'a>(
     rack_share: f64,
     p: f64,
 ) -> Vec<(&'a [usize], f64)> {
-    let (machines, layer) = (&topology.machines_of[rack], &spread.machines[rack]);
+    let machines = &topology.machines_of[rack];
+    let layer = &spread.machines[rack];
     // Where no machine is shared, a second division would only round differently, and so move replicas for nothing.
     if machines.len() == topology.nodes_of[rack].len() {
         return vec![(&topology.nodes_of[rack][..], rack_share)];
@@ -115,7 +116,8 @@ fn divide(total: f64, claims: &[Claim]) -> Vec<f64> {
                 0.0
             }
         };
-        let (mut short, mut over) = (0.0, 0.0);
+        let mut short = 0.0;
+        let mut over = 0.0;
         for at in (0..claims.len()).filter(free) {
             short += (claims[at].least - wanted(at)).max(0.0);
             over += (wanted(at) - claims[at].most).max(0.0);
@@ -128,7 +130,8 @@ fn divide(total: f64, claims: &[Claim]) -> Vec<f64> {
         let bounds: Vec<(usize, f64)> = (0..claims.len())
             .filter(free)
             .filter_map(|at| {
-                let (least, most) = (claims[at].least, claims[at].most);
+                let least = claims[at].least;
+                let most = claims[at].most;
                 if short >= over && wanted(at) < least {
                     Some((at, least))
                 } else if short <= over && wanted(at) > most {

@@ -66,7 +66,8 @@ impl Topology {
         };
         let mut nodes: Vec<Located> = sorted.iter().map(place).collect();
         let dcs = tree.keys().map(|dc| Arc::clone(dc)).collect();
-        let (mut racks_of, mut nodes_of) = (Vec::new(), Vec::<Vec<usize>>::new());
+        let mut racks_of = Vec::new();
+        let mut nodes_of = Vec::<Vec<usize>>::new();
         for (dc, racks) in tree.into_values().enumerate() {
             racks_of.push((nodes_of.len()..nodes_of.len() + racks.len()).collect());
             for members in racks.into_values() {
@@ -77,7 +78,8 @@ impl Topology {
                 nodes_of.push(members);
             }
         }
-        let (mut machines_of, mut nodes_on) = (Vec::new(), Vec::<Vec<usize>>::new());
+        let mut machines_of = Vec::new();
+        let mut nodes_on = Vec::<Vec<usize>>::new();
         for in_rack in &nodes_of {
             let mut machines: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
             for &index in in_rack {

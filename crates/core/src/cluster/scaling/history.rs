@@ -73,9 +73,12 @@ impl History {
             self.nodes = loads.len();
             self.busy_since.clear();
         }
-        let Some(mut sample) = Sample::new(at, loads).filter(|_| is_calm) else {
+        let Some(mut sample) = Sample::new(at, loads) else {
             return;
         };
+        if !is_calm {
+            return;
+        }
         self.busy_since.push(sample.levels.busy);
         if !self.samples.is_empty() && since_last < Some(period_ms) {
             return;
@@ -116,7 +119,8 @@ impl History {
 
     /// The mean levels of the last `ms` milliseconds.
     pub(super) fn mean(&self, ms: u64) -> Levels {
-        let (mut sum, mut count) = (Levels::default(), 0.0);
+        let mut sum = Levels::default();
+        let mut count = 0.0;
         for sample in self.last(ms) {
             sum = sum.join(sample.levels, |sum, share| sum + share);
             count += 1.0;

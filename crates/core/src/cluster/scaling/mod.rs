@@ -105,8 +105,10 @@ pub fn decide(history: &History, limits: &Limits) -> Decision {
     if !history.has_rested() {
         return Decision::Stay;
     }
-    let (nodes, times) = (history.nodes(), limits.times);
-    let (steady, now) = (history.mean(times.grow_after_ms), history.mean(times.grow_after_ms / 3));
+    let nodes = history.nodes();
+    let times = limits.times;
+    let steady = history.mean(times.grow_after_ms);
+    let now = history.mean(times.grow_after_ms / 3);
     let for_work = limits.busy.needed(nodes, steady.busy, now.busy);
     let needed = for_work.max(limits.disk.needed(nodes, steady.disk, now.disk));
     let needed = needed
@@ -139,7 +141,8 @@ impl Band {
     /// The band with another upper end and the same proportions, which keep a step from being undone.
     #[must_use]
     pub fn up_to(self, most: f64) -> Self {
-        let (goal, least) = (self.goal * most / self.most, self.least * most / self.most);
+        let goal = self.goal * most / self.most;
+        let least = self.least * most / self.most;
         Self { most, goal, least }
     }
 

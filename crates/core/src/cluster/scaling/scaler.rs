@@ -95,7 +95,8 @@ impl Scaler {
     pub fn new(mode: ScalingMode, mut limits: Limits, now: Time) -> Self {
         if active(Mutant::NoRest) {
             let times = &mut limits.times;
-            (times.rest_ms, times.shrink_after_ms) = (times.grow_after_ms, times.grow_after_ms);
+            times.rest_ms = times.grow_after_ms;
+            times.shrink_after_ms = times.grow_after_ms;
         }
         Self {
             mode,
@@ -127,7 +128,8 @@ impl Scaler {
             self.acts_from = now.plus_ms(NEW_LEADER_MS);
         }
         if !is_leading {
-            (self.state, self.executed) = (State::Following, None);
+            self.state = State::Following;
+            self.executed = None;
             // By now the leader has had time to name the removed members to the executor.
             if self.history.has_rested() {
                 self.removed.clear();
@@ -186,7 +188,8 @@ impl Scaler {
     }
 
     fn order(&mut self, now: Time, cluster: &Cluster) -> Option<Order> {
-        let (present, awaited) = (self.members.len(), cluster.nodes_awaited() as usize);
+        let present = self.members.len();
+        let awaited = cluster.nodes_awaited() as usize;
         let nodes = (present + awaited).min(self.limits.nodes_max).max(present);
         // Unless nodes are awaited or were removed, an order waits for a quiet period: somebody may be starting nodes
         // by hand.
@@ -197,7 +200,8 @@ impl Scaler {
             return None;
         }
         // An order that fails may still have been carried out.
-        (self.executed, self.orders_from) = (None, now.plus_ms(AGAIN_MS));
+        self.executed = None;
+        self.orders_from = now.plus_ms(AGAIN_MS);
         Some(Order {
             nodes,
             members: self.members.clone(),

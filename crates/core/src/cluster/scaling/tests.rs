@@ -133,7 +133,8 @@ fn nothing_moves_until_all_ordered_nodes_have_come_and_a_new_leader_orders_the_s
     let mut world = World::new(ScalingMode::Apply, &THREE);
     world.pass(40, 240);
     world.join(&Member::named("t-3"));
-    (world.leader, world.scalers[1]) = (1, scaler(ScalingMode::Apply, world.now));
+    world.leader = 1;
+    world.scalers[1] = scaler(ScalingMode::Apply, world.now);
     world.pass(100, 240);
     assert_eq!((world.ordered(), world.state()), (vec![5, 5], State::Changing(5)));
     assert_eq!(world.cluster.shares()[&NodeId(4)].holds, 0);

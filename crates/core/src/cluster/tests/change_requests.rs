@@ -54,7 +54,8 @@ fn drain(group: &mut Group, node: u32) {
 
 /// Carries out the plan.
 fn carry_out(group: &mut Group, plan: RingPlan) {
-    let (expected, goals) = (group.cluster.epoch, plan.goals);
+    let expected = group.cluster.epoch;
+    let goals = plan.goals;
     group
         .apply(Command::Plan { expected, goals })
         .expect("it was made for this");
@@ -179,7 +180,8 @@ fn a_plan_that_would_fill_a_disk_is_refused() {
 fn moves_that_are_under_way_count_against_a_disk() {
     let mut group = cluster(5, 1);
     drain(&mut group, 5);
-    let (expected, goals) = (group.cluster.epoch, plan(&group).expect("there is room").goals);
+    let expected = group.cluster.epoch;
+    let goals = plan(&group).expect("there is room").goals;
     group
         .apply(Command::Plan { expected, goals })
         .expect("it was made for this");

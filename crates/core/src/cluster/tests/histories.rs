@@ -159,7 +159,8 @@ fn any_command(random: &mut Random, group: &Group) -> Command {
             Command::Plan { expected, goals }
         }
         15..18 => {
-            let (source, target) = (Some(any_node(random)), Some(any_node(random)));
+            let source = Some(any_node(random));
+            let target = Some(any_node(random));
             let steps = [
                 Step::Join { source, target },
                 Step::Join { source, target: None },
@@ -247,10 +248,8 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
         );
     }
     let replicas_of = |change: &Change| (change.source, change.target);
-    let (old, new) = (
-        before.change.as_ref().map(replicas_of),
-        after.change.as_ref().map(replicas_of),
-    );
+    let old = before.change.as_ref().map(replicas_of);
+    let new = after.change.as_ref().map(replicas_of);
     assert!(
         old.is_none() || new.is_none() || old == new,
         "{command:?}: a change began before the last one had ended: {before:?} {after:?}"
@@ -287,7 +286,8 @@ fn check_part(before: &Part, after: &Part, group: &Group, command: &Command) {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn no_history_makes_the_cluster_invalid_and_every_goal_ends() {
-    let (mut moved, mut planned) = (0, 0);
+    let mut moved = 0;
+    let mut planned = 0;
     for seed in 0..60 {
         let mut random = Random::new(seed);
         let mut group = Group::new(PARTITIONS);
@@ -321,7 +321,8 @@ fn no_history_makes_the_cluster_invalid_and_every_goal_ends() {
         for _ in 0..2 {
             if let Ok(plan) = RingPlan::new(&group.cluster, &Conditions::default()) {
                 assert_eq!(plan.waiting, [], "nothing moves, so nothing stands in the way");
-                let (expected, goals) = (group.cluster.epoch, plan.goals);
+                let expected = group.cluster.epoch;
+                let goals = plan.goals;
                 group
                     .apply(Command::Plan { expected, goals })
                     .expect("it was made for this");

@@ -44,7 +44,8 @@ fn apply(cluster: &mut Cluster, command: Command) {
 
 #[test]
 fn replicas_and_fallbacks_lie_on_distinct_machines_while_there_are_enough() {
-    let (three, six) = (cluster("aaabbbccc"), cluster("aabbccddeeff"));
+    let three = cluster("aaabbbccc");
+    let six = cluster("aabbccddeeff");
     for part in three.parts() {
         assert_eq!(machines_of(&three, &part.replicas), "abc");
         assert_eq!(machines_of(&three, &part.fallbacks), "abc");
@@ -121,7 +122,8 @@ fn a_machine_may_stop_only_if_the_others_make_every_quorum() {
             away: away.iter().copied().map(NodeId).collect(),
             ..LivenessView::default()
         };
-        let (nodes, ring) = (cluster.nodes_beside(NodeId(1)), Ring::of(Arc::new(cluster)));
+        let nodes = cluster.nodes_beside(NodeId(1));
+        let ring = Ring::of(Arc::new(cluster));
         liveness.may_stop(&nodes, &ring).map_err(|needed| needed.unfit)
     };
     assert_eq!(verdict("aabbcc", &[2]), Ok(()));
@@ -146,7 +148,8 @@ fn the_state_names_no_machine_until_every_member_can_read_it() {
             member: member(number, machine),
             ..joiner(number)
         };
-        let (id, seals) = (NodeId(number), &Seals::public());
+        let id = NodeId(number);
+        let seals = &Seals::public();
         JoinGate {
             id,
             own,

@@ -80,7 +80,8 @@ impl Group {
     }
 
     pub(super) fn describe(&mut self, node: u32, member: Member) -> Result<Answer, Refusal> {
-        let (expected, id) = (self.cluster.epoch(), NodeId(node));
+        let expected = self.cluster.epoch();
+        let id = NodeId(node);
         self.apply(Command::Describe { expected, id, member })
     }
 
@@ -150,7 +151,8 @@ fn a_step_that_is_proposed_again_is_refused() {
     let command = Command::Steps(vec![(PLACE, expected, SWAP)]);
     group.apply(command.clone()).expect("it is the next step");
     assert_eq!(group.apply(command), Err(Refusal::Stale));
-    let (source, target) = (Some(NodeId(2)), Some(NodeId(5)));
+    let source = Some(NodeId(2));
+    let target = Some(NodeId(5));
     let second = Step::Join { source, target };
     assert_eq!(
         group.step(second),
@@ -206,7 +208,8 @@ fn a_node_joins_once_and_never_returns_when_it_was_removed() {
     );
     assert_eq!(group.plan(&[1, 2, 4]), Err(Refusal::Unknown), "it can't be one again");
     group.plan(&[1, 4, 3]).expect("they are members");
-    let (source, target) = (Some(NodeId(2)), Some(NodeId(4)));
+    let source = Some(NodeId(2));
+    let target = Some(NodeId(4));
     for step in [Step::Join { source, target }, Step::Switch, Step::Finish] {
         group.step(step).expect("it is the next step");
     }
@@ -253,7 +256,8 @@ fn what_was_decided_and_is_said_again_late_changes_nothing() {
         id: NodeId(1),
         member: stronger,
     };
-    let (id, wanted) = (BucketId(1), Wanted::Copies(2));
+    let id = BucketId(1);
+    let wanted = Wanted::Copies(2);
     let resize = group.cluster.to_resize(id, wanted).expect("it is a bucket");
     let bucket = Bucket::available(BucketId(0), "flags", Conflict::Lww);
     let create = Command::Create {
@@ -361,7 +365,8 @@ fn a_rescue_that_removes_all_replicas_leaves_the_target_its_copy() {
         placement: PlacementId(2),
         ..PLACE
     };
-    let (expected, goals) = (group.cluster.epoch(), vec![(place, copies(&[1, 2]))]);
+    let expected = group.cluster.epoch();
+    let goals = vec![(place, copies(&[1, 2]))];
     group
         .apply(Command::Plan { expected, goals })
         .expect("they are members");

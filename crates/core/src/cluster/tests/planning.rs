@@ -48,7 +48,8 @@ impl World {
     }
 
     fn join_in(&mut self, rack: &str) {
-        let (number, rack) = (self.group.cluster.last_node + 1, rack.into());
+        let number = self.group.cluster.last_node + 1;
+        let rack = rack.into();
         let join = Command::Join(NodeId(number), Member { rack, ..member(number) });
         self.group.apply(join).expect("it is new");
     }
@@ -304,7 +305,8 @@ fn an_abort_undoes_a_leave_and_holds_under_a_new_leader() {
 
 #[test]
 fn moves_to_a_dead_target_are_called_off_after_five_minutes_and_planned_again_when_it_returns() {
-    let (mut world, target) = (World::new(3, 1), NodeId(4));
+    let mut world = World::new(3, 1);
+    let target = NodeId(4);
     world.join();
     world.pass_ms(1_500);
     world.liveness.away.insert(target);
@@ -395,7 +397,8 @@ fn a_replacement_during_a_leave_waits_for_one_node() {
 
 #[test]
 fn a_voter_that_is_down_goes_first_when_there_are_to_be_fewer() {
-    let (cluster, now) = (World::new(4, 1).group.cluster, [1, 2, 3, 4].map(NodeId));
+    let cluster = World::new(4, 1).group.cluster;
+    let now = [1, 2, 3, 4].map(NodeId);
     let keeps_first = |now: &[NodeId]| cluster.voters(now, |_| false, |node| node == now[0]).contains(&now[0]);
     assert!(!keeps_first(&now) && keeps_first(&now[..3]));
 }

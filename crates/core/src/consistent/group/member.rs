@@ -247,9 +247,12 @@ impl GroupMember {
     }
 
     fn choose_members(&mut self, site: &mut Site) {
-        let Some(part) = part_of(self.raft_log.group, site).filter(|_| self.raft_log.is_leading()) else {
+        let Some(part) = part_of(self.raft_log.group, site) else {
             return;
         };
+        if !self.raft_log.is_leading() {
+            return;
+        }
         let member_id_of = |node: NodeId| {
             if node == site.id {
                 return Some(self.raft_log.member_id());
@@ -284,26 +287,33 @@ impl GroupMember {
         }
         self.leadership_transfer
             .on_group_message(from, header.is_fit, site.now.time);
-        let (sender, term, mut commit) = (message.from, message.term, None);
+        let sender = message.from;
+        let term = message.term;
+        let mut commit = None;
         if let raft::Rpc::Append(append) = &message.rpc {
             self.is_behind &= append.is_start;
             commit = Some(append.commit);
         }
         raft_log.on_raft(header, message, site);
         let is_of_leader = raft_log.raft.leader() == Some(sender) && raft_log.raft.term() == term;
-        if let Some(index) = commit.filter(|_| is_of_leader && raft_log.raft.has_committed_in_term()) {
+        if let Some(index) = commit
+            && is_of_leader
+            && raft_log.raft.has_committed_in_term()
+        {
             self.stale_reader.on_leader_commit(index, site.now.time);
         }
     }
 
     /// This member's reply to a status request.
     pub(crate) fn status(&self, asker: NodeId, site: &Site) -> Status {
-        let (raft_log, raft) = (&self.raft_log, &self.raft_log.raft);
+        let raft_log = &self.raft_log;
+        let raft = &self.raft_log.raft;
         let is_out = raft
             .settled_voters()
             .is_some_and(|voters| voters.iter().all(|member_id| member_id.node != asker));
         let part =
             part_of(raft_log.group, site).filter(|part| matches!(role_of(asker, part), Role::Former | Role::Nobody));
+        let left_part = if is_out && raft_log.is_leading() { part } else { None };
         Status {
             member_id: (raft_log.is_member() || raft_log.is_superseded()).then(|| raft_log.member_id()),
             era: raft_log.era,
@@ -313,9 +323,13 @@ impl GroupMember {
             last: raft.last(),
             trimmed: raft.trimmed(),
             is_refilling: raft_log.lack.as_ref().is_some_and(|lack| lack.is_refill),
-            start: raft.start_at(raft_log.stored()).filter(|_| raft_log.lack.is_none()),
+            start: if raft_log.lack.is_none() {
+                raft.start_at(raft_log.stored())
+            } else {
+                None
+            },
             time_ms: raft_log.time_ms(site.now.time),
-            dismissed_at: part.filter(|_| is_out && raft_log.is_leading()).map(|part| part.epoch),
+            dismissed_at: left_part.map(|part| part.epoch),
         }
     }
 
@@ -333,9 +347,10 @@ impl GroupMember {
             }
             return;
         }
-        if let Some(leader) = status
-            .member_id
-            .filter(|_| status.is_leading && status.era == self.raft_log.era && status.term < self.raft_log.raft.term())
+        if let Some(leader) = status.member_id
+            && status.is_leading
+            && status.era == self.raft_log.era
+            && status.term < self.raft_log.raft.term()
         {
             // Tell the leader of this member's higher term. Otherwise a removed member that once stood for election
             // would ignore that leader for ever, and never learn of its removal.
@@ -388,7 +403,8 @@ impl GroupMember {
 
     /// True if the move of the group's partition need not wait for this member, whose node has this role in the move.
     pub(crate) fn has_done_its_share(&self, role: Role) -> bool {
-        let (raft, member_id) = (&self.raft_log.raft, self.raft_log.member_id());
+        let raft = &self.raft_log.raft;
+        let member_id = self.raft_log.member_id();
         let is_caught_up = self.raft_log.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
             _ if active(Mutant::MovesWithoutGroup) => true,

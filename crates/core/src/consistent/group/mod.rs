@@ -137,7 +137,8 @@ impl BucketGroup {
             self.calls.end_all(site);
             return self.remove_replica(site);
         };
-        (self.majority.answered, self.majority.n) = (n / 2 + 1, n);
+        self.majority.answered = n / 2 + 1;
+        self.majority.n = n;
         if active(Mutant::RepeatRerouted)
             && let Some(group) = site.routing.ring().cluster().slot_group(self.id)
         {
@@ -237,7 +238,8 @@ impl BucketGroup {
         if site.out_of_service {
             // The store has failed, so the member could make neither votes nor entries durable. To the others it is
             // down until the node is restarted.
-            (self.member, self.removal) = (None, None);
+            self.member = None;
+            self.removal = None;
         }
         match &mut self.member {
             Some(GroupMember {
@@ -256,7 +258,8 @@ impl BucketGroup {
         if leader.is_some() {
             self.leaderless_since = Time::NEVER;
         } else if self.calls.len() > 0 && self.leaderless_since == Time::NEVER {
-            (self.leaderless_since, self.check_at) = (now, now);
+            self.leaderless_since = now;
+            self.check_at = now;
         }
         if self.calls.len() > 0 {
             self.check_at = self.check_at.min(now.plus_ms(CHECK_MS));
@@ -308,7 +311,8 @@ impl BucketGroup {
     }
 
     fn send_calls(&mut self, leader: Leader, site: &mut Site) {
-        let (mut requests, mut bytes) = (Vec::new(), 0);
+        let mut requests = Vec::new();
+        let mut bytes = 0;
         self.calls.take_unsent(leader, site.now.time, |request| {
             bytes += request.job.as_bytes().len() as u64;
             requests.push(request);
@@ -360,7 +364,8 @@ impl BucketGroup {
         if self.check_quiescently(site) {
             return;
         }
-        let (now, needs_leader) = (site.now.time, self.calls.len() > 0 && self.leader(site).is_none());
+        let now = site.now.time;
+        let needs_leader = self.calls.len() > 0 && self.leader(site).is_none();
         if needs_leader && now >= self.propose_at {
             self.propose_creation(site);
         }
@@ -418,14 +423,16 @@ impl BucketGroup {
             } else {
                 FOUNDING_MS
             };
-            (self.proposal, self.propose_at) = (Some(command), site.now.time.plus_ms(again_ms));
+            self.proposal = Some(command);
+            self.propose_at = site.now.time.plus_ms(again_ms);
         }
     }
 
     /// Requests the status of every node that may have a log.
     pub(crate) fn poll_statuses(&mut self, site: &mut Site) {
         let Some(part) = part_of(self.id, site) else { return };
-        let (mut nodes, is_needed) = (holders(part, site), self.calls.len() > 0);
+        let mut nodes = holders(part, site);
+        let is_needed = self.calls.len() > 0;
         nodes.retain(|node| site.peers.is_up(*node));
         send_about_group(&nodes, self.id, GroupMessage::StatusRequest { is_needed }, site);
         let own = self.status(site.id, is_needed, site);

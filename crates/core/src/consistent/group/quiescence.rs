@@ -50,7 +50,8 @@ impl BucketGroup {
     /// again.
     pub(crate) fn check_if_resumed(&mut self, now: Time) {
         if self.was_quiescent && !self.is_quiescent() {
-            (self.was_quiescent, self.check_at) = (false, self.check_at.min(now.next_multiple_of_ms(HEARTBEAT_MS)));
+            self.was_quiescent = false;
+            self.check_at = self.check_at.min(now.next_multiple_of_ms(HEARTBEAT_MS));
         }
     }
 
@@ -58,7 +59,8 @@ impl BucketGroup {
         let (now, Some(member)) = (site.now.time, &self.member) else {
             return false;
         };
-        let (raft_log, cluster) = (&member.raft_log, site.routing.ring().cluster());
+        let raft_log = &member.raft_log;
+        let cluster = site.routing.ring().cluster();
         now >= self.used_at.plus_ms(IDLE_MS)
             && raft_log.raft.is_at_rest()
             && raft_log.stored() == raft_log.raft.committed()
@@ -70,7 +72,8 @@ impl BucketGroup {
     fn quiesce(&mut self, now: Time) {
         if let Some(member) = &mut self.member {
             member.raft_log.raft.quiesce(now.plus_ms(QUIESCENT_MS_MAX));
-            (self.was_quiescent, self.check_at) = (true, Time::NEVER);
+            self.was_quiescent = true;
+            self.check_at = Time::NEVER;
         }
     }
 
@@ -88,7 +91,8 @@ impl BucketGroup {
 
     fn quiesce_as_leader(&mut self, site: &mut Site) -> bool {
         let Some(member) = &self.member else { return false };
-        let (raft_log, now) = (&member.raft_log, site.now.time);
+        let raft_log = &member.raft_log;
+        let now = site.now.time;
         let has_no_locks = (member.service.as_ref()).is_some_and(|service| service.database.lock_count() == 0);
         // Members say in their answers to heartbeats whether they are fit to lead, so the leader awaits two rounds.
         let has_heard_all =

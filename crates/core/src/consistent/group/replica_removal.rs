@@ -58,7 +58,8 @@ impl ReplicaRemoval {
         } else if site.now.time < self.due && !is_urgent {
             return self.due;
         }
-        (self.is_ending, self.page_began_at) = (self.next.is_none(), site.now.time);
+        self.is_ending = self.next.is_none();
+        self.page_began_at = site.now.time;
         let rate = if is_urgent {
             BUDGET_MAX
         } else {

@@ -189,7 +189,8 @@ impl StatusPoll {
         if left > longest.voters.len() / 2 && is_caught_up(best) && is_recent(best) {
             return Err(NoRescue::NotNeeded);
         }
-        let (after, voters) = (descriptor.era, vec![*member_id]);
+        let after = descriptor.era;
+        let voters = vec![*member_id];
         Ok(Rescue {
             command: cluster::Command::Found { group, after, voters },
             survivor: member_id.node,

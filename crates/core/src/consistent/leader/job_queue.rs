@@ -30,7 +30,8 @@ impl Queue {
     /// Enqueues a call. A full queue drops it, and the caller will resend it. Calls of this node's clients are never
     /// dropped, since their jobs are in its memory anyway.
     pub(crate) fn push(&mut self, from: NodeId, request: CallRequest, share: &Share, site: &Site) {
-        let (now, is_own) = (site.now.time, from == site.id);
+        let now = site.now.time;
+        let is_own = from == site.id;
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&request.call) {
             return;
         }

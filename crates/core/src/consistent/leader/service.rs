@@ -210,7 +210,8 @@ impl Service {
 
     /// True if this group's jobs wait because other groups hold the backlog budget.
     pub(crate) fn is_starved(&self, raft_log: &RaftLog) -> bool {
-        let (budget, own) = (raft_log.share.for_writes(), self.backlog_bytes(raft_log));
+        let budget = raft_log.share.for_writes();
+        let own = self.backlog_bytes(raft_log);
         self.queue.has_work() && self.running.is_none() && budget.is_little(own) && !budget.admits(own)
     }
 
@@ -275,7 +276,8 @@ impl Service {
     /// Prefetches the first records of the queued jobs whose arrival numbers are above `before`. Returns those that the
     /// table lacks, and the last of the numbers.
     fn first_keys_after(&self, before: u64) -> (Vec<RecordKey>, u64) {
-        let (mut keys, mut last) = (Vec::new(), before);
+        let mut keys = Vec::new();
+        let mut last = before;
         for (arrival, job) in self.queue.upcoming().take(LOOK_AHEAD).filter(|next| next.0 > before) {
             keys.extend(job.first_key());
             last = arrival;
@@ -291,7 +293,8 @@ impl Service {
         };
         let mut given = std::mem::take(given);
         if site.now.time >= running.deadline {
-            (given, running.deadline) = (Given::Nothing, Time::NEVER);
+            given = Given::Nothing;
+            running.deadline = Time::NEVER;
             self.database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
         }
         if let Some((key, storage)) = running.loaded.take().zip(storage.as_deref_mut()) {
@@ -317,7 +320,8 @@ impl Service {
                 if done.deleted.unswept_trims > 0 {
                     site.notice(Notice::TrimUnswept { bucket: self.bucket });
                 }
-                let (queued, may_end_wide_lock) = (running.queued.take(), running.may_end_wide_lock);
+                let queued = running.queued.take();
+                let may_end_wide_lock = running.may_end_wide_lock;
                 self.running = None;
                 self.end(queued, done, share, site.now.time);
                 self.gathering.may_end_wide_lock |= may_end_wide_lock && !self.gathering.answers.is_empty();
@@ -473,7 +477,8 @@ impl Service {
             self.queue.blocked.signal_all();
         }
         let Some(queued) = queued else {
-            (self.is_sweep_due, self.has_swept) = (matches!(done.ending, Ending::Swept { is_more: true }), true);
+            self.is_sweep_due = matches!(done.ending, Ending::Swept { is_more: true });
+            self.has_swept = true;
             return;
         };
         self.is_sweep_due |= done.wakes_sweep;

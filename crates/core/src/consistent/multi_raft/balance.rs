@@ -67,11 +67,10 @@ impl Balance {
         let steps_max = counts.values().sum::<usize>().saturating_sub(1).min(STEP_GROUPS_MAX);
         // A group that is being split keeps its leader, since the split would start over at a new one.
         let splits = site.routing.ring().cluster().splits();
-        let parents = Vec::from_iter(
-            splits
-                .filter(|_| !active(Mutant::BalanceRestartsSplit))
-                .map(|(parent, ..)| parent),
-        );
+        let mut parents = Vec::from_iter(splits.map(|(parent, ..)| parent));
+        if active(Mutant::BalanceRestartsSplit) {
+            parents.clear();
+        }
         let free = leading.filter(|(member, _)| !parents.contains(&member.raft_log.group));
         let steps = free.filter_map(|(member, (class, node))| {
             let count = counts.get_mut(&class)?;

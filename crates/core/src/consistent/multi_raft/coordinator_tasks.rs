@@ -189,7 +189,8 @@ impl CoordinatorTasks {
 impl Groups {
     /// Begins a coordinator task for a client's job in a split bucket.
     pub(super) fn begin_task(&mut self, request: Request, site: &mut Site) {
-        let (now, bucket) = (site.now.time, request.bucket);
+        let now = site.now.time;
+        let bucket = request.bucket;
         if self.tasks.len() >= CALLS_MAX {
             site.stats.busy += 1;
             return calls::refuse(request.origin, Cause::Busy { retry_after_ms: 100 }, site);
@@ -212,7 +213,7 @@ impl Groups {
         let since_ms = Some(request.since.0 / 1_000);
         let task = if request.job.language() == FEED_LANGUAGE {
             // The time that a client has waited for changes gives it no precedence for locks.
-            let since_ms = since_ms.filter(|_| !request.may_block());
+            let since_ms = if request.may_block() { None } else { since_ms };
             CoordinatorTask::feed(map, context, request.job, since_ms, wait_ms)
         } else {
             site.stats.transactions += 1;
@@ -276,8 +277,11 @@ impl Groups {
         let Some(running) = self.tasks.running.get_mut(&id) else {
             return;
         };
-        let (now, bucket, background) = (site.now.time, running.bucket, running.background.clone());
-        let (map, held_before) = (self.router.map(bucket), running.task.held_bytes() as u64);
+        let now = site.now.time;
+        let bucket = running.bucket;
+        let background = running.background.clone();
+        let map = self.router.map(bucket);
+        let held_before = running.task.held_bytes() as u64;
         let reports = map.map(|map| running.task.advance(now.0 / 1_000, site.agreed_wall().0, map));
         let is_over = reports.is_none() || running.task.is_over();
         let held = if is_over { 0 } else { running.task.held_bytes() as u64 };
@@ -363,7 +367,8 @@ impl Groups {
     }
 
     fn call_for(&mut self, id: u64, bucket: BucketId, outgoing: Outgoing, site: &mut Site) {
-        let (now, group) = (site.now.time, GroupId(outgoing.group));
+        let now = site.now.time;
+        let group = GroupId(outgoing.group);
         let origin = outgoing
             .number
             .map_or(Origin::Nobody, |call| Origin::CoordinatorTask(id, call));
@@ -375,7 +380,7 @@ impl Groups {
             return calls::refuse(origin, Cause::Unavailable(UNSERVED.into()), site);
         }
         let client = (self.tasks.running.get(&id)).and_then(|running| running.client.as_ref());
-        let ranked = client.filter(|_| outgoing.has_rank_of_client);
+        let ranked = if outgoing.has_rank_of_client { client } else { None };
         let request = Request {
             origin,
             bucket,

@@ -278,7 +278,8 @@ impl Groups {
             self.with_storage(id, storage.as_deref_mut(), site, BucketGroup::pass_calls_on);
             self.with(id, site, BucketGroup::end_turn);
         }
-        (self.due, self.logs) = (self.index.next_due(), self.index.logs());
+        self.due = self.index.next_due();
+        self.logs = self.index.logs();
     }
 
     /// Adapts to a new ring: adds the groups that were founded, and forgets those of which nothing is left.
@@ -303,7 +304,8 @@ impl Groups {
     /// True if no group of this partition holds up this node's next step in the partition's move.
     #[must_use]
     pub(crate) fn have_done_their_share(&self, place: cluster::PartId, part: &Part, site: &Site) -> bool {
-        let (cluster, role) = (site.routing.ring().cluster(), role_of(site.id, part));
+        let cluster = site.routing.ring().cluster();
+        let role = role_of(site.id, part);
         let founded = cluster
             .founded()
             .filter(|id| cluster.place_of_group(*id) == Some(place));

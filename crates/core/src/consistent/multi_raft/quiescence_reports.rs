@@ -65,7 +65,8 @@ impl Groups {
             let Some(member) = group.member.as_mut().filter(|it| it.raft_log.raft.is_quiescent()) else {
                 continue;
             };
-            let (raft, era) = (&member.raft_log.raft, member.raft_log.era);
+            let raft = &member.raft_log.raft;
+            let era = member.raft_log.era;
             let mut tell = |node| by_node.entry(node).or_default().push((*id, era, raft.last()));
             if !member.raft_log.is_leading() {
                 raft.leader().into_iter().for_each(|leader| tell(leader.node));

@@ -162,7 +162,9 @@ impl Groups {
         Some(match site.catalog.bucket(request.bucket) {
             Some(bucket) if let Some(cause) = self.language_mismatch(bucket, request.job.language(), site) => cause,
             Some(bucket) if bucket.mode == Mode::Consistent && deadline <= site.now.time => {
-                let (needed, answered, n) = (bucket.n / 2 + 1, 0, bucket.n);
+                let needed = bucket.n / 2 + 1;
+                let answered = 0;
+                let n = bucket.n;
                 Cause::NotEnoughReplicas { needed, answered, n }
             }
             Some(bucket) if bucket.mode == Mode::Consistent && request.job.as_bytes().len() <= bytes_max => {
@@ -203,7 +205,8 @@ impl Groups {
 
     /// Makes a call to one group.
     pub(super) fn begin(&mut self, id: GroupId, request: Request, site: &mut Site) {
-        let (origin, may_block) = (request.origin, request.may_block());
+        let origin = request.origin;
+        let may_block = request.may_block();
         match self.groups.get_mut(&id) {
             // The group's turn is due already, and the call does nothing before that, so the group need not be
             // advanced.

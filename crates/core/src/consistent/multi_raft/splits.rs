@@ -92,7 +92,8 @@ impl Splits {
 
     pub(crate) fn on_indivisible(&mut self, group: GroupId, why: Oversize) {
         if let Some(measured) = self.measured.get_mut(&group) {
-            (measured.is_indivisible, measured.why) = (true, Some(why));
+            measured.is_indivisible = true;
+            measured.why = Some(why);
         }
     }
 }
@@ -103,7 +104,11 @@ impl Groups {
         let measured = self.splits.measured.get(&id).and_then(|measured| measured.why);
         let has_no_room = site.routing.ring().cluster().slot_groups().count() >= GROUPS_MAX.into();
         let why = measured.or(has_no_room.then_some(Oversize::TooManyGroups));
-        why.filter(|_| bytes > self.settings.group_bytes_max)
+        if bytes > self.settings.group_bytes_max {
+            why
+        } else {
+            None
+        }
     }
 
     pub(super) fn check_splits(&mut self, site: &mut Site) {
@@ -116,7 +121,8 @@ impl Groups {
         self.report_quiescence(site);
         self.split_tables_bucket_if_large(site);
         self.order_lost_splits(site);
-        let (cluster, mut led) = (site.routing.ring().cluster(), Vec::new());
+        let cluster = site.routing.ring().cluster();
+        let mut led = Vec::new();
         for (id, mapped) in cluster.slot_groups() {
             let member = self.groups.get_mut(&id).and_then(|group| group.member.as_mut());
             if let Some(GroupMember {
@@ -152,8 +158,8 @@ impl Groups {
         }
         for (id, bucket, actions, bytes) in led {
             self.begin_recovery_actions(id, bucket, actions, site);
-            if let Some(bytes) =
-                bytes.filter(|_| splits.iter().all(|(parent, child, _)| ![*parent, *child].contains(&id)))
+            if let Some(bytes) = bytes
+                && splits.iter().all(|(parent, child, _)| ![*parent, *child].contains(&id))
             {
                 self.split_if_large(id, bucket, bytes, site);
             }
@@ -217,11 +223,9 @@ impl Groups {
     }
 
     fn split_if_large(&mut self, id: GroupId, bucket: BucketId, bytes: u64, site: &mut Site) {
-        let (now, bytes_max, cluster) = (
-            site.now.time,
-            self.settings.group_bytes_max,
-            site.routing.ring().cluster(),
-        );
+        let now = site.now.time;
+        let bytes_max = self.settings.group_bytes_max;
+        let cluster = site.routing.ring().cluster();
         let has_size = site
             .catalog
             .bucket(bucket)

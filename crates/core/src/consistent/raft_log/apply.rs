@@ -19,7 +19,8 @@ impl RaftLog {
     }
 
     pub(super) fn apply(&mut self, upto: u64, site: &mut Site) {
-        let (mut entries, mut records) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut records = 0;
         for index in self.applied + 1..=upto {
             if let Some(Content::Data(data)) = self.raft.entry(index).map(|entry| &entry.content) {
                 records += records::changes_in(data).count() as u64;

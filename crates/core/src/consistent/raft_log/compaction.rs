@@ -12,7 +12,8 @@ use crate::site::Site;
 impl RaftLog {
     /// What the log holds in memory.
     pub(crate) fn held(&self) -> Held {
-        let (raft, committed) = (&self.raft, self.raft.committed());
+        let raft = &self.raft;
+        let committed = self.raft.committed();
         let saved = raft.durable().max(committed);
         let undecided = raft.bytes_between(committed, saved);
         let unstored = raft.bytes_between(self.stored, raft.last().index);
@@ -39,7 +40,8 @@ impl RaftLog {
 
     /// True if this follower has refused entries because other groups use up the memory budget.
     pub(crate) fn is_starved(&self) -> bool {
-        let (budget, unstored) = (self.share.for_entries(), self.held().unstored);
+        let budget = self.share.for_entries();
+        let unstored = self.held().unstored;
         self.reported_over_budget && budget.is_little(unstored) && budget.is_full(unstored)
     }
 
@@ -73,7 +75,8 @@ impl RaftLog {
         };
         let upto = |bytes_max: u64| shared.max(self.raft.index_keeping(bytes_max)).min(stored);
         let bytes_max = self.share.log_bytes_max();
-        let (in_memory, on_disk) = (upto(bytes_max), upto(bytes_max / GROUP_LOG_DISK_PARTS));
+        let in_memory = upto(bytes_max);
+        let on_disk = upto(bytes_max / GROUP_LOG_DISK_PARTS);
         let on_disk = on_disk.min(self.raft.trimmable());
         if on_disk > self.head.start.at.index
             && let Some(start) = self.raft.start_at(on_disk)

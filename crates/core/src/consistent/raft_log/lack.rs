@@ -35,7 +35,8 @@ structs! {
 impl RaftLog {
     /// Restarts this log at `start`, because the leader's log does not continue it, and marks all records as lacking.
     pub(crate) fn restart_at(&mut self, start: Start, time_ms: u64, site: &mut Site) {
-        let (mut effects, unstored) = (Vec::new(), self.raft.bytes_between(self.stored, self.last));
+        let mut effects = Vec::new();
+        let unstored = self.raft.bytes_between(self.stored, self.last);
         if !self.raft.copy(start, &mut effects) {
             return self.tell_lack(site);
         }
@@ -122,12 +123,17 @@ impl RaftLog {
 
     /// Advances the snapshot transfer to its next hole.
     pub(crate) fn skip_intact(&mut self) {
-        let Some(lack) = self.lack.as_ref().filter(|_| !self.holes.is_empty()) else {
+        let Some(lack) = self.lack.as_ref() else {
             return;
         };
-        let hole = self
-            .next_hole(&lack.next)
-            .filter(|_| lack.is_refill || !active(Mutant::HoleSkipped));
+        if self.holes.is_empty() {
+            return;
+        }
+        let hole = if lack.is_refill || !active(Mutant::HoleSkipped) {
+            self.next_hole(&lack.next)
+        } else {
+            None
+        };
         let next = hole.map_or(&lack.end, |hole| &hole.start).max(&lack.next).clone();
         self.lack = self.lack.take().map(|lack| Lack { next, ..lack });
     }
@@ -145,7 +151,8 @@ impl RaftLog {
             self.holes.clear();
         }
         self.holes.add(start.clone()..end.clone());
-        let (next, upto) = (start.clone(), 0);
+        let next = start.clone();
+        let upto = 0;
         self.lack = Some(match old {
             None => Lack {
                 start,

@@ -157,7 +157,11 @@ impl RaftLog {
             era: notes.era,
             member_since_boot: notes.member_since_boot.min(site.incarnation),
             holes: Holes::open(&log.snapshot, lacking, head.member_id, site.incarnation),
-            lack: notes.lack.filter(|_| !active(Mutant::LackNotDurable)),
+            lack: if active(Mutant::LackNotDurable) {
+                None
+            } else {
+                notes.lack
+            },
             applied: notes.applied,
             stored: notes.applied,
             is_member: true,
@@ -208,10 +212,13 @@ impl RaftLog {
     /// Begins the era of a founding whose first `voters` include this member. The log continues with an entry that
     /// names those voters.
     pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
-        let (term, vote) = (self.head.ballot.term + 1, None);
+        let term = self.head.ballot.term + 1;
+        let vote = None;
         // A rescue (a founding after the loss of a majority) accepts this member's records even if some are lacking,
         // since no other copy is left.
-        (self.era, self.head.ballot, self.lack) = (era, Ballot { term, vote }, None);
+        self.era = era;
+        self.head.ballot = Ballot { term, vote };
+        self.lack = None;
         self.is_superseded = false;
         let content = Content::Voters(voters);
         self.restart_raft(&[Entry { term, content }], site);
@@ -220,7 +227,8 @@ impl RaftLog {
     /// Takes a new member id, because the disk may have forgotten a vote or an entry. Log and records stay, and the new
     /// id has neither voted nor acknowledged anything.
     pub(crate) fn change_member_id(&mut self, site: &mut Site) {
-        (self.head.member_id, self.member_since_boot) = (draw_member_id(site), site.incarnation);
+        self.head.member_id = draw_member_id(site);
+        self.member_since_boot = site.incarnation;
         self.restart_raft(&[], site);
     }
 
@@ -232,7 +240,8 @@ impl RaftLog {
         self.raft.unload(unloaded, self.head.start.at.index);
         self.awaited.clear();
         self.discarded.clear();
-        (self.is_member, self.shared) = (false, 0);
+        self.is_member = false;
+        self.shared = 0;
         self.tell_lack(site);
         self.write(Awaited::MemberId, more, site);
     }
@@ -305,7 +314,9 @@ impl RaftLog {
 
     pub(crate) fn on_raft(&mut self, header: Header, mut message: raft::Message, site: &mut Site) {
         self.resume(site);
-        let (from, term, mut effects) = (message.from, message.term, Vec::new());
+        let from = message.from;
+        let term = message.term;
+        let mut effects = Vec::new();
         if let raft::Rpc::Append(append) = &mut message.rpc
             && self.share.for_entries().is_full(self.held().unstored)
             && !active(Mutant::IgnoresBackpressure)
@@ -341,7 +352,8 @@ impl RaftLog {
                 // The addressee is a member id that this node had before it lost its disk.
                 Effect::Send(message) if message.to.node == site.id => {}
                 Effect::Send(message) => {
-                    let (to, message) = (message.to.node, GroupMessage::Raft(self.header(site), message));
+                    let to = message.to.node;
+                    let message = GroupMessage::Raft(self.header(site), message);
                     send_about_group(&[to], self.group, message, site);
                 }
                 Effect::Leader(_) if active(Mutant::CalendarAtTermStart) && self.is_leading() => {
@@ -372,11 +384,13 @@ impl RaftLog {
 
     fn save(&mut self, save: Save, site: &mut Site) {
         if let Some(start) = save.start {
-            (self.applied, self.head.committed) = (start.at.index, start.at.index);
+            self.applied = start.at.index;
+            self.head.committed = start.at.index;
             self.commits.push_back((None, start.at.index));
             self.head.start = start;
         }
-        (self.head.ballot, self.last) = (save.ballot, save.after);
+        self.head.ballot = save.ballot;
+        self.last = save.after;
         self.write(Awaited::Save(save.number), &save.entries, site);
     }
 
@@ -465,7 +479,8 @@ impl RaftLog {
 
     /// Writes the head, and appends these entries to the log on disk. The head announces the next batch to apply.
     fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
-        let (now, after) = (site.now.time, self.last);
+        let now = site.now.time;
+        let after = self.last;
         self.last += entries.len() as u64;
         let is_save = matches!(awaited, Awaited::Save(_));
         let is_gathering = is_save && now < self.unannounced_since.plus_ms(GATHER_MS);
@@ -544,7 +559,8 @@ impl RaftLog {
 
 /// A leader addresses member id 0 when it does not know a node's member id, so no member gets that id.
 fn draw_member_id(site: &mut Site) -> MemberId {
-    let (node, number) = (site.id, site.random.next_u64() | 1);
+    let node = site.id;
+    let number = site.random.next_u64() | 1;
     let number = if active(Mutant::MemberIdReused) { 1 } else { number };
     MemberId { node, number }
 }

@@ -53,7 +53,8 @@ impl RaftLog {
     pub(super) fn save_time(&mut self, site: &mut Site) {
         let written_at = self.written_at;
         self.write(Awaited::Nothing, &[], site);
-        (self.written_at, self.time_saved_at) = (written_at, site.now.time);
+        self.written_at = written_at;
+        self.time_saved_at = site.now.time;
     }
 }
 

@@ -124,7 +124,8 @@ impl StaleReader {
         }
         while self.steps_left > 0 && (self.running.is_some() || calls.next_local().is_some()) {
             if !self.serves(raft_log, site.now.time) {
-                (self.running, self.database) = (None, None);
+                self.running = None;
+                self.database = None;
                 calls.send_local_to_leader();
                 break;
             }
@@ -144,7 +145,8 @@ impl StaleReader {
                 }
             };
             if site.now.time >= running.deadline {
-                (given, running.deadline) = (Given::Nothing, Time::NEVER);
+                given = Given::Nothing;
+                running.deadline = Time::NEVER;
                 database.abort(Error::Stopped { after_ms: JOB_MS_MAX });
             }
             self.steps_left -= 1;

@@ -209,7 +209,8 @@ impl SnapshotTransfer {
         // A page counts against the pace only after it has come, so groups with a single page would never wait. A
         // transfer therefore waits before its first page while the node is far over its pace. A few long transfers can
         // keep it so for hours, so one new transfer may begin every `LOST_MS` all the same.
-        let (now, is_first) = (site.now.time, self.page_began_at == Time(0));
+        let now = site.now.time;
+        let is_first = self.page_began_at == Time(0);
         let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
         let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
         if !raft_log.share.for_pages().admits(0) || must_wait {
@@ -226,7 +227,8 @@ impl SnapshotTransfer {
             site.snapshot_began_at = now;
         }
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
-        match raft_log.wanted().filter(|_| may_compare) {
+        let wanted = if may_compare { raft_log.wanted() } else { None };
+        match wanted {
             _ if !raft_log.has_others() && damage::wants_one_record(raft_log) => {
                 raft_log.is_paused = true;
                 self.state = State::Rereading(None);
@@ -247,10 +249,14 @@ impl SnapshotTransfer {
         let voters = raft_log.raft.voters().iter().map(|member_id| member_id.node);
         let sources: Vec<NodeId> = voters.filter(|node| site.peers.is_up(*node)).collect();
         let can_pull = !sources.is_empty() && !full_disk::refuses_replication(site);
-        let Some((start, end)) = raft_log.wanted().filter(|_| can_pull) else {
+        let Some((start, end)) = raft_log.wanted() else {
             return self.retry(raft_log, site);
         };
-        let (nonce, until) = (site.random.next_u64(), site.now.time.plus_ms(LOST_MS));
+        if !can_pull {
+            return self.retry(raft_log, site);
+        }
+        let nonce = site.random.next_u64();
+        let until = site.now.time.plus_ms(LOST_MS);
         let end = own_end.unwrap_or(end);
         let pull = Pull {
             era: raft_log.era,
@@ -296,7 +302,8 @@ impl SnapshotTransfer {
     fn retry(&mut self, raft_log: &mut RaftLog, site: &Site) {
         self.failures += 1;
         let until = site.now.time.plus_ms(RETRY_MS);
-        (self.state, raft_log.is_paused) = (State::Resting { until }, false);
+        self.state = State::Resting { until };
+        raft_log.is_paused = false;
     }
 
     /// Another member requests a page. Records that this one lacks are never sent.
@@ -308,9 +315,8 @@ impl SnapshotTransfer {
         raft_log: &RaftLog,
         site: &mut Site,
     ) {
-        if let Some(hole) = raft_log
-            .next_hole(&pull.start)
-            .filter(|_| !active(Mutant::GivesWhatItLacks))
+        if let Some(hole) = raft_log.next_hole(&pull.start)
+            && !active(Mutant::GivesWhatItLacks)
         {
             if let Some(until) = raft_log.unfilled_until(&pull.start)
                 && pull.era == raft_log.era
@@ -332,7 +338,11 @@ impl SnapshotTransfer {
             let served = ServedPull {
                 pull,
                 digests,
-                due: Some(site.snapshots_given_until).filter(|_| !active(Mutant::SnapshotSourceNotSpared)),
+                due: if active(Mutant::SnapshotSourceNotSpared) {
+                    None
+                } else {
+                    Some(site.snapshots_given_until)
+                },
                 reading: None,
             };
             self.pulls.insert(from, served);
@@ -556,17 +566,22 @@ fn replace(
     site.stats.repaired_records += own.damaged.len() as u64;
     site.damage.forget_range(&range.start[..]..&range.end[..]);
     let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
-    let (bytes, equal_bytes) = (length_of(&page.records[..sent]), length_of(&page.records[sent..]));
+    let bytes = length_of(&page.records[..sent]);
+    let equal_bytes = length_of(&page.records[sent..]);
     for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {
         changes.insert(records::key_of(bucket, name), Some(value.clone()));
     }
     changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
-    for (key, record) in own.records.into_iter().filter(|_| !active(Mutant::NotEmptied)) {
-        if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
-            changes.remove(&key);
+    if !active(Mutant::NotEmptied) {
+        for (key, record) in own.records {
+            if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
+                changes.remove(&key);
+            }
         }
     }
-    (lack.next, lack.upto, raft_log.is_paused) = (range.end, lack.upto.max(page.at_most), false);
+    lack.next = range.end;
+    lack.upto = lack.upto.max(page.at_most);
+    raft_log.is_paused = false;
     site.stats.copied_bytes += bytes;
     let pause_us = site
         .background

@@ -188,9 +188,11 @@ pub(crate) fn siblings_record() -> impl Strategy<Value = SiblingsRecord> {
     parts.prop_map(|(seen, siblings, marks, moments)| {
         let siblings: SmallVec<[(Dot, Version); 1]> = siblings.into_iter().collect();
         let mut growth = Growth::default();
-        for (which, at) in moments.iter().filter(|_| !seen.vector().is_empty()) {
-            let actor = seen.vector()[which.index(seen.vector().len())].0;
-            growth.note(actor, Wall(u64::from(*at)));
+        if !seen.vector().is_empty() {
+            for (which, at) in moments.iter() {
+                let actor = seen.vector()[which.index(seen.vector().len())].0;
+                growth.note(actor, Wall(u64::from(*at)));
+            }
         }
         SiblingsRecord {
             seen,

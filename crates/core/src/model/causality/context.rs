@@ -231,7 +231,8 @@ mod tests {
 
     #[test]
     fn parts_that_are_not_in_their_one_form_are_refused() {
-        let (a, b) = (actor_of(1), actor_of(2));
+        let a = actor_of(1);
+        let b = actor_of(2);
         let dot = |actor, counter| Dot { actor, counter };
         assert!(Context::from_canonical(vec![(a, 2), (b, 1)], vec![dot(a, 4), dot(a, 5), dot(b, 3)]).is_some());
         assert_eq!(

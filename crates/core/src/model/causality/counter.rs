@@ -70,7 +70,10 @@ impl LwwRecord {
     /// if the hybrid clock was ahead of the wall clock.
     #[must_use]
     pub(crate) fn expiry_clock(&self) -> Option<Hlc> {
-        let at = self.expiry.at.filter(|_| self.expiry.timestamp >= self.timestamp)?;
+        let at = self.expiry.at?;
+        if self.expiry.timestamp < self.timestamp {
+            return None;
+        }
         Some(Hlc::at(at.min(Hlc::IMPOSSIBLE.wall())).max(self.expiry.timestamp.hlc))
     }
 
@@ -86,7 +89,8 @@ impl LwwRecord {
         let Some(newest) = self.shares.newest() else {
             return self;
         };
-        let (sum, at) = (self.shares.sum(), self.expires_at());
+        let sum = self.shares.sum();
+        let at = self.expires_at();
         match &mut self.payload {
             // If a concurrent write has left text under the shares, the text shows.
             Payload::Value(value) => {
@@ -102,7 +106,8 @@ impl LwwRecord {
         } else if self.expiry.timestamp >= newest {
             self.expiry.at = None;
         }
-        (self.timestamp, self.shares) = (newest, Shares::default());
+        self.timestamp = newest;
+        self.shares = Shares::default();
         self
     }
 }

@@ -88,7 +88,8 @@ impl Record {
     /// written later forgets its request ids. It is for backups and exports, which hold no hidden fields.
     #[must_use]
     pub fn no_later_than(mut self, wall: Wall) -> Self {
-        let (is_later, ceiling) = (self.latest() > wall, Hlc::at(wall));
+        let is_later = self.latest() > wall;
+        let ceiling = Hlc::at(wall);
         match &mut self {
             Self::Siblings(record) if is_later => record.marks = RequestMarks::new(),
             Self::Siblings(_) => {}
@@ -105,7 +106,8 @@ impl Record {
                     let at = record.expires_at();
                     record.timestamp.hlc = record.timestamp.hlc.min(ceiling);
                     let timestamp = record.timestamp;
-                    (record.expiry, record.marks) = (Expiry { timestamp, at }, RequestMarks::new());
+                    record.expiry = Expiry { timestamp, at };
+                    record.marks = RequestMarks::new();
                 }
             }
         }

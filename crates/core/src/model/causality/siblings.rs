@@ -86,7 +86,8 @@ impl SiblingsRecord {
     /// holds it. If the sides hold one write under different dots, the version with the smallest stays.
     pub fn merge(&mut self, other: &Self) {
         // Judge each side by its own marks: it may learn only in this merge that two dots are one write.
-        let (mine, theirs) = (self.names(), other.names());
+        let mine = self.names();
+        let theirs = other.names();
         for (dot, version) in &other.siblings {
             self.insert_sibling(*dot, version.clone());
         }
@@ -236,7 +237,8 @@ mod tests {
         assert_eq!(at_x.context(), &vector(&[(SX, 2)]));
         assert_eq!(dots(&at_x), [dot(SX, 2)]);
 
-        let (mut at_y, mut at_z) = (at_x.clone(), at_x.clone());
+        let mut at_y = at_x.clone();
+        let mut at_z = at_x.clone();
         let seen_d2 = at_x.context().clone();
         at_y.put(&seen_d2, dot(SY, 1), version("D3"));
         assert_eq!(at_y.context(), &vector(&[(SX, 2), (SY, 1)]));
@@ -285,7 +287,8 @@ mod tests {
 
     #[test]
     fn one_request_stamped_at_two_replicas_is_one_version_with_the_smallest_dot() {
-        let (mut at_x, mut at_y) = (SiblingsRecord::default(), SiblingsRecord::default());
+        let mut at_x = SiblingsRecord::default();
+        let mut at_y = SiblingsRecord::default();
         at_x.put(&Context::new(), dot(SX, 1), version("once"));
         at_x.mark(mark(1_000, "pay-42", 7, dot(SX, 1)));
         at_y.put(&Context::new(), dot(SY, 1), version("once"));
@@ -302,7 +305,8 @@ mod tests {
     #[test]
     fn a_request_that_was_replaced_under_one_name_is_replaced_under_all() {
         for (first, second) in [(SX, SY), (SY, SX)] {
-            let (mut unheard, mut heard) = (SiblingsRecord::default(), SiblingsRecord::default());
+            let mut unheard = SiblingsRecord::default();
+            let mut heard = SiblingsRecord::default();
             for (record, node) in [(&mut unheard, first), (&mut heard, second)] {
                 record.put(&Context::new(), dot(node, 1), version("once"));
                 record.mark(mark(1_000, "pay-42", 7, dot(node, 1)));
@@ -328,7 +332,8 @@ mod tests {
         let mut record = SiblingsRecord::default();
         for number in 1..=17 {
             let wall = Wall(if number == 17 { 1_000 } else { 1_300 });
-            let (seen, order) = (record.context().clone(), record.marks.next_order(wall));
+            let seen = record.context().clone();
+            let order = record.marks.next_order(wall);
             record.put(&seen, dot(SX, number), version("v"));
             record.mark(RequestMark::new(order, wall, (id(number), 7), dot(SX, number)));
         }
@@ -346,7 +351,8 @@ mod tests {
 
     /// Writes a value whose client gave an id.
     fn write(record: &mut SiblingsRecord, id: &str, wall: Wall, dot: Dot) {
-        let (seen, order) = (record.context().clone(), record.marks.next_order(wall));
+        let seen = record.context().clone();
+        let order = record.marks.next_order(wall);
         record.put(&seen, dot, version("v"));
         let id = ClientRequestId::parse(id).expect("legal");
         record.mark(RequestMark::new(order, wall, (id, 7), dot));
@@ -406,7 +412,8 @@ mod tests {
 
     #[test]
     fn requests_with_one_id_but_another_body_are_two_versions() {
-        let (mut at_x, mut at_y) = (SiblingsRecord::default(), SiblingsRecord::default());
+        let mut at_x = SiblingsRecord::default();
+        let mut at_y = SiblingsRecord::default();
         at_x.put(&Context::new(), dot(SX, 1), version("red"));
         at_x.mark(mark(1_000, "pay-42", 7, dot(SX, 1)));
         at_y.put(&Context::new(), dot(SY, 1), version("blue"));

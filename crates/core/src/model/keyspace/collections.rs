@@ -16,7 +16,8 @@ use crate::model::outcome::Cause;
 
 pub(super) fn check_name(field: &Bytes) -> Result<(), Cause> {
     if field.len() > SORT_KEY_BYTES_MAX {
-        let (limit, actual) = (SORT_KEY_BYTES_MAX as u64, field.len() as u64);
+        let limit = SORT_KEY_BYTES_MAX as u64;
+        let actual = field.len() as u64;
         return Err(Cause::KeyTooLarge { limit, actual });
     }
     Ok(())
@@ -85,7 +86,8 @@ impl Key<'_> {
         kind: KeyKind,
         named: impl ExactSizeIterator<Item = (&'a Bytes, Option<&'a Bytes>)>,
     ) -> Result<Vec<u8>, Cause> {
-        let (mut fields, mut added) = (BTreeMap::new(), Vec::with_capacity(named.len()));
+        let mut fields = BTreeMap::new();
+        let mut added = Vec::with_capacity(named.len());
         for (field, value) in named {
             check_name(field)?;
             self.check_size(value.map_or(0, Bytes::len))?;

@@ -15,7 +15,8 @@ use crate::model::outcome::Cause;
 
 impl Key<'_> {
     pub(super) fn increment(&mut self, by: i64, expires_at: Option<Wall>) -> Result<UpdateReply, Cause> {
-        let (old, record) = (self.string()?, self.gathered.head.as_deref());
+        let old = self.string()?;
+        let record = self.gathered.head.as_deref();
         let total = add(old.as_ref(), by, record, "value is not an integer or out of range")?;
         let hidden_up_to = self.hidden_up_to(record, old.is_some(), self.gathered.partition_cleared_at);
         let expires_at = match old {
@@ -24,7 +25,11 @@ impl Key<'_> {
         };
         let mut registers = self.step(by, hidden_up_to, expires_at);
         // An `EXPIRE` that had not heard of the key's deletion is not meant for a new counter.
-        let left_over = record.filter(|_| old.is_none()).map(|record| record.expiry);
+        let left_over = if old.is_none() {
+            record.map(|record| record.expiry)
+        } else {
+            None
+        };
         if let Some(left_over) = left_over.filter(|expiry| expiry.at.is_some() && expiry.timestamp.hlc > hidden_up_to) {
             let timestamp = Timestamp::end_of(left_over.timestamp.hlc);
             registers.expiry = registers.expiry.max(Expiry { timestamp, at: None });
@@ -55,7 +60,7 @@ impl Key<'_> {
             return record.hidden_up_to(cleared_at);
         }
         let has_expired = record.is_expired(self.wall) && record.expiry.timestamp.hlc > cleared_at;
-        let expired_at = record.expiry_clock().filter(|_| has_expired);
+        let expired_at = if has_expired { record.expiry_clock() } else { None };
         if expired_at.is_some() && active(Mutant::ClearedAtPresent) {
             return self.timestamps.stamp().hlc;
         }
@@ -86,7 +91,8 @@ impl Key<'_> {
             },
             Some(_) | None => Expiry::default(),
         };
-        let (steps, sum) = (1, by.into());
+        let steps = 1;
+        let sum = by.into();
         LwwRecord {
             expiry,
             shares: Shares::of(Share { began, steps, sum }),

@@ -51,7 +51,11 @@ impl Head {
         };
         let record = record.totalled(cleared);
         // An expiry that was set before the partition was cleared went with the key.
-        let expires_at = record.expires_at().filter(|_| record.expiry.timestamp.hlc > cleared);
+        let expires_at = if record.expiry.timestamp.hlc > cleared {
+            record.expires_at()
+        } else {
+            None
+        };
         let kind = match &record.payload {
             _ if expires_at.is_some_and(|at| at <= wall) => Kind::Expired,
             Payload::Value(value) if record.timestamp.hlc > cleared => Kind::String(value.data.clone()),

@@ -139,11 +139,16 @@ impl Key<'_> {
 
     /// When the key expires, if it exists.
     fn expires_at(&self) -> Option<Wall> {
-        self.head.expires_at.filter(|_| self.kind.is_some())
+        if self.kind.is_some() {
+            self.head.expires_at
+        } else {
+            None
+        }
     }
 
     pub(super) fn check_size(&self, bytes: usize) -> Result<(), Cause> {
-        let (limit, actual) = (u64::from(self.value_bytes_max), bytes as u64);
+        let limit = u64::from(self.value_bytes_max);
+        let actual = bytes as u64;
         if actual > limit {
             Err(Cause::ValueTooLarge { limit, actual })
         } else {
@@ -227,7 +232,8 @@ impl Key<'_> {
         if data.is_empty() {
             return Ok(UpdateReply::Integer(old.len() as i64));
         }
-        let (start, end) = (offset as usize, offset as usize + data.len());
+        let start = offset as usize;
+        let end = offset as usize + data.len();
         self.check_size(end)?;
         let mut bytes = BytesMut::zeroed(end.max(old.len()));
         bytes[..old.len()].copy_from_slice(&old);

@@ -87,7 +87,8 @@ impl Node {
             let failure = Failure::refused(Cause::Busy { retry_after_ms: 100 });
             return self.reply(request.id, Outcome::Failed(failure));
         }
-        let (now, deadline) = (self.site.now.time, self.deadline_of(&request.command));
+        let now = self.site.now.time;
+        let deadline = self.deadline_of(&request.command);
         let overdue_at = if active(Mutant::BulkWaitsUntilItFails) {
             Time::NEVER
         } else {
@@ -141,7 +142,9 @@ impl Bulk {
 
     fn on_ended(&mut self, id: RequestId, outcome: &Outcome, now: Time) {
         let ended = self.running.remove(&id);
-        if let Some(ended) = ended.filter(|_| !matches!(outcome, Outcome::Failed(_))) {
+        if let Some(ended) = ended
+            && !matches!(outcome, Outcome::Failed(_))
+        {
             let took_us = now.0.saturating_sub(ended.since.0).max(1);
             // Requests beyond the window may build a queue, and a single slow one proves little.
             let growth = if ended.began_within_window { 2 } else { 1 };

@@ -64,13 +64,15 @@ impl Rooms {
     /// The lowest budget, and whether any node has clients. A peer that has not answered may have some.
     pub(super) fn least(&self, site: &Site) -> Room {
         let mut least = self.own(site);
-        for peer in site.peers.up().filter(|_| !active(Mutant::BulkIgnoresPeers)) {
-            let Some((room, _)) = self.of_peers.get(&peer) else {
-                least.has_clients = true;
-                continue;
-            };
-            least.has_clients |= room.has_clients;
-            least.bytes_per_second = least.bytes_per_second.min(room.bytes_per_second);
+        if !active(Mutant::BulkIgnoresPeers) {
+            for peer in site.peers.up() {
+                let Some((room, _)) = self.of_peers.get(&peer) else {
+                    least.has_clients = true;
+                    continue;
+                };
+                least.has_clients |= room.has_clients;
+                least.bytes_per_second = least.bytes_per_second.min(room.bytes_per_second);
+            }
         }
         least
     }

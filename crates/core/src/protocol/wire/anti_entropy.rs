@@ -186,7 +186,8 @@ pub(super) fn numbers(list: &Bytes) -> Result<Vec<u16>, Malformed> {
 }
 
 pub(super) fn u128_of(cursor: &mut Cursor<'_>) -> Result<u128, Malformed> {
-    let (low, high) = (cursor.u64()?, cursor.u64()?);
+    let low = cursor.u64()?;
+    let high = cursor.u64()?;
     Ok(u128::from(high) << 64 | u128::from(low))
 }
 

@@ -248,7 +248,8 @@ fn pack_update(update: &Update) -> v1::Update {
             UPDATE_INCR
         }
         Update::HashIncr { field, by } => {
-            (packed.data, packed.increment) = (field.clone(), *by);
+            packed.data = field.clone();
+            packed.increment = *by;
             UPDATE_HASH_INCR
         }
         Update::SetAdd(members) => {

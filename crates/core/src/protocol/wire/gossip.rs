@@ -214,7 +214,9 @@ fn state(cursor: &mut Cursor<'_>) -> Result<MemberState, WireError> {
 }
 
 fn usage(cursor: &mut Cursor<'_>) -> Result<Usage, Malformed> {
-    let (busy_percent, disk_percent, flags) = (cursor.u8()?, cursor.u8()?, cursor.u8()?);
+    let busy_percent = cursor.u8()?;
+    let disk_percent = cursor.u8()?;
+    let flags = cursor.u8()?;
     if busy_percent.max(disk_percent) > 100 || flags & !(READY | TIMED) != 0 {
         return Err(Malformed);
     }

@@ -41,7 +41,8 @@ pub(super) fn pack_hello(hello: &Hello) -> v1::Hello {
 pub(super) fn unpack_hello(packed: v1::Hello) -> Result<Hello, WireError> {
     let short = |said| text(said, MEMBER_TEXT_BYTES_MAX);
     let id = |number| (number != 0).then_some(NodeId(number));
-    let (cluster, ring) = (packed.cluster_id, counted(packed.ring)?);
+    let cluster = packed.cluster_id;
+    let ring = counted(packed.ring)?;
     Ok(Hello {
         cluster: short(packed.cluster)?,
         member: Member {
@@ -131,7 +132,8 @@ mod tests {
 
     #[test]
     fn a_hello_has_these_bytes_for_ever() {
-        let (mut hello, mut frame) = (member(1, 5, Some(2)), BytesMut::new());
+        let mut hello = member(1, 5, Some(2));
+        let mut frame = BytesMut::new();
         hello.version = 5;
         encode_hello_frame(&hello, &mut frame).expect("short");
         assert_eq!(
@@ -147,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_hello_without_plain_links_and_a_dismissal_have_these_bytes_for_ever() {
-        let (mut hello, mut frame) = (tls_only(member(1, 5, Some(2))), BytesMut::new());
+        let mut hello = tls_only(member(1, 5, Some(2)));
+        let mut frame = BytesMut::new();
         hello.version = 5;
         encode_hello_frame(&hello, &mut frame).expect("short");
         assert_eq!(
@@ -174,7 +177,8 @@ mod tests {
     /// Older releases skip the last field, whose tag they don't know.
     #[test]
     fn a_hello_with_a_machine_ends_with_these_bytes_for_ever() {
-        let (mut hello, mut frame) = (member(1, 5, Some(2)), BytesMut::new());
+        let mut hello = member(1, 5, Some(2));
+        let mut frame = BytesMut::new();
         hello.member.machine = Some("m1".into());
         encode_hello_frame(&hello, &mut frame).expect("short");
         assert!(frame.ends_with(b"\x70\x01\x78\x01\x8a\x01\x02m1"), "{frame:x}");

@@ -100,7 +100,8 @@ pub(super) fn writes(list: &Bytes) -> Result<Vec<BatchedWrite>, WireError> {
     let mut cursor = Cursor::new(list);
     let mut writes = Vec::new();
     while cursor.left() > 0 {
-        let (op, epoch) = (OpId(cursor.u64()?), Epoch(cursor.u64()?));
+        let op = OpId(cursor.u64()?);
+        let epoch = Epoch(cursor.u64()?);
         let space = Space::of_write(bool::unpack(&mut cursor)?);
         let (key, record) = record(list, &mut cursor)?;
         if writes.len() == BATCH_WRITES_MAX {

@@ -69,7 +69,8 @@ pub(super) fn pack(reply: &ForwardReply) -> Result<v1::ForwardReply, EncodeError
 pub(super) fn unpack(reply: v1::ForwardReply) -> Result<Outcome, WireError> {
     let answered = || {
         let answered = reply.answered.as_ref().ok_or(WireError::Malformed)?;
-        let (count, n) = (byte(answered.answered)?, byte(answered.n)?);
+        let count = byte(answered.answered)?;
+        let n = byte(answered.n)?;
         Ok::<_, WireError>(Answered {
             answered: count,
             n,
@@ -153,8 +154,11 @@ fn pack_failure(failure: &Failure) -> v1::Failed {
 fn unpack_failure(failed: &v1::Failed) -> Result<Failure, WireError> {
     let text = || failed.text.clone();
     let small = |number: u64| u32::try_from(number).map_err(|_| WireError::Malformed);
-    let (limit, actual) = (failed.limit, failed.actual);
-    let (needed, answered, n) = (byte(failed.needed)?, byte(failed.answered)?, byte(failed.n)?);
+    let limit = failed.limit;
+    let actual = failed.actual;
+    let needed = byte(failed.needed)?;
+    let answered = byte(failed.answered)?;
+    let n = byte(failed.n)?;
     let cause = match failed.cause_code {
         BAD_REQUEST => Cause::BadRequest(text()),
         BAD_CONTEXT => Cause::BadContext(text()),
@@ -195,11 +199,14 @@ fn with_text(failed: &mut v1::Failed, text: &str, code: u32) -> u32 {
 }
 
 fn with_limit(failed: &mut v1::Failed, limit: u64, actual: u64, code: u32) -> u32 {
-    (failed.limit, failed.actual) = (limit, actual);
+    failed.limit = limit;
+    failed.actual = actual;
     code
 }
 
 fn with_answers(failed: &mut v1::Failed, [needed, answered, n]: [u8; 3], code: u32) -> u32 {
-    (failed.needed, failed.answered, failed.n) = (u32::from(needed), u32::from(answered), u32::from(n));
+    failed.needed = u32::from(needed);
+    failed.answered = u32::from(answered);
+    failed.n = u32::from(n);
     code
 }

@@ -75,12 +75,14 @@ pub(super) fn pack(group: GroupId, message: &Message) -> v1::Raft {
 
 pub(super) fn unpack(packed: &v1::Raft) -> Result<(GroupId, Message), WireError> {
     let mut member_ids = Cursor::new(&packed.member_id_list);
-    let (from, to) = (read_member_id(&mut member_ids)?, read_member_id(&mut member_ids)?);
+    let from = read_member_id(&mut member_ids)?;
+    let to = read_member_id(&mut member_ids)?;
     let position = Position {
         term: counted(packed.position_term)?,
         index: counted(packed.position_index)?,
     };
-    let (index, heartbeat) = (counted(packed.index)?, counted(packed.heartbeat)?);
+    let index = counted(packed.index)?;
+    let heartbeat = counted(packed.heartbeat)?;
     let needed_after = packed.needed_after.map(counted).transpose()?;
     let rpc = match packed.kind {
         ASK => Rpc::RequestVote {

@@ -9,7 +9,8 @@ use crate::protocol::relay::Relay;
 use crate::protocol::wire::{EncodeError, Frame, FrameDecoder, HEADER_BYTES, WireError, encode_relay_frame};
 
 fn request(rights: Rights) -> Relay {
-    let (id, path) = (7, "/a".into());
+    let id = 7;
+    let path = "/a".into();
     Relay::Request { id, path, rights }
 }
 
@@ -72,7 +73,8 @@ fn a_request_with_an_unknown_grant_is_skipped_and_the_next_frame_is_read() {
 
 #[test]
 fn a_response_that_fits_no_frame_appends_nothing() {
-    let (relay, mut out) = (response(vec![0; FRAME_BYTES_MAX].into()), BytesMut::new());
+    let relay = response(vec![0; FRAME_BYTES_MAX].into());
+    let mut out = BytesMut::new();
     assert_eq!(encode_relay_frame(&relay, &mut out), Err(EncodeError::TooLarge));
     assert!(out.is_empty());
 }

@@ -123,7 +123,8 @@ fn batches_of_writes_have_these_bytes_for_ever() {
 #[test]
 fn batches_of_reads_have_these_bytes_for_ever() {
     let body = |message| hex(&framed(&Envelope { message, ..pulse() })[41..]);
-    let (op, read) = (OpId(9), (Epoch(3), RecordKey::new(BucketId(1), 5, b"k", b"")));
+    let op = OpId(9);
+    let read = (Epoch(3), RecordKey::new(BucketId(1), 5, b"k", b""));
     let batch = |count| {
         let reads = vec![read.clone(); count];
         Message::ReadBatch(ReadBatch { op, reads })
@@ -142,7 +143,8 @@ fn batches_of_reads_have_these_bytes_for_ever() {
         "8a02220909000000000000001217000807000000000000000c0700000000000000666f726d"
     );
     for (count, is_read) in [(BATCH_READS_MAX, true), (BATCH_READS_MAX + 1, false)] {
-        let (message, mut out) = (batch(count), BytesMut::new());
+        let message = batch(count);
+        let mut out = BytesMut::new();
         encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
         assert_eq!(decode(out.freeze()).is_ok(), is_read);
     }
@@ -421,7 +423,8 @@ proptest! {
         for envelope in &envelopes {
             stream.extend_from_slice(&framed(envelope));
         }
-        let (mut buffer, mut got) = (BytesMut::new(), Vec::new());
+        let mut buffer = BytesMut::new();
+        let mut got = Vec::new();
         for piece in stream.chunks(cut) {
             buffer.extend_from_slice(piece);
             while let Some(frame) = FrameDecoder::new().next_frame(&mut buffer).expect("good frames") {

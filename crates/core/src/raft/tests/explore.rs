@@ -157,7 +157,9 @@ impl State {
         let host = self.world.host(node);
         let is_idle = host.saves.is_empty();
         let raft = &mut host.raft;
-        (raft.deadline, raft.loyal_until, raft.random) = (Time(0), Time(0), Random::new(0));
+        raft.deadline = Time(0);
+        raft.loyal_until = Time(0);
+        raft.random = Random::new(0);
         raft.led_term = 0;
         if is_idle {
             raft.asked.saves = 0;

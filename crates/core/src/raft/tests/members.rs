@@ -170,7 +170,9 @@ pub(crate) fn nobody_trims_what_a_copy_needs() {
     assert_eq!(world.hosts[2].raft.commit, 12, "it takes part already");
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
     // Late messages from before the transfer change nothing.
-    let (from, to, term) = (member_id(0), member_id(1), 1);
+    let from = member_id(0);
+    let to = member_id(1);
+    let term = 1;
     let previous = Position { term, index: 12 };
     let ack = Ack {
         upto: 12,
@@ -187,7 +189,9 @@ pub(crate) fn nobody_trims_what_a_copy_needs() {
     };
     let rpc = Rpc::Append(append);
     world.deliver(Message { from, to, term, rpc });
-    let (from, to, rpc) = (member_id(2), member_id(0), Rpc::Ack(ack));
+    let from = member_id(2);
+    let to = member_id(0);
+    let rpc = Rpc::Ack(ack);
     world.deliver(Message { from, to, term, rpc });
     assert_eq!(ALL.map(|node| trim(&mut world, node)), [needed; 3]);
     // A new leader must first hear who is receiving a snapshot.

@@ -134,7 +134,8 @@ impl Weather {
         let now = self.world.now;
         let due: Vec<(Time, Message)> = self.messages.extract_if(.., |(at, _)| *at <= now).collect();
         for (_, message) in due {
-            let (from, to) = (message.from.node.0 as usize, message.to.node.0 as usize);
+            let from = message.from.node.0 as usize;
+            let to = message.to.node.0 as usize;
             if self.is_up(to) && !self.is_cut[from][to] {
                 self.world.deliver(message);
             }
@@ -194,7 +195,9 @@ impl Weather {
 
     /// Draws at most one fault, change of the membership or repair for this tick.
     fn strike(&mut self, counts: &mut Counts) {
-        let (node, other, now) = (self.any(), self.any(), self.world.now);
+        let node = self.any();
+        let other = self.any();
+        let now = self.world.now;
         match self.random.below(2_000) {
             0..10 => self.crash(node),
             10..14 => {

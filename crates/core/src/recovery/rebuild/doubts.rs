@@ -73,12 +73,14 @@ impl Doubts {
     /// All pages of a place are durable. `has_lost_disk` says that a place which looks new may have had records.
     pub(crate) fn on_pulled(&mut self, place: Place, has_lost_disk: bool, site: &mut Site) {
         let is_unproven = self.unproven.remove(&place);
-        let replaced = self.replaced.remove(&place).filter(|_| is_unproven);
+        let replaced = self.replaced.remove(&place);
+        let replaced = if is_unproven { replaced } else { None };
         for key in replaced.into_iter().flatten() {
             site.notice(Notice::DoubtfulRepair { key });
         }
         let is_routine = self.causes.remove(&place) == Some(Cause::Routine) && !has_lost_disk;
-        let (bucket, now) = (place.1, site.now.time);
+        let bucket = place.1;
+        let now = site.now.time;
         if !is_unproven || is_routine || site.class_of(bucket) == StorageClass::Memory {
             return;
         }

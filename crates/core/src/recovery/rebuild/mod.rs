@@ -134,7 +134,8 @@ impl Rebuild {
     /// Plans to pull a place; true if there is nothing to pull: no other node holds a copy.
     pub fn begin(&mut self, place: Place, aim: Aim, site: &Site) -> bool {
         self.forget(place);
-        let (sources, at) = (Sources::new(place, aim, site), site.now.time);
+        let sources = Sources::new(place, aim, site);
+        let at = site.now.time;
         if sources.is_done() {
             self.doubts.on_sources_read(place, sources.is_proven());
             return true;
@@ -303,12 +304,16 @@ impl Rebuild {
         let Some((place, pulling)) = self.take_pulling(from, reply.op) else {
             return false;
         };
-        let (aim, range, deadline) = (pulling.aim, &pulling.range, pulling.deadline);
+        let aim = pulling.aim;
+        let range = &pulling.range;
+        let deadline = pulling.deadline;
         let is_of_place = reply.records.iter().all(|(key, _)| site.routing.place_of(key) == place);
         let has_advanced = reply.next.as_ref().is_none_or(|next| *next > range.start);
         // A page that was read long ago may hold records that all replicas have collected since.
         if reply.failed || deadline <= site.now.time || !is_of_place || !has_advanced {
-            if let Some(sources) = self.left.get_mut(&(aim, place)).filter(|_| reply.failed) {
+            if let Some(sources) = self.left.get_mut(&(aim, place))
+                && reply.failed
+            {
                 sources.on_failed(from);
             }
             self.rest(aim, place, Some(from), site);
@@ -349,7 +354,9 @@ impl Rebuild {
                 sources.rest(None, site.now.time.plus_ms(AGAIN_MS));
             }
             if sources.is_done() {
-                if let Some(hole) = site.replica_states.hole(place).filter(|_| !sources.has_complete_copy) {
+                if let Some(hole) = site.replica_states.hole(place)
+                    && !sources.has_complete_copy
+                {
                     site.note_lost_range(place.1, hole.start.clone());
                 }
                 self.doubts.on_sources_read(place, sources.is_proven());
@@ -371,7 +378,8 @@ impl Rebuild {
 
     /// Counts a page, and settles what it was charged in advance.
     fn charge(&mut self, pulling: &Pulling, reply: &PullReply, site: &mut Site) {
-        let (mut encoded, mut bytes) = (Vec::new(), 0);
+        let mut encoded = Vec::new();
+        let mut bytes = 0;
         for (key, record) in &reply.records {
             encoded.clear();
             codec::encode_into(record, &mut encoded);
@@ -408,7 +416,11 @@ impl Rebuild {
     /// The rate that clients leave for transfers at this node, at the last source and on the network, in bytes a
     /// second.
     fn rate(&self, site: &Site) -> u64 {
-        let of_source = self.of_source.filter(|_| !active(Mutant::SourceNotSpared));
+        let of_source = if active(Mutant::SourceNotSpared) {
+            None
+        } else {
+            self.of_source
+        };
         let of_others = of_source.unwrap_or(u64::MAX).min(self.link.bytes_per_second);
         let background = &site.background;
         of_others

@@ -90,7 +90,8 @@ struct Source {
 
 impl Sources {
     pub(crate) fn new(place: Place, aim: Aim, site: &Site) -> Self {
-        let (replicas, own_dc) = (site.routing.replicas(place), site.routing.own_dc());
+        let replicas = site.routing.replicas(place);
+        let own_dc = site.routing.own_dc();
         let mut others: SmallVec<[_; 3]> = replicas
             .iter()
             .filter(|replica| site.peers.is_known(replica.node))

@@ -40,7 +40,8 @@ impl Density {
 /// The share of a place that lies between two names. `None` is the end of the bucket.
 pub(crate) fn share_between(bucket: BucketId, start: &[u8], end: Option<&[u8]>, partitions: Partitions) -> f64 {
     let hash_of = |name| RecordKey::hash_from(bucket, name);
-    let (first, last) = (hash_of(start), end.and_then(hash_of));
+    let first = hash_of(start);
+    let last = end.and_then(hash_of);
     let hashes = last.unwrap_or(u64::MAX).saturating_sub(first.unwrap_or(u64::MAX));
     (hashes as f64 / HASHES * f64::from(partitions.count())).min(1.0)
 }
@@ -52,7 +53,8 @@ mod tests {
 
     #[test]
     fn a_page_stands_for_its_share_of_the_hashes() {
-        let (bucket, partitions) = (BucketId(1), Partitions::new(4));
+        let bucket = BucketId(1);
+        let partitions = Partitions::new(4);
         let whole = partitions.range((PartitionId(3), bucket));
         assert_eq!(
             share_between(bucket, &whole.start, whole.end.as_deref(), partitions),

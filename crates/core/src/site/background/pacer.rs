@@ -40,7 +40,8 @@ mod tests {
 
     #[test]
     fn pages_begin_apart_and_each_is_paid_for_once() {
-        let (mut pacer, now) = (Pacer::default(), Time(SLACK_US));
+        let mut pacer = Pacer::default();
+        let now = Time(SLACK_US);
         let first = pacer.begin(now);
         pacer.end(first, 10_000);
         let second = pacer.begin(pacer.due());

@@ -37,7 +37,8 @@ impl TreeId {
     /// True if `node` takes writes of these records.
     #[must_use]
     pub fn is_at(self, node: NodeId, ring: &Ring) -> bool {
-        let (placement, partition) = (self.group.placement, self.partition);
+        let placement = self.group.placement;
+        let partition = self.partition;
         let part = ring.cluster().part(cluster::PartId { placement, partition });
         let target = |change: cluster::Change| change.target == Some(node);
         part.is_some_and(|part| part.replicas.contains(&node) || part.change.is_some_and(target))
@@ -242,7 +243,12 @@ impl Trees {
     #[must_use]
     #[inline]
     pub(crate) fn hash_of(&self, key: &RecordKey, record: Option<Kept<'_>>) -> u128 {
-        match record.filter(|_| self.group_in_trees(key.bucket()).is_some()) {
+        let record = if self.group_in_trees(key.bucket()).is_some() {
+            record
+        } else {
+            None
+        };
+        match record {
             None => 0,
             Some(Kept::Decoded(record)) => record_hash(key, record),
             Some(Kept::Encoded(stored)) => kept_hash(key, stored, &mut Vec::new()),
@@ -507,6 +513,7 @@ impl Count {
 /// The group of a bucket, if there is anything to compare.
 fn group_of(bucket: &Bucket, ring: &Ring) -> Option<TreeSet> {
     let is_shared = |partition| ring.replicas((partition, bucket.id)).writers().count() > 1;
-    let (placement, class) = (ring.placement_of(bucket.id)?, bucket.storage);
+    let placement = ring.placement_of(bucket.id)?;
+    let class = bucket.storage;
     (bucket.mode == Mode::Available && ring.partitions().all().any(is_shared)).then_some(TreeSet { placement, class })
 }

@@ -152,7 +152,8 @@ fn splitting_with_damage(nodes: usize) -> Cluster {
     fill(&mut cluster, N1);
     let nodes = cluster.names.clone();
     damage_one_key_each(&mut cluster, &nodes);
-    let (group, first) = (GroupId::of(STRONG), SLOTS / 2);
+    let group = GroupId::of(STRONG);
+    let first = SLOTS / 2;
     cluster.decide(|_| Command::Split { group, first });
     cluster
 }

@@ -72,9 +72,11 @@ fn so_is_a_leader_of_the_cluster_group_that_hears_nothing() {
 fn each_of_many_groups_elects_its_next_leader_in_one_term() {
     let (mut cluster, _) = Cluster::counting::<3>();
     cluster.consistent_buckets(60);
-    let (leading, names) = (cluster.leading(), cluster.names.clone());
+    let leading = cluster.leading();
+    let names = cluster.names.clone();
     let lost = (0..3).max_by_key(|at| leading[*at]).expect("three nodes");
-    let (survivor, terms) = (names[(lost + 1) % 3], cluster.terms(names[lost]));
+    let survivor = names[(lost + 1) % 3];
+    let terms = cluster.terms(names[lost]);
     cluster.cut(names[lost]);
     // Busy nodes take long turns.
     cluster.run_in_steps(100, 700);
@@ -88,7 +90,8 @@ fn each_of_many_groups_elects_its_next_leader_in_one_term() {
 fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
     for nodes in [3, 5] {
         let mut cluster = Cluster::new(nodes);
-        let (buckets, names) = (cluster.consistent_buckets(30), cluster.names.clone());
+        let buckets = cluster.consistent_buckets(30);
+        let names = cluster.names.clone();
         for node in &names {
             cluster.cut(*node);
             cluster.run_for_ms(1_000);
@@ -105,7 +108,8 @@ fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
                 assert_eq!(cluster.reply_to(request), Ok(Reply::Integer(count as i64)));
             }
         }
-        let (leading, terms) = (cluster.leading(), cluster.terms(names[0]));
+        let leading = cluster.leading();
+        let terms = cluster.terms(names[0]);
         assert!(
             leading.iter().all(|count| count.abs_diff(30 / nodes) <= 1),
             "{leading:?}"

@@ -136,7 +136,8 @@ fn a_call_does_not_wait_until_a_silent_leader_is_suspected() {
 #[test]
 fn stale_reads_keep_their_follower_awake_and_need_no_leader() {
     let mut idle = Idle::after("SET a 1");
-    let (leader, bucket) = (idle.leader, idle.bucket);
+    let leader = idle.leader;
+    let bucket = idle.bucket;
     let stale = || {
         let Command::Call(mut call) = call_in(bucket, "GET a") else {
             unreachable!()
@@ -173,8 +174,11 @@ fn so_does_one_that_was_about_to_be_quiescent() {
 #[test]
 fn a_follower_that_alone_has_lost_its_quiescent_leader_does_not_depose_it() {
     let mut idle = Idle::after("SET a 1");
-    let (leader, lonely, term) = (idle.leader, idle.followers[0], idle.term_and_last(N1).0);
-    let (node, up) = (leader, false);
+    let leader = idle.leader;
+    let lonely = idle.followers[0];
+    let term = idle.term_and_last(N1).0;
+    let node = leader;
+    let up = false;
     idle.cluster.step(lonely, Input::Peer { node, up });
     (idle.cluster).endure(3_000, 1_000, |from, to| {
         ![(leader, lonely), (lonely, leader)].contains(&(from, to))

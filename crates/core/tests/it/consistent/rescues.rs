@@ -105,7 +105,8 @@ fn a_former_replica_keeps_its_copy_until_the_rescued_group_has_all_its_voters() 
     let place = cluster.ring().cluster().place_of_group(group).expect("placed");
     let part = |cluster: &Cluster| cluster.ring().cluster().part(place).expect("a partition").clone();
     let founding = cluster.ring().cluster().descriptor(group).expect("founded").clone();
-    let (survivor, former) = (founding.voters[0], founding.voters[1].node);
+    let survivor = founding.voters[0];
+    let former = founding.voters[1].node;
     let mut replicas = part(&cluster).replicas;
     let absent = nodes
         .into_iter()
@@ -122,14 +123,16 @@ fn a_former_replica_keeps_its_copy_until_the_rescued_group_has_all_its_voters() 
     };
     let goals = vec![(place, copies)];
     cluster.decide(|expected| Command::Plan { expected, goals });
-    let (source, target) = (Some(former), Some(absent));
+    let source = Some(former);
+    let target = Some(absent);
     for step in [Step::Join { source, target }, Step::Switch] {
         let epoch = part(&cluster).epoch;
         cluster.decide(|_| Command::Steps(vec![(place, epoch, step)]));
     }
     cluster.run_until(|cluster| part(cluster).former.contains(&former));
 
-    let (after, voters) = (founding.era, vec![survivor]);
+    let after = founding.era;
+    let voters = vec![survivor];
     cluster.decide(|_| Command::Found { group, after, voters });
     cluster.run_until(|cluster| cluster.view(former).voters.len() == 2);
     cluster.run_for_ms(5_000);

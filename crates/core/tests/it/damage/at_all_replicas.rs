@@ -55,7 +55,8 @@ fn scrubs_repair_a_record_that_is_damaged_at_two_replicas() {
 fn a_record_without_a_good_copy_is_counted_and_unknown_until_it_is_overwritten_or_dropped() {
     for (is_overwritten, damaged) in [(true, 3), (false, 3), (true, 2), (false, 2)] {
         let (mut cluster, _) = written();
-        let (node, name) = (cluster.names[0], cluster.name(REDIS, "key-7"));
+        let node = cluster.names[0];
+        let name = cluster.name(REDIS, "key-7");
         for (at, disk) in cluster.disks.values_mut().enumerate() {
             if at < damaged {
                 disk.damaged.insert(name.clone());

@@ -70,12 +70,14 @@ pub(super) fn least_moves(before: &[Before], members: &[RingNode], wanted: &Want
     let topology = Topology::new(members);
     let spread = Balance::new(&topology, wanted);
     let mut network = Network::default();
-    let (source, sink) = (network.point(), network.point());
+    let source = network.point();
+    let sink = network.point();
     let mut due = 0;
     let mut nodes = Vec::new();
     for share in Placement::shares(members, before.len() as u32, wanted) {
         let node = network.point();
-        let (least, most) = ((share + 1e-6).floor() as usize, (share - 1e-6).ceil() as usize);
+        let least = (share + 1e-6).floor() as usize;
+        let most = (share - 1e-6).ceil() as usize;
         // A node that lacks what it is due costs more than all copies.
         network.pipe(node, sink, least, -MUCH);
         network.pipe(node, sink, most.saturating_sub(least), 0);

@@ -95,7 +95,8 @@ impl Hub {
     /// Creates a watch, or refuses it. `bucket` was read after the request had arrived.
     pub fn create(&mut self, stream: StreamId, request: &WatchCreateRequest, bucket: &Summary) {
         let watch = Watch::new(request, bucket);
-        let (keys, watches) = (&watch.keys, &self.stream(stream).watches);
+        let keys = &watch.keys;
+        let watches = &self.stream(stream).watches;
         let refusal = if request.start_revision < 0 {
             Error::COMPACTED.message
         } else if !keys.is_single() && !keys.is_endless() && keys.start >= keys.end {
@@ -189,7 +190,10 @@ impl Hub {
             .behind
             .range(stream.last_turn..)
             .find(|id| **id != stream.last_turn);
-        let id = *after_last.or(stream.behind.first()).filter(|_| stream.has_room())?;
+        if !stream.has_room() {
+            return None;
+        }
+        let id = *after_last.or(stream.behind.first())?;
         stream.last_turn = id;
         let watch = &stream.watches[&id];
         Some(CatchUp {
@@ -204,16 +208,20 @@ impl Hub {
     /// Takes the reply to the job of a catch-up. Returns that if it needs another job. If a job fails, the driver may
     /// drop its catch-up: the watch stays behind.
     pub fn on_catch_up(&mut self, mut catch_up: CatchUp, reply: &Reply) -> Result<Option<CatchUp>> {
-        let (read, watch_id) = (catch_up.reader.on_reply(reply)?, catch_up.watch);
+        let read = catch_up.reader.on_reply(reply)?;
+        let watch_id = catch_up.watch;
         let stream = self.stream(watch_id.stream);
         let is_same = |watch: &&mut Watch| {
             (&watch.keys, watch.next_revision, watch.wants_previous)
                 == (&catch_up.keys, catch_up.first_revision, catch_up.wants_previous)
         };
         let watch = stream.watches.get_mut(&watch_id.id).filter(is_same);
-        let Some(watch) = watch.filter(|_| stream.behind.contains(&watch_id.id)) else {
+        let Some(watch) = watch else {
             return Ok(None);
         };
+        if !stream.behind.contains(&watch_id.id) {
+            return Ok(None);
+        }
         let events = match read {
             Read::Events(events) => events,
             Read::Gap { next_revision } => {
@@ -225,7 +233,8 @@ impl Hub {
         let revision = catch_up.reader.revision();
         let events = events.iter().filter_map(|event| watch.select(event)).collect();
         let has_got_on = revision >= catch_up.first_revision;
-        (watch.next_revision, catch_up.first_revision) = (revision + 1, revision + 1);
+        watch.next_revision = revision + 1;
+        catch_up.first_revision = revision + 1;
         let stream = self.with_news(watch_id.stream);
         stream.push_events(watch_id.id, revision, events);
         if catch_up.reader.is_within_revision() {
@@ -343,7 +352,8 @@ impl Hub {
                 by_watch.entry(watch).or_default().push(event);
             }
         }
-        let (revision, has_previous) = (self.shared.revision(), self.shared.has_previous());
+        let revision = self.shared.revision();
+        let has_previous = self.shared.has_previous();
         for (watch_id, mut events) in by_watch {
             let stream = self.with_news(watch_id.stream);
             let watch = &stream.watches[&watch_id.id];

@@ -71,8 +71,10 @@ impl Reader {
         if page.compact_revision > 0 {
             return Ok(self.skip_to(page.compact_revision));
         }
-        (self.next.revision, self.next.index) = (page.next_revision.max(1), page.next_index);
-        let (mut events, known) = (std::mem::take(&mut self.begun), self.begun_bytes);
+        self.next.revision = page.next_revision.max(1);
+        self.next.index = page.next_index;
+        let mut events = std::mem::take(&mut self.begun);
+        let known = self.begun_bytes;
         events.extend(page.events);
         let whole = events.partition_point(|event| revision_of(event) < page.next_revision);
         if !active(Mutant::RevisionTorn) {
@@ -90,8 +92,10 @@ impl Reader {
     }
 
     fn skip_to(&mut self, next_revision: i64) -> Read {
-        (self.next.revision, self.next.index) = (next_revision.max(self.next.revision), 0);
-        (self.begun, self.begun_bytes) = (Vec::new(), 0);
+        self.next.revision = next_revision.max(self.next.revision);
+        self.next.index = 0;
+        self.begun = Vec::new();
+        self.begun_bytes = 0;
         Read::Gap { next_revision }
     }
 }

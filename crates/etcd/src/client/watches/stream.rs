@@ -88,10 +88,11 @@ impl Watch {
             _ => self.drops_puts,
         };
         let has_previous = self.wants_previous && event.kv.as_ref().is_some_and(|kv| kv.mod_revision > self.floor);
+        let previous = if has_previous { event.prev_kv.as_ref() } else { None };
         (!is_dropped).then(|| Event {
             kind: event.kind,
             kv: event.kv.clone(),
-            prev_kv: event.prev_kv.as_ref().filter(|_| has_previous).cloned(),
+            prev_kv: previous.cloned(),
         })
     }
 
@@ -139,9 +140,12 @@ impl Stream {
 
     /// Queues events of whole revisions for a watch.
     pub(super) fn push_events(&mut self, watch_id: i64, revision: i64, events: Vec<Event>) {
-        let Some(watch) = self.watches.get_mut(&watch_id).filter(|_| !events.is_empty()) else {
+        let Some(watch) = self.watches.get_mut(&watch_id) else {
             return;
         };
+        if events.is_empty() {
+            return;
+        }
         watch.is_quiet = false;
         let bytes_max = if watch.wants_fragments {
             FRAGMENT_BYTES

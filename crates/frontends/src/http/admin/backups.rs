@@ -121,7 +121,8 @@ impl BackupJob {
     fn running(job: &Job, cluster: &Cluster, now: Wall) -> Self {
         let tasks = Vec::from_iter(of_stage(job, job.stage()));
         let records = tasks.iter().map(|task| task.progress.records as f64).sum::<f64>();
-        let (seconds, share) = (now.0.saturating_sub(job.changed_ms) as f64 / 1e3, share_done(&tasks));
+        let seconds = now.0.saturating_sub(job.changed_ms) as f64 / 1e3;
+        let share = share_done(&tasks);
         let is_going = records > 0.0 && seconds > 0.0;
         let working = tasks.iter().filter(|task| task.result.is_none());
         let members = working.filter_map(|task| cluster.member(task.worker?));
@@ -153,7 +154,8 @@ fn share_done(tasks: &[&Task]) -> Option<f64> {
     let is_sample = |task: &&&Task| task.result.is_some() && task.progress.records_expected.is_none();
     let samples = Vec::from_iter(tasks.iter().filter(is_sample).map(|task| task.progress.records as f64));
     let mean = (!samples.is_empty()).then(|| samples.iter().sum::<f64>() / samples.len() as f64);
-    let (mut done, mut whole) = (0.0, 0.0);
+    let mut done = 0.0;
+    let mut whole = 0.0;
     for Task { progress, result, .. } in tasks {
         let expected = progress.records_expected.map(|records| records as f64).or(mean);
         let records = progress.records as f64;
@@ -184,7 +186,9 @@ mod tests {
             result: is_done.then(Default::default),
             ..Task::default()
         };
-        let (group, ended, waiting) = (task(100, Some(600), false), task(200, None, true), task(0, None, false));
+        let group = task(100, Some(600), false);
+        let ended = task(200, None, true);
+        let waiting = task(0, None, false);
         assert_eq!(share_done(&[&group, &waiting]), None);
         assert_eq!(share_done(&[&group, &ended, &waiting]), Some(0.3));
     }

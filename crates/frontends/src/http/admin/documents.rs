@@ -76,7 +76,8 @@ impl MoveView {
     /// The moves of one partition's replicas: the one that is switching over, those still to be copied, and former
     /// replicas that have yet to delete their records.
     fn all((partition, bucket): Place, ring: &Ring) -> Option<Vec<Self>> {
-        let (part, placement) = (ring.part((partition, bucket))?, ring.placement_of(bucket)?);
+        let part = ring.part((partition, bucket))?;
+        let placement = ring.placement_of(bucket)?;
         let name = |node: Option<NodeId>| node.map(|node| names::node(node, ring));
         let view = |stage, source, target| Self {
             stage,
@@ -118,12 +119,15 @@ impl RingView {
                 .iter()
                 .map(|replica| names::node(replica.node, ring))
                 .collect(),
-            fallbacks: preference
-                .fallbacks
-                .iter()
-                .filter(|_| bucket.mode == Mode::Available)
-                .map(|&node| names::node(node, ring))
-                .collect(),
+            fallbacks: if bucket.mode == Mode::Available {
+                preference
+                    .fallbacks
+                    .iter()
+                    .map(|&node| names::node(node, ring))
+                    .collect()
+            } else {
+                Vec::new()
+            },
         }
     }
 }

@@ -92,7 +92,9 @@ impl SecurityRequest {
 
     pub(crate) fn change_grants(user: &str, body: &[u8]) -> Result<Self, Problem> {
         let GrantChange { add, remove } = object::read(body, "a change of grants")?;
-        let (user, add, remove) = (name(user)?, grants(&add)?, grants(&remove)?);
+        let user = name(user)?;
+        let add = grants(&add)?;
+        let remove = grants(&remove)?;
         if add.iter().any(|grant| remove.contains(grant)) {
             return Err(Problem::bad_request(
                 "a grant is both in 'add' and in 'remove'; leave out one",

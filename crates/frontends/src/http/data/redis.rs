@@ -67,7 +67,9 @@ impl RedisCommands {
             let text = format!("a request can have {COMMANDS_MAX} commands; send the others in a second one");
             return Err(Problem::bad_request(text));
         }
-        let (mut choice, mut pipeline, mut is_queuing) = (Vec::new(), Vec::new(), false);
+        let mut choice = Vec::new();
+        let mut pipeline = Vec::new();
+        let mut is_queuing = false;
         for (index, command) in commands.items.into_iter().enumerate() {
             let refused = |why: &str| Problem::bad_request(format!("command {} {why}; nothing was run", index + 1));
             if !(1..=WORDS_MAX).contains(&command.count) {

@@ -31,7 +31,9 @@ impl Search {
 
     /// Keeps the items whose key matches, and returns how many there were before.
     pub(crate) fn filter<T>(&self, items: &mut Vec<T>, key: impl Fn(&T) -> &[u8]) -> Result<usize, Problem> {
-        let (examined, mut steps, mut is_decided) = (items.len(), STEPS_MAX, true);
+        let examined = items.len();
+        let mut steps = STEPS_MAX;
+        let mut is_decided = true;
         items.retain(|item| {
             let is_match = glob::matches_within(&self.0, key(item), &mut steps);
             is_decided &= is_match.is_some();

@@ -12,7 +12,9 @@ const DAY_MS: u64 = 86_400_000;
 pub(crate) fn push_rfc3339(at: Wall, out: &mut String) {
     let ms = at.0.min(LAST_MS);
     let (year, month, day) = date(ms / DAY_MS);
-    let (hour, minute, second) = (ms / 3_600_000 % 24, ms / 60_000 % 60, ms / 1_000 % 60);
+    let hour = ms / 3_600_000 % 24;
+    let minute = ms / 60_000 % 60;
+    let second = ms / 1_000 % 60;
     write!(
         out,
         "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z",
@@ -25,7 +27,8 @@ pub(crate) fn push_rfc3339(at: Wall, out: &mut String) {
 fn date(days: u64) -> (u64, u64, u64) {
     // Counted from the first of March of the year 0, so that a leap day is the last day of its year.
     let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let day_of_era = days % 146_097;
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
     let months_since_march = (5 * day_of_year + 2) / 153;
@@ -57,7 +60,9 @@ mod tests {
     /// The calendar repeats every 400 years; this covers more than one cycle.
     #[test]
     fn every_day_follows_the_one_before() {
-        let (mut year, mut month, mut day) = (1970, 1, 1);
+        let mut year = 1970;
+        let mut month = 1;
+        let mut day = 1;
         for days in 0..200_000 {
             assert_eq!(date(days), (year, month, day));
             let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
@@ -68,10 +73,12 @@ mod tests {
             };
             day += 1;
             if day > last {
-                (month, day) = (month + 1, 1);
+                month += 1;
+                day = 1;
             }
             if month > 12 {
-                (year, month) = (year + 1, 1);
+                year += 1;
+                month = 1;
             }
         }
     }

@@ -166,7 +166,8 @@ impl HttpReply {
         let given = given.filter(|given| !given.is_empty());
         let mut headers = Vec::with_capacity(8);
         headers.push((CONTENT_TYPE, given.unwrap_or(HeaderValue::from_static(OCTET_STREAM))));
-        let (status, body) = (StatusCode::OK, data);
+        let status = StatusCode::OK;
+        let body = data;
         Self { status, headers, body }.with_policy(VALUE_SANDBOX)
     }
 

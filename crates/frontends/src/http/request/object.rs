@@ -61,7 +61,8 @@ pub(crate) struct Capped<T, const MAX: usize> {
 
 impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for Capped<T, MAX> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let (items, count) = (Vec::new(), 0);
+        let items = Vec::new();
+        let count = 0;
         deserializer.deserialize_seq(Self { items, count })
     }
 }

@@ -98,7 +98,8 @@ fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
         assert_eq!(reply.status, 400);
         String::from_utf8_lossy(&reply.body).into_owned()
     };
-    let (mut old, mut new) = (having(ALL - SPLIT_RECOVERY), having(ALL));
+    let mut old = having(ALL - SPLIT_RECOVERY);
+    let mut new = having(ALL);
     assert!(refusal(&mut old, "strong", "key").contains("once all nodes are upgraded"));
     assert!(refusal(&mut new, "default", "key").contains("only a consistent bucket"));
     assert!(refusal(&mut new, "strong", "slot").contains("can be connection or key"));
@@ -121,7 +122,8 @@ fn a_consistent_bucket_takes_a_pipeline_order_once_all_nodes_are_upgraded() {
 #[test]
 fn a_bucket_can_merge_once_all_nodes_are_upgraded() {
     use torc_core::base::features::{ALL, MERGING};
-    let (mut old, mut new) = (having(ALL - MERGING), having(ALL));
+    let mut old = having(ALL - MERGING);
+    let mut new = having(ALL);
     let refusal = |cluster: &mut Cluster, name, conflict| {
         message(&put(cluster, name, &json!({ "conflict": conflict })).expect_err(conflict))
     };
@@ -214,7 +216,8 @@ fn a_redis_database_can_be_any_bucket() {
 fn there_are_only_so_many_buckets() {
     let mut buckets = vec![Bucket::initial().remove(0); BUCKETS_MAX - 1];
     for (bucket, id) in buckets.iter_mut().zip(1..) {
-        (bucket.id.0, bucket.name) = (id, format!("b{id}").into());
+        bucket.id.0 = id;
+        bucket.name = format!("b{id}").into();
     }
     let mut cluster = Cluster::found(7, 1, vec![Member::named("n1")], buckets);
     put(&mut cluster, "last", &json!({})).expect("there is room for one");
@@ -224,7 +227,8 @@ fn there_are_only_so_many_buckets() {
 
 #[test]
 fn a_plan_warns_if_a_consistent_bucket_loses_its_majority() {
-    let (mut cluster, bucket) = (four_nodes(), BucketId(3));
+    let mut cluster = four_nodes();
+    let bucket = BucketId(3);
     let part = cluster
         .place_of_group(GroupId::of(bucket))
         .and_then(|place| cluster.part(place));

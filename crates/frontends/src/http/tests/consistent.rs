@@ -56,10 +56,8 @@ fn a_write_happens_only_if_its_conditions_hold() {
 fn a_value_keeps_its_content_type_until_it_expires() {
     let mut server = Server::new();
     let written = server.ask("PUT", &format!("{KEY}?ttl=1"), &[("content-type", "text/x")], b"hi");
-    let (raw, whole) = (
-        server.get(KEY),
-        json(&server.ask("GET", KEY, &[("accept", "application/json")], b"")),
-    );
+    let raw = server.get(KEY);
+    let whole = json(&server.ask("GET", KEY, &[("accept", "application/json")], b""));
     assert_eq!(header(&raw, "content-type"), Some("text/x"));
     assert_eq!(whole["revision"].to_string(), etag(&written));
     assert_eq!(whole["siblings"][0]["value"], "aGk=");
@@ -124,7 +122,8 @@ fn a_batch_keeps_its_order_on_a_key_and_pages_name_each_key_once() {
     let field = |name| [0, 1, 7, 8, 9].map(|at| &answer["results"][at][name]);
     assert_eq!(field("status"), [204, 412, 200, 204, 404]);
     assert_eq!(field("revision")[..3], ["1"; 3]);
-    let (mut start, mut keys) = (Some(String::new()), BTreeSet::new());
+    let mut start = Some(String::new());
+    let mut keys = BTreeSet::new();
     for count in [2, 2, 1] {
         let page = json(&server.get(&format!("/v1/keys/strong?limit=2&start={}", start.expect("more"))));
         let items = page["items"].as_array().expect("items");
@@ -162,14 +161,12 @@ fn what_a_consistent_bucket_cannot_honour_is_refused() {
 #[test]
 fn a_write_that_fails_says_whether_it_may_still_appear() {
     let replied = |reply| Outcome::Replies(Replies::of(&[reply]), Answered::default());
-    let (cause, certainty) = (
-        Cause::Deadline {
-            needed: 2,
-            answered: 0,
-            n: 3,
-        },
-        Certainty::Unknown,
-    );
+    let cause = Cause::Deadline {
+        needed: 2,
+        answered: 0,
+        n: 3,
+    };
+    let certainty = Certainty::Unknown;
     for (outcome, status, told) in [
         (replied(Reply::error("DISKFULL no room")), 507, "not_applied"),
         (

@@ -26,7 +26,8 @@ fn body(items: &Value) -> Vec<u8> {
 #[test]
 fn a_page_of_an_export_is_imported_with_one_request() {
     for (bucket, skipped_again) in [("default", 0), ("redis", 0), ("strong", 5)] {
-        let (mut server, items) = (Server::new(), exported(bucket));
+        let mut server = Server::new();
+        let items = exported(bucket);
         for (items, skipped) in [(&json!([]), 0), (&items, 0), (&items, skipped_again)] {
             let reply = server.ask("POST", &format!("/v1/records/{bucket}"), &[], &body(items));
             assert_eq!(json(&reply), json!({ "skipped": skipped, "failed": [] }), "{bucket}");
@@ -40,7 +41,8 @@ fn a_page_of_an_export_is_imported_with_one_request() {
 
 #[test]
 fn a_consistent_bucket_names_the_records_that_failed_and_takes_the_others() {
-    let (mut server, mut items) = (Server::new(), exported("strong"));
+    let mut server = Server::new();
+    let mut items = exported("strong");
     items[3]["record"] = "AAAA".into();
     let reply = server.ask("POST", "/v1/records/strong", &[], &body(&items));
     assert_eq!(json(&reply), json!({ "skipped": 0, "failed": [3] }));

@@ -93,7 +93,11 @@ fn check_at(at: &str, value: &Value, schema: &Value, document: &Value) -> Result
     }
     for (name, field) in fields {
         let is_number = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
-        let by_pattern = schema["patternProperties"].get(DIGITS).filter(|_| is_number);
+        let by_pattern = if is_number {
+            schema["patternProperties"].get(DIGITS)
+        } else {
+            None
+        };
         match schema["properties"].get(name).or(by_pattern) {
             Some(schema) => check_at(&format!("{at}.{name}"), field, schema, document)?,
             None if schema["additionalProperties"] == Value::Bool(false) => {

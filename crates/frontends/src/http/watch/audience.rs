@@ -75,7 +75,8 @@ impl<W> Audience<W> {
     /// Calls `give` with the events for each watcher that the commits concern. `None` means that there were too many
     /// events, and the watcher must read the commits by itself.
     pub fn share(&self, bucket: BucketId, commits: &[Commit], mut give: impl FnMut(&W, Option<&Selection>)) {
-        let (mut builders, mut bytes) = (BTreeMap::<&Filter, Option<SelectionBuilder>>::new(), 0);
+        let mut builders = BTreeMap::<&Filter, Option<SelectionBuilder>>::new();
+        let mut bytes = 0;
         for commit in commits {
             for (filter, changes) in self.concerned(commit) {
                 // Beyond the bound a filter's events are dropped, unless it is the only filter concerned.
@@ -117,7 +118,8 @@ impl Selection {
     /// The events for one watcher.
     #[must_use]
     pub fn of(bucket: BucketId, commits: &[Commit], filter: &Filter) -> Bytes {
-        let (mut alone, mut text) = (Audience::default(), Bytes::new());
+        let mut alone = Audience::default();
+        let mut text = Bytes::new();
         alone.add(filter, 0, ());
         alone.share(bucket, commits, |(), selection| {
             text = selection.expect("it is the only one").text.clone()
@@ -143,7 +145,8 @@ impl SelectionBuilder {
     }
 
     fn finish(self) -> Selection {
-        let (text, starts) = (self.text.into(), self.starts);
+        let text = self.text.into();
+        let starts = self.starts;
         Selection { text, starts }
     }
 }
@@ -174,7 +177,8 @@ mod tests {
             Filter::Prefix("a".into()),
             Filter::Prefix("abc".into()),
         ];
-        let (mut audience, mut seen) = (Audience::default(), Vec::new());
+        let mut audience = Audience::default();
+        let mut seen = Vec::new();
         (filters.iter().zip(0..)).for_each(|(filter, number)| audience.add(filter, number, number));
         let commits = [
             commit(1, &["a"]),
@@ -192,14 +196,16 @@ mod tests {
                  \"changes\":[{changes}]}}\n\n"
             )
         };
-        let (a, flush) = (r#"{"op":"delete","key":"a"}"#, event(4, r#"{"op":"flush"}"#));
+        let a = r#"{"op":"delete","key":"a"}"#;
+        let flush = event(4, r#"{"op":"flush"}"#);
         let both = format!(r#"{{"op":"delete","key":"ab"}},{a}"#);
         assert_eq!(seen, [event(2, a) + &flush, event(2, &both) + &flush, flush]);
     }
 
     #[test]
     fn a_long_value_under_many_prefixes_is_not_written_for_each() {
-        let (mut audience, mut change) = (Audience::default(), commit(1, &[&"k".repeat(100)]));
+        let mut audience = Audience::default();
+        let mut change = commit(1, &[&"k".repeat(100)]);
         (0..100).for_each(|length| audience.add(&Filter::Prefix("k".repeat(length).into()), 0, ()));
         let record = [&[Kind::String as u8, 1][..], &[b'v'; 1 << 20]].concat();
         change.changes[0].head = Head::decode(&record.into());

@@ -30,7 +30,8 @@ pub(crate) fn check(header: &Header, value_bytes_max: usize) -> Result<Operation
     let Some(operation) = header.tag.operation() else {
         return Err(Frame::Refused("ERROR".into()));
     };
-    let (has_key, has_value) = (key_bytes > 0, value_bytes > 0);
+    let has_key = key_bytes > 0;
+    let has_value = value_bytes > 0;
     let fits = match operation {
         Operation::Get | Operation::Delete => extras_bytes == 0 && has_key && !has_value,
         Operation::GetAndTouch | Operation::Touch => extras_bytes == 4 && has_key && !has_value,
@@ -82,7 +83,8 @@ pub(crate) fn translate(operation: Operation, header: &Header, mut body: Bytes) 
                 (Operation::Replace, 0) => 'R',
                 _ => 'S',
             };
-            let (flags, time) = (extras.get_u32(), extras.get_u32());
+            let flags = extras.get_u32();
+            let time = extras.get_u32();
             let rest = format!("{} M{mode} F{flags} T{time} c{compare}", value.len());
             meta_line("ms", &key, &rest)
         }
@@ -91,7 +93,8 @@ pub(crate) fn translate(operation: Operation, header: &Header, mut body: Bytes) 
         Operation::Delete => meta_line("md", &key, &compare),
         Operation::Increment | Operation::Decrement => {
             let mode = if operation == Operation::Increment { 'I' } else { 'D' };
-            let (step, first) = (extras.get_u64(), extras.get_u64());
+            let step = extras.get_u64();
+            let first = extras.get_u64();
             let creation = match extras.get_u32() {
                 NO_CREATION => String::new(),
                 time => format!(" N{time} J{first}"),

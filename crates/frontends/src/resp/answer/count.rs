@@ -101,11 +101,13 @@ impl Count {
         };
         let first = RecordKey::hash_from(bucket, name).unwrap_or(u64::MAX);
         let width = (u64::MAX - first) / slices;
-        for number in (1..slices).filter(|_| width > 0) {
-            let border = first + number * width;
-            self.slices[number as usize - 1].end = Some(border);
-            let start = KeysStart::At(RecordKey::range_start(bucket, border));
-            self.slices.push(Slice::new(start, None));
+        if width > 0 {
+            for number in 1..slices {
+                let border = first + number * width;
+                self.slices[number as usize - 1].end = Some(border);
+                let start = KeysStart::At(RecordKey::range_start(bucket, border));
+                self.slices.push(Slice::new(start, None));
+            }
         }
     }
 

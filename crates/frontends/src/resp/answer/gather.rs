@@ -84,7 +84,8 @@ impl Gathering {
 
     /// The end of the part that begins at argument `start`.
     fn end_of_part(self, args: Args<'_>, start: usize, items_max: usize) -> usize {
-        let (mut end, mut bytes) = (start, 0);
+        let mut end = start;
+        let mut bytes = 0;
         for _ in 0..items_max {
             if end >= args.len() || bytes >= PAGE_BYTES_MAX {
                 break;
@@ -248,7 +249,8 @@ impl Gather {
             cause: failure.cause.clone(),
             certainty: Certainty::Unknown,
         };
-        let (written, what) = (self.written, self.what);
+        let written = self.written;
+        let what = self.what;
         let items = (self.words.args().len() - what.first()) / what.words();
         let named = match what.collection() {
             None => "keys",

@@ -64,7 +64,8 @@ impl Items {
     /// The buffer is moved into an empty output, not copied.
     fn write_behind(mut self, write_head: fn(&mut Writer<'_>, usize), reply: &mut Writer<'_>) {
         let mut head = BytesMut::with_capacity(HEAD_BYTES);
-        let (out, protocol) = (&mut head, reply.protocol);
+        let out = &mut head;
+        let protocol = reply.protocol;
         write_head(&mut Writer { out, protocol }, self.count);
         let start = HEAD_BYTES - head.len();
         self.bytes[start..HEAD_BYTES].copy_from_slice(&head);

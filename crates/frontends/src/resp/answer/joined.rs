@@ -69,7 +69,8 @@ impl Joined {
     /// Handles the outcome of the merged update, or of the command that runs alone.
     pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
         let count = if self.alone.is_some() { 1 } else { self.commands.len() };
-        let (out, protocol) = (&mut self.replies, turn.reply.protocol);
+        let out = &mut self.replies;
+        let protocol = turn.reply.protocol;
         let mut reply = Writer { out, protocol };
         if let Outcome::Updated(_, answered) = &outcome {
             note_written(*answered, turn.session);
@@ -142,9 +143,12 @@ fn extend(merged: &mut Update, next: &Update) -> bool {
 /// Adds a step to a sum of steps in the same direction. Then each total in between lies between the counter's old total
 /// and its new one, so none of them overflows unless the merged update does.
 fn add_step(sum: &mut i64, by: i64) -> bool {
-    let Some(added) = sum.checked_add(by).filter(|_| (*sum < 0) == (by < 0)) else {
+    let Some(added) = sum.checked_add(by) else {
         return false;
     };
+    if (*sum < 0) != (by < 0) {
+        return false;
+    }
     *sum = added;
     true
 }

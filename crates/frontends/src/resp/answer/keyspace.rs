@@ -145,7 +145,9 @@ impl Keyspace {
                 counts.keep(database.bucket, cached, turn.host.catalog());
             }
         }
-        if let Some(command) = self.command(now).filter(|_| self.is_named || self.pages < PAGES_MAX) {
+        if let Some(command) = self.command(now)
+            && (self.is_named || self.pages < PAGES_MAX)
+        {
             return Ok(Next::Ask(command, Answer::Keyspace(self)));
         }
         turn.reply.verbatim(&self.into_text());
@@ -180,7 +182,8 @@ impl Database {
                     job.push(["dbsize"]);
                 }
                 job.push(["torc.keyspace"]);
-                let (job, wait_ms) = (job.finish(), 0);
+                let job = job.finish();
+                let wait_ms = 0;
                 Command::Call(Call {
                     bucket,
                     job,
@@ -241,7 +244,8 @@ impl Database {
         };
         let is_cheap = pages == 1 && page.next.is_none();
         let wants_more = *keys < PAGE_ITEMS_MAX.into();
-        self.next = page.next.filter(|_| wants_more).map(KeysStart::At).map(Question::Page);
+        let next = if wants_more { page.next } else { None };
+        self.next = next.map(KeysStart::At).map(Question::Page);
         KEPT_MS[usize::from(!is_cheap)]
     }
 }

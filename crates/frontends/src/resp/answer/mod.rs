@@ -260,7 +260,8 @@ impl Answer {
             Self::String(part, target) if found.is_hash => {
                 // The head alone does not say whether any field is left.
                 let options = turn.session.options;
-                let (target, want) = (*target, Want::Head);
+                let target = *target;
+                let want = Want::Head;
                 let view = ViewKey { target, want, options };
                 return Ok(Next::Ask(Command::View(view), Self::ViewedString(part)));
             }

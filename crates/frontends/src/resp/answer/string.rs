@@ -30,7 +30,8 @@ fn range(value: &[u8], start: i64, end: i64) -> &[u8] {
         return &[];
     }
     let from_start = |offset: i64| if offset < 0 { (length + offset).max(0) } else { offset };
-    let (start, end) = (from_start(start), from_start(end).min(length - 1));
+    let start = from_start(start);
+    let end = from_start(end).min(length - 1);
     if start > end {
         return &[];
     }

@@ -44,11 +44,10 @@ pub(crate) fn check_default_user(user: &[u8]) -> Result<(), Refused> {
 pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8]) -> Option<CommandPlan> {
     let before = call.host.identity().clone();
     let fits = call.host.authenticate(user, key);
-    let (session, identity) = (&mut *call.session, call.host.identity());
-    if let Some(tracking) = session
-        .tracking
-        .as_mut()
-        .filter(|_| (&identity.user, &identity.rights) != (&before.user, &before.rights))
+    let session = &mut *call.session;
+    let identity = call.host.identity();
+    if let Some(tracking) = session.tracking.as_mut()
+        && (&identity.user, &identity.rights) != (&before.user, &before.rights)
     {
         tracking.begin_anew();
     }
@@ -68,7 +67,8 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
             CommandPlan::Replied
         });
     }
-    (session.wrong_keys, session.unauthenticated_bytes) = (0, 0);
+    session.wrong_keys = 0;
+    session.unauthenticated_bytes = 0;
     session.channels.roster.note_user(session.id, Some(&identity.user));
     has_lost.then(|| {
         call.reply.error(

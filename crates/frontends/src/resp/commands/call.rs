@@ -141,7 +141,8 @@ impl Call<'_> {
     /// NOBUCKET.
     pub(crate) fn scope(&mut self) -> Result<Scope, Refused> {
         let bucket = self.bucket()?;
-        let (bucket, keeps_siblings) = (bucket.id, bucket.conflict == Conflict::Siblings);
+        let keeps_siblings = bucket.conflict == Conflict::Siblings;
+        let bucket = bucket.id;
         Ok(Scope {
             bucket,
             keeps_siblings,
@@ -156,7 +157,8 @@ impl Call<'_> {
     /// # Errors
     /// NOBUCKET.
     pub(crate) fn get(&mut self, answer: impl FnOnce(Box<Target>) -> Answer) -> Result<CommandPlan, Refused> {
-        let (scope, key) = (self.scope()?, self.args.bytes(1));
+        let scope = self.scope()?;
+        let key = self.args.bytes(1);
         let answer = answer(Box::new(scope.target(key.clone())));
         Ok(CommandPlan::Key(scope.get(key), answer))
     }

@@ -27,7 +27,8 @@ pub(crate) fn select(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 /// `HELLO [protover [AUTH username password] [SETNAME clientname]]`
 pub(crate) fn hello(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let mut protocol = call.session.protocol;
-    let (mut name, mut credentials) = (None, None);
+    let mut name = None;
+    let mut credentials = None;
     let is_open = access::is_open(call.host);
     if call.args.len() > 1 {
         protocol = match number::integer(call.args.at(1)) {

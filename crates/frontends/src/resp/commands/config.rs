@@ -84,7 +84,8 @@ fn read(call: &mut Call<'_>) -> Result<(), Refused> {
 
 /// The parameters of a Redis that behaves as this node does in the connection's bucket. Clients act on them.
 fn parameters(call: &mut Call<'_>) -> Vec<(&'static str, String)> {
-    let (facts, bucket) = (call.facts(), call.visible_bucket());
+    let facts = call.facts();
+    let bucket = call.visible_bucket();
     let (append_only, append_sync) = match bucket.as_ref().map(|bucket| (bucket.storage, bucket.durability)) {
         Some((StorageClass::Memory, _)) => ("no", "no"),
         Some((StorageClass::Disk, Durability::Buffered)) => ("yes", "everysec"),
@@ -133,14 +134,15 @@ fn numbers(log: &SlowLog) -> [(&'static str, &AtomicI64, RangeInclusive<i64>); 3
 
 /// CONFIG SET. Setting a parameter to its current value needs no grant. Nothing is set unless all parameters can be.
 fn write(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let (parameters, shared) = (parameters(call), call.session.shared.clone());
-    let (numbers, mut changes, mut events) = (numbers(&shared.statistics.slow_log), Vec::new(), None);
+    let parameters = parameters(call);
+    let shared = call.session.shared.clone();
+    let numbers = numbers(&shared.statistics.slow_log);
+    let mut changes = Vec::new();
+    let mut events = None;
     for index in (2..call.args.len()).step_by(2) {
-        let (name, value, shown) = (
-            call.args.at(index).to_ascii_lowercase(),
-            call.args.at(index + 1),
-            call.args.shown(index),
-        );
+        let name = call.args.at(index).to_ascii_lowercase();
+        let value = call.args.at(index + 1);
+        let shown = call.args.shown(index);
         let failed = |why: &str| {
             Refused::of(format!(
                 "ERR CONFIG SET failed (possibly related to argument '{shown}') - {why}"

@@ -21,7 +21,8 @@ pub(crate) fn decr(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 
 /// `HINCRBY key field step`
 pub(crate) fn hincrby(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let (field, by) = (call.args.bytes(2), call.args.integer(3)?);
+    let field = call.args.bytes(2);
+    let by = call.args.integer(3)?;
     check_field(&field)?;
     call.update(Update::HashIncr { field, by }, Answer::Integer)
 }

@@ -43,7 +43,8 @@ pub(crate) fn reaches_beyond_bucket(spec: &CommandSpec, args: Args<'_>, host: &d
 /// `COPY source destination DB database [REPLACE]`
 pub(crate) fn copy(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     source(call)?;
-    let (mut database, mut replaces) = (None, false);
+    let mut database = None;
+    let mut replaces = false;
     for option in copy_options(&call.args) {
         match option? {
             CopyOption::Replace => replaces = true,
@@ -61,13 +62,16 @@ fn to_database(
     name_at: usize,
     replaces: bool,
 ) -> Result<CommandPlan, Refused> {
-    let (source, catalog) = (source(call)?, Arc::clone(call.host.catalog()));
+    let source = source(call)?;
+    let catalog = Arc::clone(call.host.catalog());
     let choice = BucketChoice::database(call.args.from(database_at - 1))?;
     choice
         .name(&catalog)
         .map(|name| call.need(Need::Write(name)))
         .transpose()?;
-    let (target, key, name) = (choice.bucket(&catalog)?, call.args.bytes(1), call.args.bytes(name_at));
+    let target = choice.bucket(&catalog)?;
+    let key = call.args.bytes(1);
+    let name = call.args.bytes(name_at);
     if target.mode != Mode::Consistent {
         return Err(Refused::of(format!(
             "WRONGMODE '{}' needs agreement; bucket '{}' is available",
@@ -88,8 +92,12 @@ fn to_database(
 
 /// `MIGRATE host port key|"" database timeout [COPY] [REPLACE] [AUTH password] [AUTH2 user password] [KEYS key …]`
 pub(crate) fn migrate(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let (args, mut keys, mut first) = (call.args, vec![call.args.bytes(3)], Vec::new());
-    let (mut keeps_source, mut replaces, mut index) = (false, false, 6);
+    let args = call.args;
+    let mut keys = vec![call.args.bytes(3)];
+    let mut first = Vec::new();
+    let mut keeps_source = false;
+    let mut replaces = false;
+    let mut index = 6;
     while index < args.len() {
         index += 1;
         match args.at(index - 1).to_ascii_lowercase().as_slice() {
@@ -106,7 +114,10 @@ pub(crate) fn migrate(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
                         .collect(),
                 ];
             }
-            b"keys" if args.at(3).is_empty() => (keys, index) = (call.words_from(index), args.len()),
+            b"keys" if args.at(3).is_empty() => {
+                keys = call.words_from(index);
+                index = args.len();
+            }
             b"keys" => {
                 return Err(Refused::of(
                     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string",

@@ -12,7 +12,8 @@ use crate::resp::wire::refused::Refused;
 /// # Errors
 /// Redis's error text, if it is not a number or not a valid time.
 pub(crate) fn moment(call: &Call<'_>) -> Result<Wall, Refused> {
-    let (unit, now) = (TimeUnit::of_command(call.args.at(0)), call.host.now());
+    let unit = TimeUnit::of_command(call.args.at(0));
+    let now = call.host.now();
     Ok(date(unit, unit.parse(&call.args, 2, now.0)?, now))
 }
 

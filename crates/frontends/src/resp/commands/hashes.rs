@@ -152,9 +152,11 @@ pub(super) fn scan(call: &mut Call<'_>, kind: KeyKind) -> Result<CommandPlan, Re
     let is_set = kind == KeyKind::Set;
     let cursor = scan_cursor(call.args.at(2))?;
     let options = ScanOptions::parse(&call.args, if is_set { Scanned::Members } else { Scanned::Fields })?;
-    let (pattern, count) = (scans::pattern(call, &options), scans::page_count(&options) as usize);
+    let pattern = scans::pattern(call, &options);
+    let count = scans::page_count(&options) as usize;
     let scope = call.scope()?;
-    let (hash, known) = (Walked::of(scope.bucket, call.args.at(1)), call.host.hash_cursors());
+    let hash = Walked::of(scope.bucket, call.args.at(1));
+    let known = call.host.hash_cursors();
     let scan = HashScan::new(hash, cursor, pattern, count, is_set || options.omits_values, known);
     let (command, answer) = AllFields::start(scope, call.args.bytes(1), Some(kind), Fields::Scanned(scan));
     // As with SCAN, this is a barrier (it runs alone in its pipeline), so that a connection matches patterns against

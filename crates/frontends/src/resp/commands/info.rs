@@ -26,7 +26,8 @@ fn mode_of(is_cluster: bool) -> &'static str {
 
 /// `INFO [section …]`
 pub(crate) fn info(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let (asked, facts) = (call.words_from(1), call.facts());
+    let asked = call.words_from(1);
+    let facts = call.facts();
     let size = call.visible_bucket().map(|bucket| bucket.size).unwrap_or_default();
     let shared = call.session.shared.clone();
     call.session.tally.flush(&shared.statistics);
@@ -176,9 +177,14 @@ pub fn info_of_node(asked: &[Bytes], facts: &ServerFacts, shared: &Shared, size:
 /// A bucket that the connection has chosen by name is its database 0.
 fn keyspace(call: &mut Call<'_>, text: String, is_named: bool) -> Keyspace {
     let own = call.visible_bucket();
-    let (catalog, rights) = (call.host.catalog(), &call.host.identity().rights);
+    let catalog = call.host.catalog();
+    let rights = &call.host.identity().rights;
     let buckets = catalog.databases().iter().filter_map(|(&number, name)| {
-        let own = own.as_ref().filter(|_| call.session.database() == u64::from(number));
+        let own = if call.session.database() == u64::from(number) {
+            own.as_ref()
+        } else {
+            None
+        };
         let bucket = own.or_else(|| catalog.named(name))?;
         rights.may_see(&bucket.name).then_some((number.into(), &**bucket))
     });

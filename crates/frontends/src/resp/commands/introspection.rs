@@ -115,10 +115,8 @@ fn row(spec: &CommandSpec, reply: &mut Writer<'_>) {
 }
 
 fn keys_of(call: &mut Call<'_>, spec: Option<&CommandSpec>) -> Result<(), Refused> {
-    let (spec, args) = (
-        spec.ok_or(Refused::of("ERR Invalid command specified"))?,
-        call.args.from(2),
-    );
+    let spec = spec.ok_or(Refused::of("ERR Invalid command specified"))?;
+    let args = call.args.from(2);
     if !spec.takes(args.len()) {
         return Err(Refused::of("ERR Invalid number of arguments specified for command"));
     }

@@ -27,15 +27,19 @@ struct Listed {
 /// The clients that this one may see, sorted by id: itself, those of its user, and all others if it has the right
 /// `need`.
 fn clients(call: &mut Call<'_>, need: Need<'_>) -> Vec<Listed> {
-    let (own, mut all) = (call.session.id, call.facts().clients);
+    let own = call.session.id;
+    let mut all = call.facts().clients;
     if !all.iter().any(|client| client.0 == own) {
         all.push((own, call.session.address.clone(), String::new()));
     }
-    let (registry, host) = (&call.session.channels.roster, &*call.host);
+    let registry = &call.session.channels.roster;
+    let host = &*call.host;
     all.extend(registry.clients());
     call.session.steps += all.len() * VISIT_STEPS;
     all.sort_unstable();
-    let (has_all, users, subscribers) = (access::has(host, need), registry.users(), registry.subscriber_ids());
+    let has_all = access::has(host, need);
+    let users = registry.users();
+    let subscribers = registry.subscriber_ids();
     let listed = |(id, address, name)| {
         let user = host.user_of(id).or_else(|| users.get(&id).cloned());
         let is_shown = id == own || has_all || user.as_ref() == Some(&host.identity().user);
@@ -68,7 +72,8 @@ fn keep_type(clients: &mut Vec<Listed>, call: &Call<'_>, index: usize) -> Result
 
 /// `CLIENT LIST [TYPE type | ID id …]`: this connection in full, and little of the others.
 pub(super) fn list(call: &mut Call<'_>) -> Result<String, Refused> {
-    let (args, mut clients) = (call.args, clients(call, Need::Monitor));
+    let args = call.args;
+    let mut clients = clients(call, Need::Monitor);
     if args.len() > 3 && args.is(2, "id") {
         let ids: Result<BTreeSet<i64>, Refused> = (3..args.len()).map(|index| args.integer(index)).collect();
         let ids = ids.map_err(|_| Refused::of("ERR Invalid client ID"))?;
@@ -94,8 +99,11 @@ pub(super) fn list(call: &mut Call<'_>) -> Result<String, Refused> {
 
 /// `CLIENT KILL address`, `CLIENT KILL [ID id] [ADDR address] [TYPE type] [USER user] [SKIPME yes|no]`
 pub(super) fn kill(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let (args, own, mut clients) = (call.args, call.session.id, clients(call, Need::Admin));
-    let (is_by_address, mut skips_own) = (args.len() == 3, args.len() > 3);
+    let args = call.args;
+    let own = call.session.id;
+    let mut clients = clients(call, Need::Admin);
+    let is_by_address = args.len() == 3;
+    let mut skips_own = args.len() > 3;
     if is_by_address {
         clients.retain(|client| client.address.as_bytes() == args.at(2));
         clients.first().ok_or(Refused::of("ERR No such client"))?;

@@ -138,10 +138,12 @@ pub(crate) fn pubsub(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     } else {
         SubscriptionKind::Channel
     };
-    let (channels, host) = (&call.session.channels, &*call.host);
+    let channels = &call.session.channels;
+    let host = &*call.host;
     match (subcommand.as_slice(), call.args.len()) {
         (b"channels" | b"shardchannels", 2 | 3) => {
-            let (mut names, pattern) = (channels.names(kind), call.args.words().nth(2).unwrap_or(b"*"));
+            let mut names = channels.names(kind);
+            let pattern = call.args.words().nth(2).unwrap_or(b"*");
             call.session.steps += names.len() * VISIT_STEPS;
             names.retain(|name| access::has(host, Need::Subscribe(name)));
             keep_matching(&mut names, |name| name, &[pattern], &mut call.session.steps).map_err(Refused::of)?;

@@ -41,7 +41,10 @@ pub(super) fn note_cluster_client(call: &mut Call<'_>) {
 pub(crate) fn redirection(spec: &CommandSpec, args: Args<'_>, session: &mut Session) -> Option<Refused> {
     // Between WATCH and EXEC, go-redis hands a redirection to the application as an error.
     let is_watching = session.watches.are_outside(None);
-    let host = go_redis_host(session).filter(|_| session.database() == 0 && !is_watching)?;
+    let host = go_redis_host(session)?;
+    if session.database() != 0 || is_watching {
+        return None;
+    }
     let keys = torc_redis::key_positions(spec.name, spec.keys, &Vec::from_iter(args.words()))?;
     let slot = slot_of(args.at(*keys.first()?));
     let target = session.shared.redirects.target(host, slot)?;

@@ -62,7 +62,8 @@ pub(crate) fn slowlog(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 /// `LATENCY LATEST | HISTORY event | RESET [event …] | HISTOGRAM [command …] | DOCTOR`
 pub(crate) fn latency(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let shared = call.session.shared.clone();
-    let (statistics, args) = (&shared.statistics, call.args);
+    let statistics = &shared.statistics;
+    let args = call.args;
     let kept = || statistics.slow_log.kept();
     let reply = match (args.at(1).to_ascii_lowercase().as_slice(), args.len()) {
         (b"latest", 2) => {
@@ -75,7 +76,11 @@ pub(crate) fn latency(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         }
         (b"history", 3) => {
             let row = |spike: &Spike| Reply::Array([spike.at_seconds, spike.time_ms].map(Reply::unsigned).into());
-            Reply::Array(kept().spikes.iter().filter(|_| args.is(2, EVENT)).map(row).collect())
+            if args.is(2, EVENT) {
+                Reply::Array(kept().spikes.iter().map(row).collect())
+            } else {
+                Reply::Array(Vec::new())
+            }
         }
         (b"reset", words) => {
             call.need(Need::Admin)?;
@@ -150,7 +155,8 @@ pub(super) fn of_commands(statistics: &Statistics) -> Vec<String> {
         let counts = statistics.of(spec);
         let [time_us, rejected, failed] =
             [&counts.time_us, &counts.rejected, &counts.failed].map(|count| count.load(Relaxed));
-        let (name, calls) = (spec.name, counts.calls());
+        let name = spec.name;
+        let calls = counts.calls();
         let mean_us = time_us as f64 / calls.max(1) as f64;
         (calls + rejected > 0).then(|| {
             format!(

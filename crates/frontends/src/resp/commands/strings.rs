@@ -62,7 +62,8 @@ pub(crate) fn set(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 
 /// Sets the key at argument 1 to the argument with the index `value`.
 fn set_until(call: &mut Call<'_>, value: usize, ttl: Ttl) -> Result<CommandPlan, Refused> {
-    let (key, data) = (call.args.bytes(1), call.args.bytes(value));
+    let key = call.args.bytes(1);
+    let data = call.args.bytes(value);
     Ok(CommandPlan::Key(call.scope()?.set(key, data, ttl), Answer::Ok))
 }
 

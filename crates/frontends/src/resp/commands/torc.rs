@@ -41,7 +41,8 @@ pub(crate) fn put(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 
 /// `TORC.QUORUM r w`: `default` is what the bucket says.
 pub(crate) fn quorum(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
-    let (read, write) = (size(call, 1)?, size(call, 2)?);
+    let read = size(call, 1)?;
+    let write = size(call, 2)?;
     call.session.options.read = read;
     call.session.options.write = write;
     call.reply.ok();

@@ -29,13 +29,16 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
         return Err(Refused::SYNTAX);
     }
     call.need_feature(features::KEYSPACE, "CLIENT TRACKING")?;
-    let (session, host) = (&*call.session, &*call.host);
+    let session = &*call.session;
+    let host = &*call.host;
     let mailbox = match options.redirect {
-        Some(id) => session
-            .shared
-            .mailboxes
-            .find(id)
-            .filter(|_| host.user_of(id) == host.user_of(session.id)),
+        Some(id) => {
+            if host.user_of(id) == host.user_of(session.id) {
+                session.shared.mailboxes.find(id)
+            } else {
+                None
+            }
+        }
         None => Some(Arc::clone(&session.mailbox)),
     };
     let mailbox = mailbox.ok_or(Refused::of(
@@ -60,7 +63,11 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             .for_each(|(new, old)| new.extend_from_slice(old));
     }
     options.prefixes.as_mut().map(check_prefixes).transpose()?;
-    let bucket = call.consistent_bucket().filter(|_| options.prefixes.is_some());
+    let bucket = if options.prefixes.is_some() {
+        call.consistent_bucket()
+    } else {
+        None
+    };
     if options.prefixes.is_some() && bucket.is_none() {
         // BCAST needs a consistent bucket. In any other, the client would wait for invalidations that never come.
         let name = call.session.bucket_name(call.host.catalog()).to_owned();
@@ -87,8 +94,11 @@ pub(super) fn tracking(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 }
 
 fn options(call: &Call<'_>) -> Result<TrackingOptions, Refused> {
-    let (mut options, mut prefixes, mut is_broadcast) = (TrackingOptions::default(), Vec::new(), false);
-    let (args, mut indexes) = (call.args, 3..call.args.len());
+    let mut options = TrackingOptions::default();
+    let mut prefixes = Vec::new();
+    let mut is_broadcast = false;
+    let args = call.args;
+    let mut indexes = 3..call.args.len();
     while let Some(index) = indexes.next() {
         match args.at(index).to_ascii_lowercase().as_slice() {
             b"redirect" => {

@@ -66,7 +66,8 @@ pub(crate) fn check(
     session: &Session,
     host: &dyn Host,
 ) -> Result<Permit, Denied> {
-    let (catalog, rights) = (host.catalog(), &host.identity().rights);
+    let catalog = host.catalog();
+    let rights = &host.identity().rights;
     // Choosing a bucket needs its read grant here, because whether a transaction may enter it reveals its mode.
     if let Some(next) = choice_of(spec, args)
         && let Some(name) = next.name(catalog)
@@ -204,7 +205,8 @@ fn as_job(
     watched: &[(Bytes, u64)],
     commands: LinkedList<OwnedArgs>,
 ) -> Result<CommandPlan, Refused> {
-    let (catalog, limits) = (Arc::clone(call.host.catalog()), call.host.job_limits());
+    let catalog = Arc::clone(call.host.catalog());
+    let limits = call.host.job_limits();
     let name = call.session.bucket_name(&catalog);
     let mut builder = JobBuilder::transaction(watched);
     let mut own = Vec::with_capacity(commands.len());

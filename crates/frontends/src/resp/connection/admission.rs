@@ -38,7 +38,9 @@ impl Connection {
         let decided = if is_open {
             // This covers every command, and needs no bucket's name.
             allows(rights, Need::Admin)
-        } else if let Some(transaction) = self.session.transaction.as_ref().filter(|_| !spec.has(AT_ONCE)) {
+        } else if let Some(transaction) = self.session.transaction.as_ref()
+            && !spec.has(AT_ONCE)
+        {
             transactions::check(spec, args, transaction.choice(), &self.session, host)
         } else {
             let bucket = self.session.bucket_name(host.catalog());

@@ -146,7 +146,8 @@ impl Session {
         } else {
             host.time_us().saturating_sub(run.since_us)
         };
-        let (mut commands, mut passed) = (run.job.commands(), 0);
+        let mut commands = run.job.commands();
+        let mut passed = 0;
         for (at, (name, reply)) in run.job.names().zip(replies).enumerate() {
             let Some(spec) = table::find(name) else { continue };
             self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, || {

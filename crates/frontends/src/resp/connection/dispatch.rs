@@ -162,7 +162,8 @@ impl Connection {
         };
         let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
-        let (length, next_ticket) = (out.len(), self.pending.next_ticket());
+        let length = out.len();
+        let next_ticket = self.pending.next_ticket();
         let protocol = self.session.protocol;
         let mut call = Call {
             spec,

@@ -83,7 +83,11 @@ impl Connection {
     #[must_use]
     pub fn may_live(&mut self) -> bool {
         let order = self.session.mailbox.take_order();
-        self.unblocked = self.unblocked.or(order).filter(|_| self.is_blocked());
+        self.unblocked = if self.is_blocked() {
+            self.unblocked.or(order)
+        } else {
+            None
+        };
         order != Some(ClientOrder::Kill)
     }
 
@@ -109,7 +113,8 @@ impl Connection {
         if !self.has_job_to_start() {
             return;
         }
-        let (ticket, left) = (Ticket(self.pending.ticket_of(0)), self.bytes_left());
+        let ticket = Ticket(self.pending.ticket_of(0));
+        let left = self.bytes_left();
         let entry = self.pending.at(0);
         let Answer::Job(run) = &mut entry.answer else { return };
         let usual = self.job_size.bytes().next_power_of_two();
@@ -215,7 +220,9 @@ impl Connection {
     pub(super) fn settle_job(&mut self, mut run: JobRun, outcome: Outcome, host: &mut dyn Host) {
         self.reserved_bytes = 0;
         if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
-            (self.pending, self.batch, self.backlog) = (PendingCommands::default(), None, Backlog::default());
+            self.pending = PendingCommands::default();
+            self.batch = None;
+            self.backlog = Backlog::default();
             self.is_closing = true;
             return;
         }
@@ -224,10 +231,10 @@ impl Connection {
         self.has_timed_out = is_timeout(&outcome);
         // CLIENT UNBLOCK decides the reply only if the command has certainly taken nothing.
         let is_void = matches!(&outcome, Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied);
-        let replies = match self.unblocked.take().filter(|_| is_void) {
-            Some(ClientOrder::Error) => vec![Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")],
-            Some(_) => vec![Reply::NilArray],
-            None => self.replies_of(outcome, &mut run),
+        let replies = match self.unblocked.take() {
+            Some(ClientOrder::Error) if is_void => vec![Reply::error("UNBLOCKED client unblocked via CLIENT UNBLOCK")],
+            Some(_) if is_void => vec![Reply::NilArray],
+            _ => self.replies_of(outcome, &mut run),
         };
         let before = self.output.len();
         let rest = if replies.is_empty() {
@@ -238,7 +245,8 @@ impl Connection {
         if let Some(rest) = rest {
             self.pending.hold(0, 0, rest.held_bytes());
             let entry = self.pending.at(0);
-            (entry.state, entry.answer) = (PendingState::Waiting(None), Answer::Job(Box::new(rest)));
+            entry.state = PendingState::Waiting(None);
+            entry.answer = Answer::Job(Box::new(rest));
             return self.start_job(host);
         }
         self.session
@@ -252,13 +260,12 @@ impl Connection {
     /// next.
     fn on_reply_too_long(&mut self, mut run: JobRun, protocol: Protocol, host: &dyn Host) -> Option<JobRun> {
         let limits = host.job_limits();
-        let (had, left) = (
-            run.job.replies_bytes_max(),
-            self.bytes_left().saturating_sub(run.held_bytes()),
-        );
+        let had = run.job.replies_bytes_max();
+        let left = self.bytes_left().saturating_sub(run.held_bytes());
         if run.may_divide() {
             // The command had only a share of the budget.
-            let (by_key, reply_bytes_min) = (run.reply_bytes_min < DIVIDED_BYTES_MAX, DIVIDED_BYTES_MAX);
+            let by_key = run.reply_bytes_min < DIVIDED_BYTES_MAX;
+            let reply_bytes_min = DIVIDED_BYTES_MAX;
             return Some(JobRun {
                 by_key,
                 reply_bytes_min,

@@ -108,8 +108,10 @@ impl Connection {
     }
 
     fn run_memcached(&mut self, line: &Bytes, mut data: Bytes, host: &mut dyn Host) {
-        let (is_unauthenticated, mut words) = (host.identity().rights == Rights::Unauthenticated, words_of(line));
-        let (is_binary, mut steps) = (self.responder().is_some(), 0);
+        let is_unauthenticated = host.identity().rights == Rights::Unauthenticated;
+        let mut words = words_of(line);
+        let is_binary = self.responder().is_some();
+        let mut steps = 0;
         let is_first = (self.framer.as_mut()).is_some_and(|framer| !std::mem::replace(&mut framer.has_run, true));
         // An unauthenticated text client authenticates with a `set` whose value is `USER KEY`. An anonymous one may do
         // so with its first command, and its key must not become an item that everybody may read.
@@ -144,7 +146,8 @@ impl Connection {
             (b"stats", Some(b"reset"), None) => return self.reset_memcached_statistics(host),
             (b"stats", None, _) => {
                 let (text, work) = self.memcached_statistics(host);
-                (data, steps) = (text.into(), work);
+                data = text.into();
+                steps = work;
             }
             _ => {}
         }
@@ -187,12 +190,11 @@ impl Connection {
     /// The lines of `stats` that are about this node. The leader adds those about the bucket. Also returns the steps of
     /// work that they took.
     fn memcached_statistics(&mut self, host: &dyn Host) -> (String, usize) {
-        let (facts, total) = (host.facts(), |total| self.session.shared.statistics.total(total));
-        let (hits, misses, sets) = (
-            total(Total::MemcachedHits),
-            total(Total::MemcachedMisses),
-            total(Total::MemcachedSets),
-        );
+        let facts = host.facts();
+        let total = |total| self.session.shared.statistics.total(total);
+        let hits = total(Total::MemcachedHits);
+        let misses = total(Total::MemcachedMisses);
+        let sets = total(Total::MemcachedSets);
         let bytes_max = self
             .session
             .visible_bucket(host)

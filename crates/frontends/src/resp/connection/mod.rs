@@ -235,7 +235,8 @@ impl Connection {
                 self.is_closing = true;
             }
             CommandPlan::Key(command, answer) => {
-                let (order, length) = (order_of(&command), length_of(&command));
+                let order = order_of(&command);
+                let length = length_of(&command);
                 let may_start = self.pending.may_start(order);
                 if may_start && let Some(outcome) = host.answer_now(&command) {
                     return self.answered(order, answer, outcome, bytes, host);
@@ -284,7 +285,8 @@ impl Connection {
 
     /// Handles a command that the host has answered at once, before it became pending.
     fn answered(&mut self, order: OrderingKey, answer: Answer, outcome: Outcome, bytes: usize, host: &mut dyn Host) {
-        let (protocol, room) = (self.session.protocol, self.room_for_reply(0));
+        let protocol = self.session.protocol;
+        let room = self.room_for_reply(0);
         let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
         let before = out.len();
@@ -342,7 +344,9 @@ impl Connection {
         if let Answer::Job(run) = answer {
             return self.settle_job(*run, outcome, host);
         }
-        let (protocol, reply_length, mut held) = (entry.protocol, entry.length, answer.held_bytes());
+        let protocol = entry.protocol;
+        let reply_length = entry.length;
+        let mut held = answer.held_bytes();
         let room = self.room_for_reply(held);
         let out = if index == 0 {
             &mut self.output
@@ -370,7 +374,9 @@ impl Connection {
             }
             self.refuse_reply(index == 0, before, false);
         }
-        if let Some(scope) = scope.filter(|_| self.pending.at(index).is_in_parts) {
+        if let Some(scope) = scope
+            && self.pending.at(index).is_in_parts
+        {
             host.has_run(&scope);
         }
         // What the answer had gathered is now in the reply, or was dropped.

@@ -103,7 +103,8 @@ impl Connection {
         while self.has_refusals_to_write()
             && let Some(overflow) = &mut self.overflow
         {
-            let (out, protocol) = (&mut self.output, self.session.protocol);
+            let out = &mut self.output;
+            let protocol = self.session.protocol;
             Writer { out, protocol }.error(&overflow.words);
             overflow.unanswered -= 1;
             self.session.count_request(Operation::Other, Verdict::Refused);

@@ -20,11 +20,11 @@ impl Connection {
     /// The bytes of the messages that could be written now.
     #[must_use]
     pub fn message_bytes(&self) -> usize {
-        let subscriber = self
-            .session
-            .subscriber
-            .as_ref()
-            .filter(|_| !self.is_closing && !self.backlog.is_in_transaction());
+        let subscriber = if !self.is_closing && !self.backlog.is_in_transaction() {
+            self.session.subscriber.as_ref()
+        } else {
+            None
+        };
         subscriber.map_or(0, Subscriber::waiting_bytes)
     }
 
@@ -65,7 +65,8 @@ impl Connection {
             && keeps_up
             && !self.backlog.is_in_transaction()
         {
-            let (out, protocol) = (&mut self.output, self.session.protocol);
+            let out = &mut self.output;
+            let protocol = self.session.protocol;
             let bytes = COPIED_BYTES_MAX.saturating_sub(out.len());
             self.has_more_messages = subscriber.write_messages(&mut Writer { out, protocol }, bytes);
         }

@@ -98,7 +98,8 @@ impl Connection {
             .iter()
             .scan((0, 0), |(base, used), &CommandSize { bytes, arguments }| {
                 let args = Args::new(frame, *base, &spans[*used..][..arguments]);
-                (*base, *used) = (*base + bytes, *used + arguments);
+                *base += bytes;
+                *used += arguments;
                 Some((args, bytes))
             });
         if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {

@@ -40,14 +40,12 @@ impl Connection {
         self.route(permit, spec, args, bytes, host);
         // Tickets number the pending commands. An open batch of commands will take one more.
         let ticket = self.pending.next_ticket() + u64::from(self.batch.is_some());
-        let Some(tracking) = self
-            .session
-            .tracking
-            .as_mut()
-            .filter(|_| self.session.transaction.is_none())
-        else {
+        let Some(tracking) = self.session.tracking.as_mut() else {
             return;
         };
+        if self.session.transaction.is_some() {
+            return;
+        }
         tracking.on_started(ticket);
         tracking.caching.take_if(|_| spec.name != "client");
         if tracking.options.prefixes.is_some() && matches!(spec.name, "select" | "torc.use" | "auth" | "hello") {
@@ -77,11 +75,8 @@ impl Connection {
     /// Registers the client as caching the keys whose replies are now written.
     #[inline]
     pub(super) fn track_answered(&mut self) {
-        if let Some(tracking) = self
-            .session
-            .tracking
-            .as_mut()
-            .filter(|_| !self.backlog.is_in_transaction())
+        if let Some(tracking) = self.session.tracking.as_mut()
+            && !self.backlog.is_in_transaction()
         {
             tracking.on_answered(self.pending.ticket_of(0));
         }
@@ -89,7 +84,8 @@ impl Connection {
 
     /// Writes the pending invalidations. In RESP2 only a connection with subscriptions can receive them.
     pub(super) fn write_invalidations(&mut self) {
-        let (out, protocol) = (&mut self.output, self.session.protocol);
+        let out = &mut self.output;
+        let protocol = self.session.protocol;
         let mut writer = Writer { out, protocol };
         for keys in self.session.mailbox.take_invalid() {
             let words: &[&str] = match protocol {

@@ -112,7 +112,11 @@ impl JobRun {
     /// The call for the next attempt. If the connection's previous job has timed out, this job's deadline counts from
     /// its arrival: a client gives a whole pipeline as much time as one command, and then sends all of it again.
     pub(crate) fn call(&mut self, now: Wall, follows_timeout: bool) -> Call {
-        let came_at = self.came_at.filter(|_| follows_timeout && self.wait_ms == 0);
+        let came_at = if follows_timeout && self.wait_ms == 0 {
+            self.came_at
+        } else {
+            None
+        };
         let left_ms = u64::from(TIMEOUT_MS_REDIS).saturating_sub(came_at.map_or(0, |at| now.0.saturating_sub(at.0)));
         let waited_ms = now.0.saturating_sub(self.since.get_or_insert(now).0);
         Call {

@@ -124,7 +124,7 @@ impl Discovery {
     /// `None` while no node in reach is ready.
     #[must_use]
     pub fn primary(&self) -> Option<&RedisNode> {
-        self.nodes.first().filter(|_| self.has_primary)
+        if self.has_primary { self.nodes.first() } else { None }
     }
 
     /// The node that Cluster clients are given for a slot.

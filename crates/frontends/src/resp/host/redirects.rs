@@ -105,7 +105,10 @@ impl Redirects {
     /// The node to which go-redis at this host is sent for a slot; `None` if it is served here.
     pub(crate) fn target(&self, host: IpAddr, slot: u16) -> Option<RedisNode> {
         let state = lock(&self.state);
-        let discovery = state.targets.as_ref().filter(|_| state.hosts.contains_key(&host))?;
+        let discovery = state.targets.as_ref()?;
+        if !state.hosts.contains_key(&host) {
+            return None;
+        }
         let owner = discovery.owner(slot).filter(|owner| !owner.is_own);
         let target = owner.or(discovery.primary())?;
         // A remote client mends a loopback address in the topology, but would take it literally in a redirection.

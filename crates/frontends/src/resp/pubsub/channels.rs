@@ -152,7 +152,8 @@ impl Channels {
         let bytes = channel.len() + text.len() + found.len() * MESSAGE_BYTES + visited * size_of::<Arc<Message>>();
         // One copy for all: a slice would keep the whole buffer that the message came in.
         let content = Arc::new(Content::new(channel, text, table.position, bytes, &self.unread));
-        let (mut subscribers, mut lead_bytes) = (0, 0);
+        let mut subscribers = 0;
+        let mut lead_bytes = 0;
         for (kind, (name, inboxes)) in found {
             let message = Arc::new(Message {
                 kind: Some(kind),

@@ -328,7 +328,8 @@ mod tests {
         let Poll::Ready(changes) = from.poll_changes(&Context::from_waker(Waker::noop())) else {
             panic!("nothing has changed")
         };
-        let (node, is_reset) = (NodeId(node), false);
+        let node = NodeId(node);
+        let is_reset = false;
         to.on_update(Update {
             node,
             is_reset,
@@ -370,7 +371,8 @@ mod tests {
 
     #[test]
     fn what_exceeds_the_limit_is_reported() {
-        let (own, peer) = (SubscriptionRegistry::new(3 * ENTRY_BYTES), SubscriptionRegistry::new(0));
+        let own = SubscriptionRegistry::new(3 * ENTRY_BYTES);
+        let peer = SubscriptionRegistry::new(0);
         [b"a", b"b", b"c"]
             .iter()
             .for_each(|name| peer.note_subscribers(SubscriptionKind::Channel, *name, 1));

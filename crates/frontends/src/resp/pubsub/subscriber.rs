@@ -90,7 +90,9 @@ struct Mail {
 impl Mail {
     /// Drops all messages and marks the loss. The connection will be closed, so nobody would read them.
     fn lose(&mut self) {
-        (self.messages, self.bytes, self.has_lost) = (VecDeque::new(), 0, true);
+        self.messages = VecDeque::new();
+        self.bytes = 0;
+        self.has_lost = true;
         self.wake();
     }
 

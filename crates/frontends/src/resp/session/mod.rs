@@ -148,7 +148,8 @@ impl Session {
 
     /// Chooses a bucket that need not exist yet.
     pub(crate) fn keep_to(&mut self, choice: BucketChoice) {
-        (self.choice, self.bucket) = (choice, None);
+        self.choice = choice;
+        self.bucket = None;
     }
 
     /// The number of its database; 0 for a bucket that was chosen by name.
@@ -217,7 +218,8 @@ impl Session {
     /// The error for a command that only a consistent bucket supports. It suggests one that the client may see, and
     /// says how to select it.
     pub(crate) fn needs_agreement(&self, what: &str, host: &dyn Host) -> Refused {
-        let (catalog, rights) = (host.catalog(), &host.identity().rights);
+        let catalog = host.catalog();
+        let rights = &host.identity().rights;
         let own = match self.choice.bucket(catalog) {
             Ok(bucket) => &bucket.name,
             Err(refused) => return refused,

@@ -68,7 +68,8 @@ impl Counts {
 
     /// The cumulative histogram, without the steps that add no calls.
     pub(crate) fn cumulative(&self) -> Vec<HistogramStep> {
-        let (counts, mut sum) = (self.histogram.iter().map(|count| count.load(Relaxed)), 0);
+        let counts = self.histogram.iter().map(|count| count.load(Relaxed));
+        let mut sum = 0;
         let add = |(bucket, count): (usize, u64)| {
             sum += count;
             (count > 0).then_some(HistogramStep {
@@ -188,12 +189,15 @@ impl<'a> ReplyKind<'a> {
 
     /// Counts the strings and the nils in an encoded reply to MGET.
     fn of_strings(array: &[u8]) -> Self {
-        let (mut rest, mut hits, mut lines) = (array, 0, 0_u64);
+        let mut rest = array;
+        let mut hits = 0;
+        let mut lines = 0_u64;
         while let Some(end) = rest.iter().position(|byte| *byte == b'\r') {
             let length = rest[..end]
                 .strip_prefix(b"$")
                 .and_then(torc_redis::memcached::number::<usize>);
-            (hits, lines) = (hits + u64::from(length.is_some()), lines + 1);
+            hits += u64::from(length.is_some());
+            lines += 1;
             rest = rest
                 .get(end + 2 + length.map_or(0, |length| length + 2)..)
                 .unwrap_or_default();
@@ -229,7 +233,8 @@ impl Tally {
         self.calls += 1;
         match kind {
             ReplyKind::Found { hits, misses } if spec.has(READ) && spec.keys.0 > 0 => {
-                (self.hits, self.misses) = (self.hits + hits, self.misses + misses)
+                self.hits += hits;
+                self.misses += misses;
             }
             ReplyKind::Found { .. } => {}
             ReplyKind::Error(line) => {
@@ -250,10 +255,8 @@ impl Tally {
         if calls == 0 {
             return;
         }
-        let (counts, bucket) = (
-            &statistics.commands[usize::from(number)],
-            time_us.next_power_of_two().ilog2(),
-        );
+        let counts = &statistics.commands[usize::from(number)];
+        let bucket = time_us.next_power_of_two().ilog2();
         counts.histogram[(bucket as usize).min(BUCKETS - 1)].fetch_add(calls, Relaxed);
         if time_us > 0 {
             counts.time_us.fetch_add(calls * time_us, Relaxed);

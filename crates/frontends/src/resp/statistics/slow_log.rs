@@ -100,7 +100,9 @@ impl SlowLog {
     }
 
     pub(crate) fn add(&self, command: SlowCommand) {
-        let (kept, second, ms) = (&mut *self.kept(), command.at_seconds, command.time_us / 1_000);
+        let kept = &mut *self.kept();
+        let second = command.at_seconds;
+        let ms = command.time_us / 1_000;
         if self.is_spike(command.time_us) {
             let before = kept
                 .spikes

@@ -62,7 +62,10 @@ fn words(client: &mut Client, command: &str) -> String {
         .split_terminator("\r\n")
         .filter(|line| !line.starts_with(['*', '$']));
     let words: Vec<&str> = lines
-        .map(|line| line.strip_prefix(':').filter(|_| line != "::2").unwrap_or(line))
+        .map(|line| match line.strip_prefix(':') {
+            Some(rest) if line != "::2" => rest,
+            _ => line,
+        })
         .collect();
     words.join(" ")
 }

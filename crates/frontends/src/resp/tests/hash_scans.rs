@@ -40,7 +40,8 @@ fn walk(client: &mut Client, mut between: impl FnMut(&mut Client, &[String])) ->
         between(client, &seen);
         let (next, names, read) = page(client, cursor);
         seen.extend(names);
-        (cursor, most) = (next, most.max(read));
+        cursor = next;
+        most = most.max(read);
     }
     (seen, most)
 }

@@ -270,7 +270,8 @@ fn a_blocking_command_names_a_limited_number_of_keys() {
         (1_024, "*-1\r\n"),
         (1_025, "-TOOLARGE a blocking command may name 1024 keys"),
     ] {
-        let (keys, ids) = (" z".repeat(count), " $".repeat(count));
+        let keys = " z".repeat(count);
+        let ids = " $".repeat(count);
         for line in [
             format!("BLPOP{keys} 0.01"),
             format!("BZMPOP 0.01 {count}{keys} MIN"),

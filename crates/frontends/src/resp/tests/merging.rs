@@ -13,7 +13,8 @@ const WRONG_TYPE: &str = "-WRONGTYPE Operation against a key holding the wrong k
 pub(super) fn merging(ttl_seconds: Option<u64>) -> Client {
     let mut buckets = Bucket::initial();
     for bucket in buckets.iter_mut().filter(|bucket| bucket.mode == Mode::Available) {
-        (bucket.conflict, bucket.ttl_seconds) = (Conflict::Merge, ttl_seconds);
+        bucket.conflict = Conflict::Merge;
+        bucket.ttl_seconds = ttl_seconds;
     }
     Client::of(World::of(buckets))
 }
@@ -114,7 +115,8 @@ fn a_key_has_its_type_until_its_last_element_is_gone() {
         ("HSET k a 1", "HDEL k a", of_sets, "SADD k a"),
         ("INCR k", "DEL k", of_sets, "SADD k a"),
     ] {
-        let (mut client, reads) = (merging(None), Vec::from_iter(reads.split(',')));
+        let mut client = merging(None);
+        let reads = Vec::from_iter(reads.split(','));
         let when_absent = pipelined(&mut client, &reads);
         client.ask(fill);
         for line in reads.iter().chain([&write]) {
@@ -137,7 +139,9 @@ fn a_large_set_is_written_and_read_in_parts() {
         "SCARD s => :1300\n SMISMEMBER s {all} x => *1301{}|:0",
         "|:1".repeat(1_300)
     ));
-    let (mut cursor, mut seen, mut pages) = ("0".to_owned(), Vec::new(), 0);
+    let mut cursor = "0".to_owned();
+    let mut seen = Vec::new();
+    let mut pages = 0;
     while pages == 0 || cursor != "0" {
         let page = client.ask(&format!("SSCAN s {cursor} COUNT 100"));
         cursor = page.lines().nth(2).expect("a cursor").to_owned();
@@ -238,7 +242,8 @@ fn increments_that_may_have_counted_do_not_run_again() {
     client.give(b"INCR n\r\nINCR n\r\nINCR n\r\n");
     assert!(client.settle_nth(0));
     let (ticket, _) = client.world.run_one().unwrap();
-    let (cause, certainty) = (Cause::NoMemory, Certainty::Unknown);
+    let cause = Cause::NoMemory;
+    let certainty = Certainty::Unknown;
     let outcome = Outcome::Failed(Failure { cause, certainty });
     client.connection.on_outcome(ticket, outcome, &mut client.world);
     assert_eq!(client.taken().matches("-UNKNOWN").count(), 2);

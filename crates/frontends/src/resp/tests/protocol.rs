@@ -201,7 +201,8 @@ proptest! {
 /// What follows the first reply.
 fn after_reply(input: &[u8]) -> Option<&[u8]> {
     let end = memchr::memchr(b'\n', input)?;
-    let (line, mut rest) = (&input[1..end - 1], &input[end + 1..]);
+    let line = &input[1..end - 1];
+    let mut rest = &input[end + 1..];
     let number = || std::str::from_utf8(line).ok()?.parse::<i64>().ok();
     match input[0] {
         b'+' | b'-' | b':' => Some(rest),
@@ -221,7 +222,8 @@ fn after_reply(input: &[u8]) -> Option<&[u8]> {
 
 #[test]
 fn a_command_above_the_limit_is_dropped_as_it_comes_and_the_connection_stays() {
-    let (mut client, words) = (Client::new(), (parser::COMMAND_BYTES_MAX >> 20) + 4);
+    let mut client = Client::new();
+    let words = (parser::COMMAND_BYTES_MAX >> 20) + 4;
     client.give(format!("*{words}\r\n").as_bytes());
     let chunk = command(&[&[b'x'; 1 << 20]])[4..].to_vec();
     for _ in 1..words {

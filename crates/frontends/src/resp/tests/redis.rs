@@ -85,7 +85,8 @@ fn set_takes_its_options_in_any_order_and_refuses_those_that_contradict() {
 /// of flags, with and without an expiry before, which is later, the same or earlier than the new one.
 #[test]
 fn every_set_of_flags_of_expire_does_what_it_does_in_redis() {
-    let (before, news) = (1_700_000_100_u64, [1_700_000_050_u64, 1_700_000_100, 1_700_000_200]);
+    let before = 1_700_000_100_u64;
+    let news = [1_700_000_050_u64, 1_700_000_100, 1_700_000_200];
     let mut client = Client::new();
     for set in 0..16_u32 {
         let [nx, xx, gt, lt] = [1, 2, 4, 8].map(|bit| set & bit != 0);

@@ -25,10 +25,8 @@ struct Caching(Client, Arc<Shared>, OnceCell<TrackedGroup>);
 
 impl Caching {
     fn new(options: &str) -> Self {
-        let (mut client, shared) = (
-            Client::new(),
-            Arc::new(Shared::new(Arc::new(Channels::new(usize::MAX)))),
-        );
+        let mut client = Client::new();
+        let shared = Arc::new(Shared::new(Arc::new(Channels::new(usize::MAX))));
         client.connection = Connection::among(Arc::clone(&shared), 1, String::new());
         client.ask("HELLO 3");
         client.script(&format!("SELECT 1 => +OK\nCLIENT TRACKING ON{options} => +OK"));

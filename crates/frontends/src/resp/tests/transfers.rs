@@ -36,7 +36,8 @@ fn a_key_that_is_written_while_it_moves_stays_where_it_was() {
 
 #[test]
 fn migrate_deletes_only_what_the_other_server_has_taken() {
-    let (ok, no) = (|| Reply::OK, || Reply::error("NO"));
+    let ok = || Reply::OK;
+    let no = || Reply::error("NO");
     for (lines, left) in [
         (vec![ok(), ok(), ok()], "_|_"),
         (vec![ok(), no(), ok()], "$1|1|_"),

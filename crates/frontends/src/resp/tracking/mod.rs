@@ -82,7 +82,8 @@ impl Tracking {
 
     /// A second `CLIENT TRACKING ON` changes the options.
     pub(crate) fn change(&mut self, options: TrackingOptions, mailbox: Arc<Mailbox>) {
-        (self.options, self.mailbox) = (options, mailbox);
+        self.options = options;
+        self.mailbox = mailbox;
         for bucket in &self.buckets {
             self.tracker.join(
                 *bucket,

@@ -163,9 +163,12 @@ impl Tracker {
         let Some(followed) = state.buckets.get_mut(&bucket) else {
             return false;
         };
-        let Some(member) = (followed.members.get(&id)).filter(|_| followed.is_unchanged(key, since)) else {
+        let Some(member) = followed.members.get(&id) else {
             return false;
         };
+        if !followed.is_unchanged(key, since) {
+            return false;
+        }
         if member.prefixes.is_none() {
             let readers = followed.readers.entry(with_slot(key)).or_default();
             followed.bytes -= weight(key, readers);
@@ -204,7 +207,8 @@ impl Tracker {
             .get_mut(&bucket)
             .filter(|followed| followed.groups.is_empty())
         {
-            let (id, next) = (followed.id, followed.advance(0, changes_in(outcome, 0).as_ref()));
+            let id = followed.id;
+            let next = followed.advance(0, changes_in(outcome, 0).as_ref());
             for first_slot in [0].into_iter().chain(next) {
                 state.begin(TrackedGroup { bucket, id, first_slot });
             }
@@ -350,7 +354,8 @@ impl Followed {
         }
         let is_all = slots == SlotRange::ALL;
         if is_all {
-            (self.readers, self.bytes) = (BTreeMap::new(), 0);
+            self.readers = BTreeMap::new();
+            self.bytes = 0;
         }
         let entries = (self.readers).range((slots.first, Bytes::new())..(slots.end, Bytes::new()));
         for key in Vec::from_iter(entries.map(|((_, key), _)| key.clone())) {
@@ -494,7 +499,8 @@ mod tests {
 
     #[test]
     fn a_listener_drops_all_at_each_failed_call_and_once_when_all_groups_are_found() {
-        let (mut followed, mailbox) = (Followed::default(), Arc::new(Mailbox::default()));
+        let mut followed = Followed::default();
+        let mailbox = Arc::new(Mailbox::default());
         let listener = Member {
             mailbox: Arc::clone(&mailbox),
             prefixes: Some(vec![Bytes::new()]),

@@ -97,7 +97,8 @@ impl<'a> Args<'a> {
 
     /// The range of the frame that holds the words, and each word's span relative to that range.
     fn moved(&self) -> (Range<usize>, Box<[Span]>) {
-        let (first, last) = (self.spans[0], self.spans[self.spans.len() - 1]);
+        let first = self.spans[0];
+        let last = self.spans[self.spans.len() - 1];
         let offset = first.start;
         let start = self.base + first.start as usize;
         let end = self.base + (last.start + last.length) as usize;

@@ -38,7 +38,10 @@ struct Cursor {
 
 impl Cursor {
     fn encode(&self) -> Bytes {
-        let (mut out, number, kind, stamp) = (Vec::new(), self.number, self.kind, self.stamp);
+        let mut out = Vec::new();
+        let number = self.number;
+        let kind = self.kind;
+        let stamp = self.stamp;
         match &self.position {
             PiecePosition::Element(position) => {
                 let numbers = [
@@ -63,7 +66,9 @@ impl Cursor {
 
     fn decode(bytes: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(bytes);
-        let (number, kind, stamp) = (reader.counter()?, reader.number()?, reader.number()?);
+        let number = reader.counter()?;
+        let kind = reader.number()?;
+        let stamp = reader.number()?;
         let position = match kind & AT_ROW {
             0 => PiecePosition::Element(StreamId::new(reader.number()?, reader.number()?).0),
             _ => PiecePosition::Row(RowList(reader.number()?), reader.bytes()?),
@@ -89,18 +94,20 @@ pub(crate) async fn export(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         return with_library(tx, &from.key, Vec::new()).await;
     }
     let slot = from.take_if(|from| from.kind == AT_SLOT).map_or(0, |from| from.stamp);
-    let (key, slot) = (
-        from.as_ref().map(|from| &from.key[..]),
-        slot.try_into().map_err(|_| Error::SYNTAX)?,
-    );
+    let key = from.as_ref().map(|from| &from.key[..]);
+    let slot = slot.try_into().map_err(|_| Error::SYNTAX)?;
     let (mut heads, next_slot) = Heads::within_reach(tx, page_size(&words[1])?, key, slot)?;
-    let (mut found, mut next) = (Vec::new(), None);
+    let mut found = Vec::new();
+    let mut next = None;
     while next.is_none()
         && let Some((key, record)) = heads.next(tx).await?
     {
-        let Some(head) = tx.meet(&key, &record)?.filter(|_| !key.starts_with(STAGING_PREFIX)) else {
+        let Some(head) = tx.meet(&key, &record)? else {
             continue;
         };
+        if key.starts_with(STAGING_PREFIX) {
+            continue;
+        }
         let kind = head.kind as u64;
         let begun = from
             .take()

@@ -25,7 +25,8 @@ const OUT_OF_ORDER: Error =
 
 /// `TORC.IMPORT key piece`: answers whether the piece was used.
 pub(crate) async fn import(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (key, piece) = (&words[1], Piece::decode(&words[2]).ok_or(INVALID_PIECE)?);
+    let key = &words[1];
+    let piece = Piece::decode(&words[2]).ok_or(INVALID_PIECE)?;
     let Some(kind) = piece.kind else {
         return add_library(tx, &piece).await;
     };

@@ -48,7 +48,8 @@ impl Additions {
             "zadd" => (Verb::Zadd, Kind::SortedSet),
             _ => return None,
         };
-        let (mut words, mut bytes) = (0, 0);
+        let mut words = 0;
+        let mut bytes = 0;
         let mut fits = |command: &[Bytes]| {
             words += command.len();
             bytes += command.iter().take(WORDS_MAX).map(Bytes::len).sum::<usize>();

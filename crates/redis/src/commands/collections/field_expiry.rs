@@ -101,7 +101,8 @@ async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (options @ ([] | [_]), fields) = split(&words[3..], 1)? else {
         return Err(Error::SYNTAX);
     };
-    let (conditions, mut replies) = (ExpireConditions::parse(options, 0..options.len())?, Vec::new());
+    let conditions = ExpireConditions::parse(options, 0..options.len())?;
+    let mut replies = Vec::new();
     for field in fields {
         tx.hold(0)?;
         let old_ms = hash.expiry_of(field).await?.map(|old| unit.measure(tx, old));
@@ -123,7 +124,8 @@ async fn expire(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut hash = Collection::open_hash(tx, words).await?;
-    let (unit, mut replies) = (TimeUnit::of_command(&words[0][1..]), Vec::new());
+    let unit = TimeUnit::of_command(&words[0][1..]);
+    let mut replies = Vec::new();
     for field in only_fields(words)? {
         tx.hold(0)?;
         replies.push(match hash.expiry_of(field).await? {
@@ -136,7 +138,8 @@ async fn ttl(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn persist(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (mut hash, mut replies) = (Collection::open_hash(tx, words).await?, Vec::new());
+    let mut hash = Collection::open_hash(tx, words).await?;
+    let mut replies = Vec::new();
     for field in only_fields(words)? {
         tx.hold(0)?;
         replies.push(match hash.expiry_of(field).await? {
@@ -179,24 +182,31 @@ async fn read_and_change(mut hash: Collection<'_>, fields: &[Bytes], change: Cha
 
 async fn hsetex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let (options, pairs) = split(&words[2..], 2)?;
-    let (mut must_exist, mut change, mut positions) = (None, None, 2..2 + options.len());
+    let mut must_exist = None;
+    let mut change = None;
+    let mut positions = 2..2 + options.len();
     while let Some(option) = positions.next().map(|at| &words[at]) {
         if must_exist.is_none() && (option.is("fnx") || option.is("fxx")) {
             must_exist = Some(option.is("fxx"));
         } else if change.is_none() && option.is("keepttl") {
             change = Some(Change::Keep);
         } else {
-            let time = TimeUnit::of_option(option)
-                .zip(positions.next())
-                .filter(|_| change.is_none());
+            let time = if change.is_none() {
+                TimeUnit::of_option(option).zip(positions.next())
+            } else {
+                None
+            };
             let (unit, at) = time.ok_or(Error::SYNTAX)?;
             change = Some(Change::Set(time_at(tx, unit, words, at)?.deadline));
         }
     }
-    let (mut hash, pairs) = (Collection::open_hash(tx, words).await?, pairs.as_chunks::<2>().0);
-    for [field, _] in pairs.iter().filter(|_| must_exist.is_some()) {
-        if Some(hash.contains(field).await?) != must_exist {
-            return Ok(Reply::flag(false));
+    let mut hash = Collection::open_hash(tx, words).await?;
+    let pairs = pairs.as_chunks::<2>().0;
+    if must_exist.is_some() {
+        for [field, _] in pairs.iter() {
+            if Some(hash.contains(field).await?) != must_exist {
+                return Ok(Reply::flag(false));
+            }
         }
     }
     for [field, value] in pairs {

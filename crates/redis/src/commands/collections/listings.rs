@@ -55,7 +55,8 @@ async fn sample(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
         return Err(Error::SYNTAX);
     }
     let options = SampleOptions::parse(words, if kind == Hash { "withvalues" } else { "withscores" })?;
-    let (count, has_values) = (options.count.unwrap_or(-1), options.has_values);
+    let count = options.count.unwrap_or(-1);
+    let has_values = options.has_values;
     if has_values && count.abs() > i64::MAX / 2 {
         return Err(Error::fixed("ERR value is out of range"));
     }
@@ -139,7 +140,9 @@ async fn page(collection: &mut Collection<'_>, cursor: u64, count: u64) -> Resul
     let length = collection.members.len();
     let count = if length <= ONE_PAGE_MEMBERS_MAX { length } else { count };
     let start = collection.members.rank(&Side::Before.of_order(cursor)).await?;
-    let (mut entries, mut bytes, mut last_hash) = (Vec::new(), 0, 0);
+    let mut entries = Vec::new();
+    let mut bytes = 0;
+    let mut last_hash = 0;
     for rank in start..length {
         let entry = collection.members.at(rank).await?;
         if (rank - start >= count || bytes >= MEMBERS_PAGE_BYTES) && entry.order != last_hash {

@@ -93,7 +93,8 @@ async fn lset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 async fn lrem(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let count = words[2].integer()?;
     let mut list = Collection::open(tx, &words[1], List).await?;
-    let (mut passed, mut removed) = (0, 0);
+    let mut passed = 0;
+    let mut removed = 0;
     while removed < unless_zero(count.unsigned_abs())
         && let Some(rank) = End::by_sign(count).part(0..list.len(), passed, 1).next()
     {
@@ -109,7 +110,8 @@ async fn lrem(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn ltrim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (first, last) = (words[2].integer()?, words[3].integer()?);
+    let first = words[2].integer()?;
+    let last = words[3].integer()?;
     let mut list = Collection::open(tx, &words[1], List).await?;
     list.keep_range(ranks_of(first, last, list.len())).await?;
     list.save().await.map(|_| Reply::OK)
@@ -126,7 +128,8 @@ async fn lindex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn lrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (first, last) = (words[2].integer()?, words[3].integer()?);
+    let first = words[2].integer()?;
+    let last = words[3].integer()?;
     let mut list = Collection::open(tx, &words[1], List).await?;
     let mut values = Vec::new();
     for rank in ranks_of(first, last, list.len()) {
@@ -136,7 +139,9 @@ async fn lrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn lpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (mut first_match, mut count, mut compared_max) = (1, None, u64::MAX);
+    let mut first_match = 1;
+    let mut count = None;
+    let mut compared_max = u64::MAX;
     let limit = |word, error| at_least(0, word, Error::fixed(error)).map(unless_zero);
     for option in words[3..].chunks(2) {
         match option {
@@ -148,7 +153,9 @@ async fn lpos(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         }
     }
     let mut list = Collection::open(tx, &words[1], List).await?;
-    let (end, mut matches, mut found) = (End::by_sign(first_match), 0, Vec::new());
+    let end = End::by_sign(first_match);
+    let mut matches = 0;
+    let mut found = Vec::new();
     for rank in end.walk(end.part(0..list.len(), 0, compared_max)) {
         if !has_at(&mut list, rank, &words[2]).await? {
             continue;

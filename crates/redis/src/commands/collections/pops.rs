@@ -166,7 +166,8 @@ impl<'a> Pop<'a> {
         let Some((keys, [end, options @ ..])) = words[1..].split_at_checked(keys) else {
             return Err(Error::SYNTAX);
         };
-        let (end, mut count) = (end_of(end, kind)?, None);
+        let end = end_of(end, kind)?;
+        let mut count = None;
         for option in options.chunks(2) {
             match option {
                 [name, word] if name.is("count") && count.is_none() => {

@@ -217,7 +217,8 @@ impl<'a> Combination<'a> {
     async fn sift(&self, mut scores: Option<&mut Scores>) -> Result<u64> {
         let &(_, index) = self.inputs.first().expect("a command names a key");
         let mut first = self.open(index).await?;
-        let (mut ranks, mut count) = (0..first.len(), 0);
+        let mut ranks = 0..first.len();
+        let mut count = 0;
         while !ranks.is_empty() && count < self.count_max {
             let mut batch = Vec::new();
             for rank in ranks.by_ref().take(BATCH_MEMBERS) {

@@ -44,7 +44,9 @@ async fn sort(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut source = Collection::open_any(tx, &words[1], &[Kind::List, Kind::Set, Kind::SortedSet]).await?;
     // A set has no order to keep. Redis sorts it by name for scripts and for STORE.
     if options.keeps_order && source.kind == Kind::Set {
-        (options.keeps_order, options.is_alphabetic, options.by) = (false, true, None);
+        options.keeps_order = false;
+        options.is_alphabetic = true;
+        options.by = None;
     }
     let sorted = if options.keeps_order {
         None
@@ -76,7 +78,8 @@ async fn sort(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 impl<'a> Options<'a> {
     fn parse(words: &'a [Bytes]) -> Result<Self> {
         static ELEMENT: Bytes = Bytes::from_static(b"#");
-        let (mut options, mut rest) = (Options::default(), &words[2..]);
+        let mut options = Options::default();
+        let mut rest = &words[2..];
         while let Some(name) = rest.split_off_first() {
             let mut next = || rest.split_off_first().ok_or(Error::SYNTAX);
             if name.is("asc") || name.is("desc") {
@@ -84,7 +87,8 @@ impl<'a> Options<'a> {
             } else if name.is("alpha") {
                 options.is_alphabetic = true;
             } else if name.is("limit") {
-                let (skipped, count) = (next()?, next()?);
+                let skipped = next()?;
+                let count = next()?;
                 options.limit = Some((skipped.integer()?.max(0) as u64, unless_negative(count.integer()?)));
             } else if name.is("store") && words[0].is("sort") {
                 options.target = Some(next()?);
@@ -106,7 +110,8 @@ impl<'a> Options<'a> {
 /// All elements in rising order. They go into a tree one by one, because sorting a vector could not pause to let the
 /// node do other work.
 async fn sorted(source: &mut Collection<'_>, options: &Options<'_>) -> Result<Vec<Bytes>> {
-    let (tx, mut sorted) = (source.tx, BTreeSet::new());
+    let tx = source.tx;
+    let mut sorted = BTreeSet::new();
     for rank in 0..source.len() {
         let element = element_at(source, rank).await?;
         let weight = match options.by {

@@ -95,11 +95,15 @@ impl Query {
     /// `form` holds the kind of range and the direction, if the command's name fixes them, as ZREVRANGEBYSCORE does.
     fn parse(mut words: &[Bytes], form: Option<(By, End)>, takes_scores: bool) -> Result<Query> {
         let (mut by, mut end) = form.unzip();
-        let (mut offset, mut count, mut has_scores) = (0, -1, false);
+        let mut offset = 0;
+        let mut count = -1;
+        let mut has_scores = false;
         while let Some(name) = words.split_off_first() {
             match words {
                 [skipped, taken, rest @ ..] if name.is("limit") => {
-                    (offset, count, words) = (skipped.integer()?, taken.integer()?, rest);
+                    offset = skipped.integer()?;
+                    count = taken.integer()?;
+                    words = rest;
                 }
                 _ if name.is("withscores") && takes_scores => has_scores = true,
                 _ if name.is("rev") && end.is_none() => end = Some(High),
@@ -108,7 +112,8 @@ impl Query {
                 _ => return Err(Error::SYNTAX),
             }
         }
-        let (by, end) = (by.unwrap_or(By::Rank), end.unwrap_or(Low));
+        let by = by.unwrap_or(By::Rank);
+        let end = end.unwrap_or(Low);
         Err(Error::fixed(if by == By::Rank && count != -1 {
             "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
         } else if by == By::Name && has_scores {
@@ -142,12 +147,15 @@ impl Query {
 
 /// Opens the set of `key from to` and finds the ranks. `from` is the bound that is nearer to `end`.
 async fn select<'a>(tx: &'a Tx, words: &'a [Bytes], by: By, end: End) -> Result<(Collection<'a>, Range<u64>)> {
-    let (key, from, to) = (&words[0], &words[1], &words[2]);
+    let key = &words[0];
+    let from = &words[1];
+    let to = &words[2];
     let gap = match by {
         By::Score => gap_of_score,
         By::Name => gap_of_name,
         By::Rank => {
-            let (first, last) = (from.integer()?, to.integer()?);
+            let first = from.integer()?;
+            let last = to.integer()?;
             let set = Collection::open(tx, key, SortedSet).await?;
             let ranks = ranks_of(first, last, set.len());
             let ranks = end.part(0..set.len(), ranks.start, ranks.end - ranks.start);
@@ -155,10 +163,8 @@ async fn select<'a>(tx: &'a Tx, words: &'a [Bytes], by: By, end: End) -> Result<
         }
     };
     let (min, max) = if end == Low { (from, to) } else { (to, from) };
-    let (min, max) = (
-        gap(min, Side::Before, Side::After)?,
-        gap(max, Side::After, Side::Before)?,
-    );
+    let min = gap(min, Side::Before, Side::After)?;
+    let max = gap(max, Side::After, Side::Before)?;
     let mut set = Collection::open(tx, key, SortedSet).await?;
     let ranks = set.between(&min, &max).await?;
     Ok((set, ranks))

@@ -64,7 +64,8 @@ pub(super) async fn parse_zadd<'a>(tx: &Tx, words: &'a [Bytes], options: u8) -> 
 }
 
 pub(super) async fn zadd_to(set: &mut Collection<'_>, Zadd { options, members }: Zadd<'_>) -> Result<Reply> {
-    let (mut count, mut last_score) = (0, Reply::Nil);
+    let mut count = 0;
+    let mut last_score = Reply::Nil;
     for (member, given) in members {
         let found = set.find(member).await?;
         let old = found.score();

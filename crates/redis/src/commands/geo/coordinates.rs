@@ -33,7 +33,8 @@ pub(super) enum Area {
 
 impl Coordinates {
     pub(super) fn parse(longitude: &[u8], latitude: &[u8]) -> Result<Self> {
-        let (longitude, latitude) = (longitude.float()?, latitude.float()?);
+        let longitude = longitude.float()?;
+        let latitude = latitude.float()?;
         if longitude.abs() > LONGITUDE_MAX || latitude.abs() > LATITUDE_MAX {
             return Err(Error::new(format!(
                 "ERR invalid longitude,latitude pair {longitude:.6},{latitude:.6}"
@@ -73,7 +74,8 @@ impl Coordinates {
 
     /// The distance to another point, by the haversine formula.
     pub(super) fn metres_to(self, other: Self) -> f64 {
-        let (from, to) = (self.latitude.to_radians(), other.latitude.to_radians());
+        let from = self.latitude.to_radians();
+        let to = other.latitude.to_radians();
         let east = ((other.longitude.to_radians() - self.longitude.to_radians()) / 2.0).sin();
         if east == 0.0 {
             return RADIUS * (to - from).abs();
@@ -115,7 +117,8 @@ impl Area {
             .min(LATITUDE_MAX)
             .to_radians();
         let half = (east.min(std::f64::consts::PI) / 2.0).sin() / farthest.cos();
-        let (east, north) = (2.0 * half.min(1.0).asin().to_degrees(), north.to_degrees().min(180.0));
+        let east = 2.0 * half.min(1.0).asin().to_degrees();
+        let north = north.to_degrees().min(180.0);
         let steps = |middle: f64, reach: f64, max| [step_of(middle - reach, max) - 1, step_of(middle + reach, max) + 1];
         let columns = steps(centre.longitude, east, LONGITUDE_MAX);
         let rows = steps(centre.latitude, north, LATITUDE_MAX).map(|row| row.clamp(0, (1 << BITS) - 1));

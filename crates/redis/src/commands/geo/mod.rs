@@ -55,7 +55,8 @@ async fn coordinates_of(set: &mut Collection<'_>, member: &[u8]) -> Result<Optio
 }
 
 async fn each(tx: &Tx, words: &[Bytes], show: fn(Option<Coordinates>) -> Reply) -> Result<Reply> {
-    let (mut set, mut replies) = (Collection::open(tx, &words[1], SortedSet).await?, Vec::new());
+    let mut set = Collection::open(tx, &words[1], SortedSet).await?;
+    let mut replies = Vec::new();
     for member in &words[2..] {
         tx.hold(size_of::<[Reply; 2]>())?;
         replies.push(show(coordinates_of(&mut set, member).await?));

@@ -182,7 +182,8 @@ impl<'a> Query<'a> {
                 &words[6..]
             }
             Form::Member => {
-                (query.centre, query.area) = (Some(Centre::Member(&words[2])), Some(circle(&words[3], &words[4])?));
+                query.centre = Some(Centre::Member(&words[2]));
+                query.area = Some(circle(&words[3], &words[4])?);
                 &words[5..]
             }
         };
@@ -209,7 +210,8 @@ impl<'a> Query<'a> {
 
     /// Reads one option, and returns how many of the words after its name belong to it.
     fn read_option(&mut self, name: &str, words: &'a [Bytes], form: Form, may_name_target: bool) -> Result<usize> {
-        let (needs_centre, needs_area) = (self.centre.is_none(), self.area.is_none());
+        let needs_centre = self.centre.is_none();
+        let needs_area = self.area.is_none();
         match (name, words) {
             ("withdist", _) => self.shows.distance = true,
             ("withhash", _) => self.shows.hash = true,
@@ -219,7 +221,8 @@ impl<'a> Query<'a> {
             ("desc", _) => self.first = Some(End::High),
             ("storedist", _) if form == Form::Store => self.stores_distance = true,
             ("store" | "storedist", [key, ..]) if may_name_target => {
-                (self.target, self.stores_distance) = (Some(key), name == "storedist");
+                self.target = Some(key);
+                self.stores_distance = name == "storedist";
                 return Ok(1);
             }
             ("count", [count, ..]) => {
@@ -266,7 +269,8 @@ fn circle(radius: &[u8], unit: &[u8]) -> Result<SearchArea> {
 }
 
 fn rectangle(width: &[u8], height: &[u8], unit: &[u8]) -> Result<SearchArea> {
-    let (width, height) = (length(width, "width")?, length(height, "height")?);
+    let width = length(width, "width")?;
+    let height = length(height, "height")?;
     if width < 0.0 || height < 0.0 {
         return Err(Error::fixed("ERR height or width cannot be negative"));
     }

@@ -75,7 +75,9 @@ struct RestoreOptions {
 
 /// IDLETIME and FREQ are checked and then ignored: the restored key counts as just written.
 fn options(mut words: &[Bytes]) -> Result<RestoreOptions> {
-    let (mut may_replace, mut unit, mut has_use) = (false, TimeUnit::of_command(b"px"), false);
+    let mut may_replace = false;
+    let mut unit = TimeUnit::of_command(b"px");
+    let mut has_use = false;
     while let Some(name) = words.split_off_first() {
         if name.is("replace") {
             may_replace = true;
@@ -83,12 +85,10 @@ fn options(mut words: &[Bytes]) -> Result<RestoreOptions> {
             unit = TimeUnit::of_command(b"pxat");
         } else {
             let is_known = (name.is("idletime") || name.is("freq")) && !std::mem::replace(&mut has_use, true);
-            match words
-                .split_off_first()
-                .filter(|_| is_known)
-                .ok_or(Error::SYNTAX)?
-                .integer()?
-            {
+            if !is_known {
+                return Err(Error::SYNTAX);
+            }
+            match words.split_off_first().ok_or(Error::SYNTAX)?.integer()? {
                 ..0 | 256.. if name.is("freq") => {
                     return Err(Error::fixed("ERR Invalid FREQ value, must be >= 0 and <= 255"));
                 }

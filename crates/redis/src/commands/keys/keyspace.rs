@@ -40,7 +40,8 @@ async fn changed(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             "ERR no group here begins at the slot of this key",
         ));
     }
-    let (list, number) = (words[2].integer()? as u64, words[3].integer()? as u64);
+    let list = words[2].integer()? as u64;
+    let number = words[3].integer()? as u64;
     let (keys, next) = tx.changed_after(ChangeCursor { list, number });
     let keys = keys.map_or(Reply::Nil, |keys| {
         Reply::Array(keys.into_iter().map(Reply::Bulk).collect())

@@ -47,7 +47,8 @@ async fn memory(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         u64::MAX
     };
     for tree in [&mut collection.sequence, &mut collection.members] {
-        let (length, mut sampled) = (tree.len().min(length_max), 0);
+        let length = tree.len().min(length_max);
+        let mut sampled = 0;
         let count = samples.min(length);
         for sample in 0..count {
             sampled += ENTRY_BYTES + tree.at(sample * (length / count)).await?.bytes() as u64;

@@ -60,7 +60,8 @@ impl Listing<'_> {
         if cursor >= PLACES || (!tx.is_split() && tx.key_count()? == 0) {
             return Ok(0);
         }
-        let (mut next, mut seen) = (cursor, 0);
+        let mut next = cursor;
+        let mut seen = 0;
         loop {
             PageEnd { next, seen } = self.read_page(tx, next, seen, count).await?;
             let done = SlotRange {
@@ -90,7 +91,8 @@ impl Listing<'_> {
                 PLACES
             };
             if let Some(place) = self.first_expired(tx, &page.records).filter(|place| *place < next) {
-                (next, self.has_met_expired) = (place, true);
+                next = place;
+                self.has_met_expired = true;
             }
             for (name, record) in &page.records {
                 // Keys of one hash are answered together, because no cursor lies between them.
@@ -109,7 +111,8 @@ impl Listing<'_> {
 
     /// The place of the first expired key before which the listing is to end.
     fn first_expired(&self, tx: &Tx, records: &[(Name, Bytes)]) -> Option<u64> {
-        let (after, time_ms) = (self.ends_at_expired_after?, tx.context().time_ms);
+        let after = self.ends_at_expired_after?;
+        let time_ms = tx.context().time_ms;
         let is_expired = |record: &Bytes| Head::decode(record).is_some_and(|head| head.is_expired(time_ms));
         let expired = records.iter().filter(|(_, record)| is_expired(record));
         let mut places = expired.filter_map(|(name, _)| Some(names::split_head(name)?.0));
@@ -174,7 +177,8 @@ async fn keys(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 async fn randomkey(tx: &Tx, _: &[Bytes]) -> Result<Reply> {
     tx.need_all_groups()?;
-    let (mut listing, mut pages) = (Listing::default(), 0);
+    let mut listing = Listing::default();
+    let mut pages = 0;
     for mut cursor in [tx.random() % PLACES, 0] {
         while listing.found.is_empty() || listing.found.len() < RANDOM_AMONG as usize && pages < RANDOM_PAGES {
             pages += 1;

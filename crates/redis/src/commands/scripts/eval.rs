@@ -21,7 +21,8 @@ const HELP: &[&str] = &[
 ];
 
 pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (invocation, (flags, lua)) = (Invocation::of(words)?, split(&words[1])?);
+    let invocation = Invocation::of(words)?;
+    let (flags, lua) = split(&words[1])?;
     let sha = sha_of(tx, &words[1]).await;
     let may_keep = !tx.context().is_full && tx.caller().is_none_or(|caller| caller.may_write());
     if may_keep && scripts::find(tx, &sha).await.is_none() {
@@ -34,7 +35,8 @@ pub(crate) async fn eval(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 pub(crate) async fn eval_sha(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (invocation, sha) = (Invocation::of(words)?, Bytes::from(words[1].to_ascii_lowercase()));
+    let invocation = Invocation::of(words)?;
+    let sha = Bytes::from(words[1].to_ascii_lowercase());
     let text = scripts::find_anywhere(tx, &sha, invocation.first_key())
         .await?
         .ok_or(Error::fixed("NOSCRIPT No matching script. Please use EVAL."))?;
@@ -67,7 +69,8 @@ pub(crate) async fn script(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn load(tx: &Tx, text: &Bytes) -> Result<Reply> {
-    let ((_, lua), sha) = (split(text)?, sha_of(tx, text).await);
+    let (_, lua) = split(text)?;
+    let sha = sha_of(tx, text).await;
     match scripts::find(tx, &sha).await {
         Some((Shelf::Loaded, _)) => {}
         None if tx.context().is_full => return Err(Error::FULL),

@@ -92,7 +92,9 @@ async fn load(tx: &Tx, options: &[Bytes], text: &Bytes) -> Result<Reply> {
 }
 
 async fn list(tx: &Tx, mut options: &[Bytes]) -> Result<Reply> {
-    let (mut pattern, mut is_with_code, mut listed) = (None, false, Vec::new());
+    let mut pattern = None;
+    let mut is_with_code = false;
+    let mut listed = Vec::new();
     while let Some(option) = options.split_off_first() {
         if option.is("withcode") && !is_with_code {
             is_with_code = true;
@@ -183,7 +185,8 @@ async fn restore(tx: &Tx, dump: &Bytes, policy: &[u8]) -> Result<Reply> {
         ));
     }
     // The old libraries go first, because a function may have moved from one to another.
-    let (mut names, mut libraries) = (BTreeSet::new(), Vec::new());
+    let mut names = BTreeSet::new();
+    let mut libraries = Vec::new();
     for text in texts_in(tx, dump).await? {
         let library = Library::of(tx, &text).await?;
         let is_repeated = !names.insert(library.name.clone());

@@ -64,7 +64,8 @@ impl Library {
 
     pub(crate) async fn all(tx: &Tx) -> Result<Vec<Self>> {
         let prefix = lasting(LIBRARIES, b"");
-        let (mut walk, mut all) = (Walk::under(&prefix, 16), Vec::new());
+        let mut walk = Walk::under(&prefix, 16);
+        let mut all = Vec::new();
         while let Some((name, record)) = walk.next(tx).await {
             all.push(
                 Self::decode(name.slice(prefix.len()..), &record)
@@ -179,12 +180,11 @@ impl Library {
 
     fn decode(name: Bytes, record: &Bytes) -> Option<Self> {
         let mut reader = Reader::new(record);
-        let (text, mut functions) = (reader.bytes()?, Vec::new());
+        let text = reader.bytes()?;
+        let mut functions = Vec::new();
         while !reader.is_empty() {
-            let (name, flags) = (
-                reader.bytes().filter(|name| check_name(name).is_ok())?,
-                Flags(reader.byte()?),
-            );
+            let name = reader.bytes().filter(|name| check_name(name).is_ok())?;
+            let flags = Flags(reader.byte()?);
             let description = if reader.byte()? == 1 {
                 Some(reader.bytes()?)
             } else {

@@ -43,7 +43,8 @@ fn is_flush_mode(words: &[Bytes]) -> bool {
 }
 
 fn unknown_subcommand(words: &[Bytes]) -> Error {
-    let (command, subcommand) = (words[0].shown().to_uppercase(), words[1].shown());
+    let command = words[0].shown().to_uppercase();
+    let subcommand = words[1].shown();
     Error::new(format!(
         "ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {command} HELP."
     ))

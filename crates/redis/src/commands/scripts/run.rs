@@ -120,7 +120,8 @@ async fn drive(tx: &Tx, task: Task, is_read_only: bool) -> Result<Finished> {
     let mut script = interpreter.start(task).ok_or(Error::fixed(
         "OOM the node has no memory for a script, so nothing was written; try again",
     ))?;
-    let (mut reply, mut all_work) = (None, 0);
+    let mut reply = None;
+    let mut all_work = 0;
     while all_work < work_max {
         let Slice { stop, work_us } = script.advance(reply.take());
         all_work += work_us;

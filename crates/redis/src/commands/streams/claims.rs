@@ -42,11 +42,9 @@ pub(crate) async fn xpending(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let [low, high, count, consumer @ ..] = range else {
         return Err(Error::SYNTAX);
     };
-    let (count, low, high) = (
-        count.integer()?.max(0) as usize,
-        bound(low, End::Low)?,
-        bound(high, End::High)?,
-    );
+    let count = count.integer()?.max(0) as usize;
+    let low = bound(low, End::Low)?;
+    let high = bound(high, End::High)?;
     let (mut stream, group) = open(tx, &words[1], &words[2], "").await?;
     let list = match consumer {
         [] => group.pending(),
@@ -73,7 +71,8 @@ pub(crate) async fn xpending(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 /// A pending entry in a reply: id, consumer, a time, and how often it was delivered.
 pub(super) fn row(tx: &Tx, pending: Pending, ms: u64) -> Result<Reply> {
     tx.hold(pending.consumer.len() + size_of::<[Reply; 5]>())?;
-    let (consumer, deliveries) = (Reply::Bulk(pending.consumer), Reply::unsigned(pending.deliveries));
+    let consumer = Reply::Bulk(pending.consumer);
+    let deliveries = Reply::unsigned(pending.deliveries);
     Ok(Reply::Array(vec![
         pending.id.reply(),
         consumer,
@@ -114,7 +113,9 @@ async fn summary(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 pub(crate) async fn xclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut claim = Claim::begin(tx, words).await?;
     let ids = Vec::from_iter(words[5..].iter().map_while(|word| StreamId::parse(word, 0).ok()));
-    let (mut options, mut is_forced, now_ms) = (&words[5 + ids.len()..], false, tx.context().wall_ms);
+    let mut options = &words[5 + ids.len()..];
+    let mut is_forced = false;
+    let now_ms = tx.context().wall_ms;
     while let Some(name) = options.split_off_first() {
         let upper = name.shown().to_uppercase();
         let mut value = || options.split_off_first().ok_or_else(|| unknown(name));
@@ -156,16 +157,18 @@ fn unknown(option: &[u8]) -> Error {
 }
 
 pub(crate) async fn xautoclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (mut from, mut options) = (Some(bound(&words[5], End::Low)?), &words[6..]);
-    let (mut count, mut is_ids_only) = (100, false);
+    let mut from = Some(bound(&words[5], End::Low)?);
+    let mut options = &words[6..];
+    let mut count = 100;
+    let mut is_ids_only = false;
     while let Some(name) = options.split_off_first() {
         if name.is("justid") {
             is_ids_only = true;
         } else {
-            let word = options
-                .split_off_first()
-                .filter(|_| name.is("count"))
-                .ok_or(Error::SYNTAX)?;
+            if !name.is("count") {
+                return Err(Error::SYNTAX);
+            }
+            let word = options.split_off_first().ok_or(Error::SYNTAX)?;
             let given = number::integer(word).filter(|count| (1..=i64::MAX / 16).contains(count));
             count = given.ok_or(Error::fixed("ERR COUNT must be > 0"))?;
         }
@@ -174,7 +177,8 @@ pub(crate) async fn xautoclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         is_ids_only,
         ..Claim::begin(tx, words).await?
     };
-    let (mut attempts, mut deleted) = (count * ATTEMPTS_PER_CLAIM, Vec::new());
+    let mut attempts = count * ATTEMPTS_PER_CLAIM;
+    let mut deleted = Vec::new();
     let next = loop {
         let Some(id) = from else { break StreamId(0) };
         let Some(pending) = claim
@@ -187,7 +191,8 @@ pub(crate) async fn xautoclaim(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         if attempts == 0 || claim.taken.len() + deleted.len() >= count as usize {
             break pending.id;
         }
-        (attempts, from) = (attempts - 1, pending.id.next());
+        attempts -= 1;
+        from = pending.id.next();
         match rank_of(&mut claim.stream, pending.id).await? {
             Some(rank) if claim.is_due(&pending) => claim.take(rank, pending.id, pending.deliveries).await?,
             Some(_) => {}

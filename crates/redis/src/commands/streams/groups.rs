@@ -77,7 +77,8 @@ pub(crate) async fn xgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         ("destroy", Some(group)) => stream.remove_group(&group).await.map(|()| Reply::flag(true))?,
         (_, None) => return Err(no_group(key, group_name)),
         ("setid", Some(mut group)) => {
-            (group.last, group.entries_read) = (last()?, entries_read);
+            group.last = last()?;
+            group.entries_read = entries_read;
             stream.put_group(&group).await.map(|()| Reply::OK)?
         }
         (_, Some(group)) => match (name, stream.consumer(&group, &rest[0]).await?) {
@@ -102,11 +103,14 @@ struct GroupOptions {
 }
 
 fn options(subcommand: &str, mut words: &[Bytes]) -> Result<GroupOptions> {
-    let (mut may_create, mut entries_read) = (false, None);
+    let mut may_create = false;
+    let mut entries_read = None;
     while let Some(name) = words.split_off_first() {
         if name.is("mkstream") && subcommand == "create" {
             may_create = true;
-        } else if let Some(count) = words.split_off_first().filter(|_| name.is("entriesread")) {
+        } else if let Some(count) = words.split_off_first()
+            && name.is("entriesread")
+        {
             entries_read = match count.integer()? {
                 ..-1 => return Err(Error::fixed("ERR value for ENTRIESREAD must be positive or -1")),
                 count => count.try_into().ok(),
@@ -154,7 +158,8 @@ pub(crate) async fn xreadgroup(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .group
         .ok_or(Error::fixed("ERR Missing GROUP option for XREADGROUP"))?;
     request.check_keys()?;
-    let (mut found, now_ms) = (Vec::new(), tx.context().wall_ms);
+    let mut found = Vec::new();
+    let now_ms = tx.context().wall_ms;
     for (key, id) in request.keys.iter().zip(request.ids) {
         let (mut stream, mut group) = open(tx, key, group, " in XREADGROUP with GROUP option").await?;
         let mut consumer = stream.join(&group, consumer).await?;
@@ -185,10 +190,13 @@ async fn deliver(
     if newer.is_empty() {
         return Ok(None);
     }
-    let (mut entries, counts, now_ms) = (Vec::new(), Counts::of(stream).await?, stream.tx.context().wall_ms);
+    let mut entries = Vec::new();
+    let counts = Counts::of(stream).await?;
+    let now_ms = stream.tx.context().wall_ms;
     for rank in newer.take(request.count as usize) {
         let ListedEntry { id, reply } = entry(stream, rank).await?;
-        (group.entries_read, group.last) = (counts.read_after(group, id), id);
+        group.entries_read = counts.read_after(group, id);
+        group.last = id;
         if !request.is_unacknowledged {
             stream.assign(group, consumer, id, now_ms, 1).await?;
             consumer.active_ms = Some(now_ms);
@@ -207,8 +215,10 @@ async fn deliver_again(
     mut after: StreamId,
     count: u64,
 ) -> Result<Vec<Reply>> {
-    let (mut entries, now_ms) = (Vec::new(), stream.tx.context().wall_ms);
-    while let Some(from) = after.next().filter(|_| (entries.len() as u64) < count)
+    let mut entries = Vec::new();
+    let now_ms = stream.tx.context().wall_ms;
+    while let Some(from) = after.next()
+        && (entries.len() as u64) < count
         && let Some(pending) = stream.next_pending(group, consumer.pending(), from).await?
     {
         after = pending.id;
@@ -226,7 +236,8 @@ async fn deliver_again(
 }
 
 pub(crate) async fn xack(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (mut stream, mut count) = (Collection::open(tx, &words[1], Stream).await?, 0);
+    let mut stream = Collection::open(tx, &words[1], Stream).await?;
+    let mut count = 0;
     if let Some(group) = stream.group(&words[2]).await? {
         for word in &words[3..] {
             count += u64::from(stream.acknowledge(&group, StreamId::parse(word, 0)?).await?);

@@ -151,7 +151,8 @@ async fn describe(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Repl
 }
 
 async fn groups(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply> {
-    let (counts, mut described) = (Counts::of(stream).await?, Vec::new());
+    let counts = Counts::of(stream).await?;
+    let mut described = Vec::new();
     for rank in stream.listed(RowList::GROUPS, &Bytes::new()).await? {
         let group = stream.group_at(rank).await?;
         let pending_count = Reply::unsigned(stream.count_of(group.pending()).await?);
@@ -178,8 +179,10 @@ async fn groups(stream: &mut Collection<'_>, full: Option<u64>) -> Result<Reply>
 }
 
 async fn consumers(stream: &mut Collection<'_>, group: &Group, full: Option<u64>) -> Result<Reply> {
-    let (now_ms, mut described) = (stream.tx.context().wall_ms, Vec::new());
-    let (since, never) = (|ms: u64| Reply::unsigned(now_ms.saturating_sub(ms)), Reply::Integer(-1));
+    let now_ms = stream.tx.context().wall_ms;
+    let mut described = Vec::new();
+    let since = |ms: u64| Reply::unsigned(now_ms.saturating_sub(ms));
+    let never = Reply::Integer(-1);
     for rank in stream.listed(group.consumers(), &Bytes::new()).await? {
         let consumer = stream.consumer_at(rank).await?;
         let pending_count = Reply::unsigned(stream.count_of(consumer.pending()).await?);

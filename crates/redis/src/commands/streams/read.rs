@@ -36,7 +36,8 @@ pub(crate) struct Request<'a> {
 
 pub(crate) async fn xrange(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
     let (low, high) = if end == End::Low { (2, 3) } else { (3, 2) };
-    let (low, high) = (bound(&words[low], End::Low)?, bound(&words[high], End::High)?);
+    let low = bound(&words[low], End::Low)?;
+    let high = bound(&words[high], End::High)?;
     let mut count = u64::MAX;
     for option in words[4..].chunks(2) {
         match option {
@@ -94,13 +95,11 @@ pub(crate) fn wait_of(words: &[Bytes]) -> Option<u64> {
 impl<'a> Request<'a> {
     pub(crate) fn parse(words: &'a [Bytes]) -> Result<Self> {
         let (name, mut rest) = words.split_first().ok_or(Error::SYNTAX)?;
-        let (mut request, is_in_group) = (
-            Self {
-                count: u64::MAX,
-                ..Self::default()
-            },
-            name.is("xreadgroup"),
-        );
+        let mut request = Self {
+            count: u64::MAX,
+            ..Self::default()
+        };
+        let is_in_group = name.is("xreadgroup");
         loop {
             match (rest.split_off_first().ok_or(Error::SYNTAX)?, rest) {
                 (name, [_, ..]) if name.is("streams") => {
@@ -109,10 +108,12 @@ impl<'a> Request<'a> {
                     return rest.len().is_multiple_of(2).then_some(request).ok_or(unbalanced);
                 }
                 (name, [word, more @ ..]) if name.is("count") => {
-                    (request.count, rest) = (unless_zero(word.integer()?.max(0) as u64), more);
+                    request.count = unless_zero(word.integer()?.max(0) as u64);
+                    rest = more;
                 }
                 (name, [word, more @ ..]) if name.is("block") => {
-                    (request.wait_ms, rest) = (Some(wait_ms(number::integer(word).ok_or(BAD_TIMEOUT)?)?), more);
+                    request.wait_ms = Some(wait_ms(number::integer(word).ok_or(BAD_TIMEOUT)?)?);
+                    rest = more;
                 }
                 (name, _) if !is_in_group && (name.is("group") || name.is("noack")) => {
                     return Err(Error::new(format!(
@@ -121,7 +122,8 @@ impl<'a> Request<'a> {
                     )));
                 }
                 (name, [group, consumer, more @ ..]) if name.is("group") => {
-                    (request.group, rest) = (Some((group, consumer)), more);
+                    request.group = Some((group, consumer));
+                    rest = more;
                 }
                 (name, _) if name.is("noack") => request.is_unacknowledged = true,
                 _ => return Err(Error::SYNTAX),
@@ -192,8 +194,10 @@ pub(super) struct ListedEntry {
 /// Reads the stream's entry at a rank, and counts it against the command's memory.
 pub(super) async fn entry(stream: &mut Collection<'_>, rank: u64) -> Result<ListedEntry> {
     let entry = stream.sequence.at(rank).await?;
-    let (id, packed) = (StreamId::of(&entry)?, stream.parts.hold(&entry.value).await?);
-    let (mut reader, mut fields) = (Reader::new(&packed), Vec::new());
+    let id = StreamId::of(&entry)?;
+    let packed = stream.parts.hold(&entry.value).await?;
+    let mut reader = Reader::new(&packed);
+    let mut fields = Vec::new();
     stream.tx.hold(2 * ITEM_BYTES)?;
     while !reader.is_empty() {
         stream.tx.hold(0)?;

@@ -47,7 +47,8 @@ impl References {
 pub(crate) async fn xdelex(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let mut stream = Collection::open(tx, &words[1], Stream).await?;
     let (rule, ids) = rule_and_ids(&words[2..])?;
-    let (groups, mut replies) = (groups_under(rule, &mut stream).await?, Vec::new());
+    let groups = groups_under(rule, &mut stream).await?;
+    let mut replies = Vec::new();
     for id in ids {
         tx.hold(size_of::<Reply>())?;
         replies.push(delete(&mut stream, &groups, rule, id).await?);
@@ -62,7 +63,8 @@ pub(crate) async fn xackdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let Some(group) = stream.group(&words[2]).await? else {
         return Ok(Reply::Array(ids.iter().map(|_| NO_ENTRY).collect()));
     };
-    let (groups, mut replies) = (groups_under(rule, &mut stream).await?, Vec::new());
+    let groups = groups_under(rule, &mut stream).await?;
+    let mut replies = Vec::new();
     for id in ids {
         tx.hold(size_of::<Reply>())?;
         replies.push(if !stream.acknowledge(&group, id).await? {
@@ -119,14 +121,16 @@ pub(super) async fn trim_unreferenced(stream: &mut Collection<'_>, mut candidate
             continue;
         }
         stream.remove_range(start..start + removed).await?;
-        (candidates, count) = (candidates - removed, count - removed);
+        candidates -= removed;
+        count -= removed;
     }
     Ok(())
 }
 
 /// The ranks from `start` up to the next id that is pending in one of the groups.
 async fn unpending_run(stream: &mut Collection<'_>, groups: &[Group], start: u64) -> Result<Range<u64>> {
-    let (from, mut end) = (StreamId::of(&stream.sequence.at(start).await?)?, stream.len());
+    let from = StreamId::of(&stream.sequence.at(start).await?)?;
+    let mut end = stream.len();
     for group in groups {
         stream.tx.work(1).await;
         if let Some(pending) = stream.next_pending(group, group.pending(), from).await? {
@@ -165,9 +169,12 @@ async fn delete(stream: &mut Collection<'_>, groups: &[Group], rule: References,
 
 /// Parses `IDS count id…`, with a rule before or after it.
 fn rule_and_ids(mut words: &[Bytes]) -> Result<(References, Vec<StreamId>)> {
-    let (mut rule, mut ids) = (None, None);
+    let mut rule = None;
+    let mut ids = None;
     while let Some(name) = words.split_off_first() {
-        if let Some(count) = words.first().filter(|_| name.is("ids")) {
+        if let Some(count) = words.first()
+            && name.is("ids")
+        {
             let count = number::integer(count).and_then(|count| usize::try_from(count).ok());
             let count = count.filter(|count| *count > 0);
             let count = count.ok_or(Error::fixed("ERR Number of IDs must be a positive integer"))?;

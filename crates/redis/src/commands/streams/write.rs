@@ -54,7 +54,11 @@ pub(crate) async fn xadd(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         .map(|id| allowed_ids(id, tx.context().wall_ms))
         .transpose()?;
     options.check()?;
-    let allowed = allowed.filter(|_| rest.len() >= 3 && rest.len() % 2 == 1);
+    let allowed = if rest.len() >= 3 && rest.len() % 2 == 1 {
+        allowed
+    } else {
+        None
+    };
     let allowed = allowed.ok_or_else(|| Error::arity("xadd"))?;
     if *allowed.end() == StreamId(0) {
         return Err(Error::fixed("ERR The ID specified in XADD must be greater than 0-0"));
@@ -112,7 +116,9 @@ pub(crate) async fn xdel(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 
 pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     let refuse = |why: &str| Err(Error::new(format!("ERR The {why}")));
-    let (id, mut added, mut deleted_max) = (StreamId::parse(&words[2], 0)?, None, StreamId(0));
+    let id = StreamId::parse(&words[2], 0)?;
+    let mut added = None;
+    let mut deleted_max = StreamId(0);
     for option in words[3..].chunks(2) {
         match option {
             [name, count] if name.is("entriesadded") => {
@@ -140,7 +146,8 @@ pub(crate) async fn xsetid(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
     if deleted_max > StreamId(0) {
         stream.history.deleted_max = deleted_max.0;
     }
-    (stream.serial, stream.sequence.is_changed) = (id.0, true);
+    stream.serial = id.0;
+    stream.sequence.is_changed = true;
     stream.save().await.map(|_| Reply::OK)
 }
 
@@ -159,7 +166,8 @@ impl Options {
         let natural = |name: &str, word: &Bytes| {
             u64::try_from(word.integer()?).map_err(|_| Error::new(format!("ERR The {name} argument must be >= 0.")))
         };
-        let (mut options, mut rest) = (Options::default(), &words[2..]);
+        let mut options = Options::default();
+        let mut rest = &words[2..];
         loop {
             let used = match rest {
                 [name, sign, more @ ..] if name.is("maxlen") || name.is("minid") => {
@@ -216,7 +224,8 @@ impl Options {
                 count -= count % BLOCK_ENTRIES;
             }
         }
-        match self.references.filter(|_| count > 0).unwrap_or_default() {
+        let references = if count > 0 { self.references } else { None };
+        match references.unwrap_or_default() {
             References::Keep => stream.remove_range(0..count).await,
             References::Delete => Box::pin(references::trim_with_references(stream, count)).await,
             References::Respect => Box::pin(references::trim_unreferenced(stream, candidates, count)).await,

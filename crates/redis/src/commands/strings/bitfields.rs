@@ -89,7 +89,8 @@ impl Field {
     }
 
     fn change(&self, value: &mut [u8], change: &Change) -> Reply {
-        let (old, numbers) = (self.read(value), self.numbers());
+        let old = self.read(value);
+        let numbers = self.numbers();
         let wanted = match (change.adds, self.is_signed) {
             (true, _) => i128::from(old) + i128::from(change.number),
             (false, true) => change.number.into(),
@@ -108,7 +109,8 @@ impl Field {
 }
 
 async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<FieldOperation>> {
-    let (mut operations, mut overflow) = (Vec::new(), Overflow::Wrap);
+    let mut operations = Vec::new();
+    let mut overflow = Overflow::Wrap;
     loop {
         tx.work(1).await;
         words = match words {
@@ -119,7 +121,9 @@ async fn operations(tx: &Tx, mut words: &[Bytes]) -> Result<Vec<FieldOperation>>
                 rest
             }
             [name, form, position, number, rest @ ..] if name.is("set") || name.is("incrby") => {
-                let (field, number, adds) = (Field::parse(form, position)?, number.integer()?, name.is("incrby"));
+                let field = Field::parse(form, position)?;
+                let number = number.integer()?;
+                let adds = name.is("incrby");
                 let change = Some(Change { adds, number, overflow });
                 operations.push(FieldOperation { field, change });
                 rest

@@ -91,7 +91,8 @@ fn chunks(bits: Range<usize>) -> impl Iterator<Item = Range<usize>> {
 
 /// Counts the set bits in a range: those of all bytes that it touches, less those outside it at both edges.
 fn ones(value: &[u8], bits: &Range<usize>) -> usize {
-    let (start, end) = (bits.start / 8, bits.end.div_ceil(8));
+    let start = bits.start / 8;
+    let end = bits.end.div_ceil(8);
     let all: u32 = value[start..end].iter().map(|byte| byte.count_ones()).sum();
     let outside = (start * 8..bits.start).chain(bits.end..end * 8);
     all as usize - outside.filter(|&offset| bit(value, offset)).count()
@@ -155,7 +156,8 @@ async fn combine_into(tx: &Tx, result: &mut [u8], value: &[u8], combine: fn(u8, 
 }
 
 async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (operation, sources) = (&words[1], &words[3..]);
+    let operation = &words[1];
+    let sources = &words[3..];
     // These set the first source against the union of the others.
     let with_first: Option<fn(u8, u8) -> u8> = match operation {
         word if word.is("diff") => Some(|others, first| first & !others),
@@ -178,7 +180,8 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
         _ => return Err(Error::SYNTAX),
     };
     // `repeated` is for ONE: the bits that several sources have.
-    let (mut result, mut repeated) = (Vec::new(), Vec::new());
+    let mut result = Vec::new();
+    let mut repeated = Vec::new();
     for (position, key) in sources.iter().enumerate().rev() {
         let value = read(tx, key).await?.unwrap_or_default();
         let is_start = position + 1 == sources.len();
@@ -190,7 +193,11 @@ async fn bitop(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
             combine_into(tx, &mut shared, &repeated, combine).await;
             repeated = shared;
         }
-        let combine = with_first.filter(|_| position == 0).unwrap_or(combine);
+        let combine = if position == 0 {
+            with_first.unwrap_or(combine)
+        } else {
+            combine
+        };
         combine_into(tx, &mut result, &value, combine).await;
     }
     if operation.is("one") {

@@ -18,8 +18,12 @@ pub(crate) const SPECS: &[Spec] = &[
 ];
 
 async fn lcs(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (left, right) = (string(tx, &words[1]).await?, string(tx, &words[2]).await?);
-    let (mut wants_length, mut wants_positions, mut wants_lengths, mut length_min) = (false, false, false, 0);
+    let left = string(tx, &words[1]).await?;
+    let right = string(tx, &words[2]).await?;
+    let mut wants_length = false;
+    let mut wants_positions = false;
+    let mut wants_lengths = false;
+    let mut length_min = 0;
     let mut options = words[3..].iter();
     while let Some(option) = options.next() {
         match option {
@@ -77,10 +81,12 @@ async fn common(tx: &Tx, left: &[u8], right: &[u8]) -> Result<Vec<(usize, usize)
     }
     // Only one row of the table of lengths is kept. For backtracking, one bit for each cell says whether the path goes
     // up.
-    let (mut lengths, mut goes_up) = (vec![0_u16; right.len()], vec![0; cells.div_ceil(8)]);
+    let mut lengths = vec![0_u16; right.len()];
+    let mut goes_up = vec![0; cells.div_ceil(8)];
     let mut cell = 0;
     for byte in left {
-        let (mut diagonal, mut before) = (0, 0);
+        let mut diagonal = 0;
+        let mut before = 0;
         for (other, above) in right.iter().zip(&mut lengths) {
             set_bit(&mut goes_up, cell, *above > before);
             before = if byte == other {
@@ -95,12 +101,15 @@ async fn common(tx: &Tx, left: &[u8], right: &[u8]) -> Result<Vec<(usize, usize)
             }
         }
     }
-    let (mut rows, mut columns, mut common) = (left.len(), right.len(), Vec::new());
+    let mut rows = left.len();
+    let mut columns = right.len();
+    let mut common = Vec::new();
     while let (Some(row), Some(column)) = (rows.checked_sub(1), columns.checked_sub(1)) {
         tx.work(usize::from((row + column) % 64 == 0)).await;
         if left[row] == right[column] {
             common.push((row, column));
-            (rows, columns) = (row, column);
+            rows = row;
+            columns = column;
         } else if bit(&goes_up, row * right.len() + column) {
             rows = row;
         } else {

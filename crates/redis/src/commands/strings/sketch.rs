@@ -136,22 +136,26 @@ impl Sketch {
 
 /// Ertl's series that corrects for registers that are still zero. `x` is their share.
 fn sigma(mut x: f64) -> f64 {
-    let (mut weight, mut sum) = (1.0, x);
+    let mut weight = 1.0;
+    let mut sum = x;
     while x < 1.0 {
         x *= x;
         if sum + x * weight == sum {
             return sum;
         }
-        (sum, weight) = (sum + x * weight, weight * 2.0);
+        sum += x * weight;
+        weight *= 2.0;
     }
     f64::INFINITY
 }
 
 /// Ertl's series that corrects for saturated registers. `x` is the share of the others.
 fn tau(mut x: f64) -> f64 {
-    let (mut weight, mut sum) = (1.0, 1.0 - x);
+    let mut weight = 1.0;
+    let mut sum = 1.0 - x;
     while x > 0.0 && x < 1.0 {
-        (x, weight) = (x.sqrt(), weight / 2.0);
+        x = x.sqrt();
+        weight /= 2.0;
         let next = sum - (1.0 - x).powi(2) * weight;
         if std::mem::replace(&mut sum, next) == next {
             break;

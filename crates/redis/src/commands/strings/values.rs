@@ -60,7 +60,8 @@ pub(crate) async fn update(tx: &Tx, key: &[u8], value: Bytes) -> Result<()> {
 fn replace(tx: &Tx, key: &[u8], old: Option<&Head>, value: Bytes) -> Result<()> {
     let mut head = tx.new_string(value)?;
     if let Some(old) = old {
-        (head.expiry, head.content_type) = (old.expiry, old.content_type.clone());
+        head.expiry = old.expiry;
+        head.content_type = old.content_type.clone();
     }
     Ok(tx.replace_head(key, old, &head)?)
 }
@@ -120,7 +121,8 @@ async fn getset(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
 }
 
 async fn write(tx: &Tx, words: &[Bytes], value: &Bytes, options: StringOptions) -> Result<Reply> {
-    let (key, deadline) = (&words[1], deadline_of(&options, tx, words)?);
+    let key = &words[1];
+    let deadline = deadline_of(&options, tx, words)?;
     let old = tx.head(key).await?;
     let is_allowed = match options.condition {
         None => true,
@@ -263,10 +265,11 @@ async fn overwrite(tx: &Tx, key: &[u8], old: &[u8], offset: usize, part: &[u8]) 
 }
 
 async fn getrange(tx: &Tx, words: &[Bytes]) -> Result<Reply> {
-    let (first, last) = (words[2].integer()?, words[3].integer()?);
-    let value = read(tx, &words[1])
-        .await?
-        .filter(|_| first >= 0 || first <= last)
-        .unwrap_or_default();
+    let first = words[2].integer()?;
+    let last = words[3].integer()?;
+    let value = match read(tx, &words[1]).await? {
+        Some(value) if first >= 0 || first <= last => value,
+        _ => Default::default(),
+    };
     Ok(Reply::Bulk(value.slice(span(first, last, value.len()))))
 }

@@ -40,7 +40,9 @@ fn measure(length: usize, path_records: usize) {
         let mut memory = fill(command, element, length);
         run(&mut memory, "sadd small member1");
         for (line, paths) in *lines {
-            let (reads_before, mut writes, mut bytes) = (memory.reads, 0, 0);
+            let reads_before = memory.reads;
+            let mut writes = 0;
+            let mut bytes = 0;
             for round in 0..ROUNDS {
                 let done = call(&mut memory, &filled(line, round * 9973 % length));
                 let Ending::Answered(replies) = done.ending else {

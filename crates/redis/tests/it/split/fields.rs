@@ -25,7 +25,8 @@ fn a_field_lives_for_its_ttl_whatever_the_calendar_does_and_also_after_a_split()
 #[test]
 fn a_sweep_that_stands_at_a_locked_field_or_key_says_how_far_it_lags() {
     for commands in ["HSET {a}x f 1; HPEXPIRE {a}x 1 FIELDS 1 f", "SET {a}x 1 PX 1"] {
-        let (mut bucket, mut seen) = (Bucket::of_two_groups(), None);
+        let mut bucket = Bucket::of_two_groups();
+        let mut seen = None;
         ask(&mut bucket.groups[1], commands);
         bucket.run(pipeline("MSET a 1 b 2"), |groups| {
             let group = &mut groups[1];

@@ -27,7 +27,8 @@ impl Bucket {
     fn of_one_group() -> Self {
         let mut group = Memory::new(None);
         let slots = SlotRange::ALL;
-        (group.context.split, group.context.has_split_recovery) = (Some(Split { salt: 1, slots }), true);
+        group.context.split = Some(Split { salt: 1, slots });
+        group.context.has_split_recovery = true;
         group.context.has_row_nodes = true;
         group.sweep();
         Self {
@@ -44,7 +45,8 @@ impl Bucket {
 
     /// `between` gets the parent after each call.
     fn split(&mut self, mut between: impl FnMut(&mut Memory)) {
-        let (mut child, context) = (Memory::new(None), self.groups[0].context);
+        let mut child = Memory::new(None);
+        let context = self.groups[0].context;
         let with_slots = |first, end| {
             let slots = SlotRange { first, end };
             Some(Split { salt: 1, slots })
@@ -74,7 +76,9 @@ impl Bucket {
 
     /// `between` gets the groups after each call.
     fn run(&mut self, job: Job, between: impl FnMut(&mut [Memory])) -> String {
-        let (map, context, languages) = (self.map.clone(), self.groups[0].context, Redis::default().into());
+        let map = self.map.clone();
+        let context = self.groups[0].context;
+        let languages = Redis::default().into();
         let task = CoordinatorTask::transaction(map, context, languages, (job, Needs::default()), None, (0, 1_000));
         match self.drive(task, between).pop() {
             Some(Report::Answer(replies)) => shown(&replies.decode().expect("replies")),
@@ -84,7 +88,8 @@ impl Bucket {
 
     /// Runs a coordinator task to its end while no time passes, and returns its reports other than calls.
     fn drive(&mut self, mut task: CoordinatorTask, mut between: impl FnMut(&mut [Memory])) -> Vec<Report> {
-        let (mut reports, mut now_ms) = (Vec::new(), 0);
+        let mut reports = Vec::new();
+        let mut now_ms = 0;
         while !task.is_over() {
             assert!(now_ms < 1_000, "it does not end");
             for report in task.advance(now_ms, self.groups[0].context.wall_ms, &self.map) {

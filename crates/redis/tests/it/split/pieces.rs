@@ -7,7 +7,9 @@ use crate::split::Bucket;
 /// stay ahead, until the split gave up and locked their slots for all that was left.
 #[test]
 fn a_split_ends_soon_although_each_of_its_calls_waits_behind_many_writes() {
-    let (mut bucket, mut keys, mut calls) = (Bucket::of_one_group(), 0, 0);
+    let mut bucket = Bucket::of_one_group();
+    let mut keys = 0;
+    let mut calls = 0;
     let mut more_keys = || {
         let pairs: String = (keys..keys + 750).map(|key| format!(" {{a}}{key} v")).collect();
         keys += 750;

@@ -40,7 +40,8 @@ fn stored(bucket: &Bucket) -> [u64; 2] {
 }
 
 fn assert_counted(bucket: &mut Bucket) {
-    let (numbers, bytes) = (bucket.ask("TORC.KEYSPACE"), stored(bucket).iter().sum::<u64>());
+    let numbers = bucket.ask("TORC.KEYSPACE");
+    let bytes = stored(bucket).iter().sum::<u64>();
     assert!(numbers.ends_with(&format!(" {bytes}]")), "{numbers} for {bytes}");
 }
 
@@ -131,7 +132,10 @@ fn clients_hear_of_the_keys_that_a_transaction_has_evicted() {
     let mut bucket = Bucket::of_two_groups();
     bucket.ask(&format!("SET a {}", "x".repeat(BYTES_MAX as usize)));
     let mut bucket = cache(bucket, Eviction::AllKeysLru);
-    bucket.change(|context| (context.events, context.databases) = (parse_events(b"Ee").expect("letters"), 1));
+    bucket.change(|context| {
+        context.events = parse_events(b"Ee").expect("letters");
+        context.databases = 1;
+    });
     assert_eq!(bucket.ask("MSET b 1 d 1"), "OK");
     let published = bucket.groups[1].sweep_once().published;
     assert_eq!(published, [("__keyevent@0__:evicted".into(), "a".into())]);

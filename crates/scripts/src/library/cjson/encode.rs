@@ -76,13 +76,15 @@ impl Writer<'_> {
 
     /// The length of the JSON array that the table becomes, or 0 if it becomes an object.
     fn array_length(&self, table: &Table) -> Result<usize> {
-        let (mut count, mut length) = (0, 0);
+        let mut count = 0;
+        let mut length = 0;
         for (key, _) in table.pairs() {
             self.call.vm.tick()?;
             let Some(position) = key.to_position().filter(|position| i32::try_from(*position).is_ok()) else {
                 return Ok(0);
             };
-            (count, length) = (count + 1, position.max(length));
+            count += 1;
+            length = position.max(length);
         }
         let ratio = Setting::SparseRatio.number(self.call);
         match ratio > 0 && length > count * ratio && length > Setting::SparseSafe.number(self.call) {

@@ -15,7 +15,9 @@ struct Directive<'a> {
 }
 
 pub(crate) fn format(call: &Call) -> Results {
-    let (template, mut out, mut index) = (call.text(1)?, Buffer::new(call.vm), 1);
+    let template = call.text(1)?;
+    let mut out = Buffer::new(call.vm);
+    let mut index = 1;
     let mut rest = &template[..];
     while let Some(at) = memchr::memchr(b'%', rest) {
         let is_doubled = rest.get(at + 1) == Some(&b'%');
@@ -39,7 +41,8 @@ impl<'a> Directive<'a> {
             rest.split_off(..count).unwrap_or_default()
         };
         let number = |digits: &[u8]| digits.iter().fold(0, |sum, digit| sum * 10 + usize::from(digit - b'0'));
-        let (flags, width) = (take(6, b"-+ #0"), number(take(2, DIGITS)));
+        let flags = take(6, b"-+ #0");
+        let width = number(take(2, DIGITS));
         let precision = (take(1, b".") == b".").then(|| number(take(2, DIGITS)));
         match rest.split_off_first().copied().unwrap_or(0) {
             _ if flags.len() == 6 => Err(call.error("invalid format (repeated flags)")),

@@ -45,7 +45,8 @@ pub(crate) fn part(text: &[u8], first: i64, last: i64) -> &[u8] {
 }
 
 fn codes(call: &Call) -> Results {
-    let (text, first) = (call.text(1)?, call.integer_or(2, 1)?);
+    let text = call.text(1)?;
+    let first = call.integer_or(2, 1)?;
     let bytes = part(&text, first, call.integer_or(3, first)?);
     call.check_results(bytes.len(), "stack overflow (string slice too long)")?;
     meter::work(bytes.len());

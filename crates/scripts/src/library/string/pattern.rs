@@ -106,7 +106,8 @@ impl<'a> Matcher<'a> {
                 },
             };
             let Some(end) = end else { return Ok(None) };
-            (pattern, at) = (rest, end);
+            pattern = rest;
+            at = end;
         }
     }
 

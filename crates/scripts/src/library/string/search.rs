@@ -13,7 +13,8 @@ use crate::vm::value::{Function, Value};
 use crate::vm::{Result, Vm, first};
 
 pub(crate) fn find(call: &Call) -> Results {
-    let (text, pattern) = (call.text(1)?, call.text(2)?);
+    let text = call.text(1)?;
+    let pattern = call.text(2)?;
     let mut matcher = Matcher::new(call, &text);
     let found = if call.value(4).is_true() || is_plain(call.vm, &pattern)? {
         locate(call.vm, &text, &pattern, start(call, &text)?)?.map(|at| at..at + pattern.len())
@@ -65,7 +66,8 @@ fn start(call: &Call, text: &[u8]) -> Result<usize> {
 }
 
 fn search(call: &Call, matcher: &mut Matcher, text: &[u8]) -> Result<Option<Range<usize>>> {
-    let (pattern, start) = (call.text(2)?, start(call, text)?);
+    let pattern = call.text(2)?;
+    let start = start(call, text)?;
     match pattern.strip_prefix(b"^") {
         Some(pattern) => matcher.search(pattern, start..=start),
         None => matcher.search(&pattern, start..=text.len()),
@@ -91,19 +93,26 @@ fn next_match(call: &Call) -> Results {
 }
 
 pub(crate) fn substitute(call: &Call) -> Results {
-    let (text, pattern, count_max) = (call.text(1)?, call.text(2)?, call.integer_or(4, i64::MAX)?);
+    let text = call.text(1)?;
+    let pattern = call.text(2)?;
+    let count_max = call.integer_or(4, i64::MAX)?;
     let is_replacement = matches!(call.value(3).kind(), "string" | "number" | "function" | "table");
     call.check(is_replacement, 3, "string/function/table expected")?;
     let (pattern, last) = pattern
         .strip_prefix(b"^")
         .map_or((&*pattern, text.len()), |pattern| (pattern, 0));
-    let (mut matcher, mut out) = (Matcher::new(call, &text), Buffer::new(call.vm));
-    let (mut count, mut copied, mut start) = (0, 0, 0);
+    let mut matcher = Matcher::new(call, &text);
+    let mut out = Buffer::new(call.vm);
+    let mut count = 0;
+    let mut copied = 0;
+    let mut start = 0;
     while count < count_max
         && let Some(found) = matcher.search(pattern, start..=last)?
     {
         out.push(&text[copied..found.start])?;
-        (count, copied, start) = (count + 1, found.end, found.end + usize::from(found.is_empty()));
+        count += 1;
+        copied = found.end;
+        start = found.end + usize::from(found.is_empty());
         replace(call, &matcher, &text[found], &mut out)?;
     }
     out.push(&text[copied..])?;

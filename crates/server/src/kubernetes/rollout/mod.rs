@@ -117,7 +117,9 @@ impl Rollout<'_> {
 
     /// Replaces at most one pod.
     async fn advance(&mut self, set: &Value) -> anyhow::Result<RolloutState> {
-        let (metadata, spec, status) = (&set["metadata"], &set["spec"], &set["status"]);
+        let metadata = &set["metadata"];
+        let spec = &set["spec"];
+        let status = &set["status"];
         // Helm changes this pod's Deployment before the StatefulSet, and keeps the old pod until the new one is ready.
         if (self.args.checksum.as_deref()).is_some_and(|own| metadata["annotations"][CHECKSUM] != own) {
             return Ok(RolloutState::Idle);
@@ -164,7 +166,8 @@ impl Rollout<'_> {
     }
 
     async fn delete(&self, pod: &Pod) -> anyhow::Result<RolloutState> {
-        let (name, options) = (&pod.name, json!({"preconditions": {"uid": pod.uid}}));
+        let name = &pod.name;
+        let options = json!({"preconditions": {"uid": pod.uid}});
         let object = format!("pods/{name}");
         self.api.call(Method::DELETE, "api/v1", &object, Some(&options)).await?;
         Ok(RolloutState::Replacing(format!("{name}, which is not ready")))

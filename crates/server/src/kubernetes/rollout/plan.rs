@@ -32,7 +32,8 @@ pub struct Pod {
 impl Pod {
     /// Reads the API's object, which is null for a missing pod. The caller sets `is_steady`.
     pub fn of(name: String, object: &Value, revision: &Value) -> Self {
-        let (metadata, status) = (&object["metadata"], &object["status"]);
+        let metadata = &object["metadata"];
+        let status = &object["status"];
         let ready = row(&status["conditions"], "type", "Ready");
         let container = &row(&status["containerStatuses"], "name", CONTAINER)["state"];
         let state = if object.is_null() {
@@ -99,7 +100,9 @@ pub fn next(pods: &[Pod]) -> Step<'_> {
     // would recover by itself, but its replacement would not.
     let is_revision_broken = pods.iter().any(|pod| !pod.is_outdated && pod.state == State::Down)
         && outdated().any(|pod| matches!(pod.state, State::Ready | State::Unready));
-    if let Some(pod) = down.or(unready).filter(|_| !is_revision_broken) {
+    if let Some(pod) = down.or(unready)
+        && !is_revision_broken
+    {
         return Step::Delete(pod);
     }
     // A revision that never gets ready must cost only one node, even where `may-stop` would allow a second.

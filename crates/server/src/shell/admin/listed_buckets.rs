@@ -115,7 +115,9 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
         remembered.clock = clock;
         if is_unwritten {
             shell.engine.borrow_mut().decisions.bucket_history = remembered.proven_history();
-            let (dir, id, remembered) = (shared.config.dir.clone(), cluster.id(), remembered.clone());
+            let dir = shared.config.dir.clone();
+            let id = cluster.id();
+            let remembered = remembered.clone();
             let result = tokio::task::spawn_blocking(move || write(&dir, id, remembered)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => is_unwritten = false,
@@ -145,7 +147,8 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
 fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> bool {
     let bucket = &*listed.name;
     let is_as_listed = |other: &Bucket| {
-        let (id, restore) = (other.id, other.restore);
+        let id = other.id;
+        let restore = other.restore;
         *other
             == Bucket {
                 id,

@@ -36,7 +36,8 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
         }
         Order::SetDatabases(databases) => {
             let make = move |cluster: &Cluster, _: &LivenessView| {
-                let (expected, databases) = (cluster.epoch(), databases.clone());
+                let expected = cluster.epoch();
+                let databases = databases.clone();
                 Ok((Command::SetDatabases { expected, databases }, ()))
             };
             change(shell, make).await.map(done)

@@ -51,7 +51,8 @@ pub(super) async fn carry_out(shell: &Shell, agreed: &RescueRequest) -> Result<R
     loop {
         match drive(shell, &mut order).await {
             RescueEvent::Proposing(group, rescue) => {
-                let (bucket, slots) = (&group.bucket, group.slots.map(|slots| slots.to_string()));
+                let bucket = &group.bucket;
+                let slots = group.slots.map(|slots| slots.to_string());
                 tracing::warn!(%bucket, slots, rescue.last, rescue.is_whole = rescue.is_caught_up,
                     "an operator rescues a bucket");
             }
@@ -71,7 +72,8 @@ fn failed(shell: &Shell, failure: RescueFailure, done: &RescueView) -> Problem {
         RescueFailure::First(failure) => problem_of(shell, failure),
         // The operator must still learn what was done before.
         RescueFailure::Undecided(StoppedGroup { bucket, .. }) => {
-            let (mut problem, before) = (problem_of(shell, Failure::Unknown), done.warnings.join(" "));
+            let mut problem = problem_of(shell, Failure::Unknown);
+            let before = done.warnings.join(" ");
             problem.message = format!("bucket '{bucket}': {}. Done before it: {before}", problem.message);
             problem
         }

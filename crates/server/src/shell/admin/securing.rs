@@ -28,7 +28,8 @@ const TRY_EVERY: Duration = Duration::from_millis(20);
 fn link_to(shell: &Shell, node: NodeId) -> Option<LinkSecurity> {
     let config = &shell.shared.config;
     if node == shell.shared.id {
-        let (is_tls, is_tls_only) = (config.is_secured(), config.is_tls_only());
+        let is_tls = config.is_secured();
+        let is_tls_only = config.is_tls_only();
         return Some(LinkSecurity { is_tls, is_tls_only });
     }
     shell.engine.borrow().links.security(node)
@@ -60,7 +61,8 @@ pub(super) fn plan(shell: &Shell) -> Result<SecurePlan, Problem> {
 pub(super) async fn secure(shell: &Shell, request: SecureRequest) -> Result<HttpReply, Problem> {
     let mut order = ChangeOrder::once();
     drive_change(shell, &mut order).await?;
-    let (plan, ring) = (plan(shell)?, shell.shared.ring());
+    let plan = plan(shell)?;
+    let ring = shell.shared.ring();
     let authority = tls::clients::new_authority(now_seconds()).map_err(no_randomness)?;
     let command = securing_command(ring.cluster(), request.epoch, |node| link_to(shell, node), authority);
     let command = command.map_err(|objection| match objection {
@@ -98,8 +100,10 @@ pub(super) async fn secure_alone(shell: Rc<Shell>) {
 }
 
 pub(super) fn of_node(shell: &Shell, rights: &Rights) -> NodeSecurity {
-    let (config, security) = (&shell.shared.config, &shell.shared.security);
-    let (trust, certificate) = (security.peer_trust(), security.client_certificate());
+    let config = &shell.shared.config;
+    let security = &shell.shared.security;
+    let trust = security.peer_trust();
+    let certificate = security.client_certificate();
     let date = |seconds: u64| rfc3339(Wall(seconds * 1_000));
     NodeSecurity {
         node: config.name.clone(),

@@ -43,7 +43,8 @@ pub(super) async fn measure(shell: Rc<Shell>) {
 }
 
 fn usage(engine: &Engine, first: &Reading, last: &Reading) -> Usage {
-    let (node, store) = (engine.node(), engine.store().stats());
+    let node = engine.node();
+    let store = engine.store().stats();
     let seconds = (last.at - first.at).max(MEASURE_EVERY).as_secs_f64();
     // A store that has not measured its disk yet, or got no answer, must not count as full.
     let free_bytes = match (store.free_bytes, store.free_bytes_min) {

@@ -34,7 +34,8 @@ pub async fn execute(executor: &Executor, order: &Order, epoch: u64, time_max: D
         match executor {
             Executor::Command(line) => run(line, order, epoch).await,
             Executor::Webhook(url) => {
-                let (members, removed) = (names(&order.members), names(&order.removed));
+                let members = names(&order.members);
+                let removed = names(&order.removed);
                 let body = json!({"nodes": order.nodes, "members": members, "removed": removed, "epoch": epoch});
                 send(Method::POST, url, "application/json", &body).await
             }
@@ -116,7 +117,8 @@ async fn send(method: Method, url: &Uri, content_type: &str, body: &Value) -> an
     let connection = Connection::open(&Endpoint::Plain(address.clone()), &Credentials::default()).await;
     let mut connection = connection.with_context(|| format!("cannot connect to {address}"))?;
     let target = url.path_and_query().map_or("/", |path| path.as_str());
-    let (headers, body) = ([("content-type", content_type)], body.to_string().into());
+    let headers = [("content-type", content_type)];
+    let body = body.to_string().into();
     let answer = connection
         .send(method, target, &headers, body, COMPLAINT_BYTES_MAX)
         .await?;
@@ -220,7 +222,8 @@ mod tests {
     #[tokio::test]
     async fn a_command_that_hangs_is_killed_with_its_children() {
         let dir = tempfile::tempdir().expect("a directory");
-        let (go, late) = (dir.path().join("go"), dir.path().join("late"));
+        let go = dir.path().join("go");
+        let late = dir.path().join("late");
         // The child is released only after the timeout, so a child that survives is noticed however late the timer
         // fires.
         let wait = format!("for i in $(seq 600); do [ -e {} ] || sleep 0.1; done", go.display());

@@ -42,14 +42,16 @@ pub(crate) async fn drive(shell: Rc<Shell>) {
 
 fn next_step(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
     let engine = shell.engine.borrow();
-    let (node, now) = (engine.node(), shell.shared.clock.now().time);
+    let node = engine.node();
+    let now = shell.shared.clock.now().time;
     let action = scaler.check(
         now,
         node.group().is_leading(),
         node.ring().cluster(),
         &node.liveness_view(),
     );
-    let (state, mut scaling) = (scaler.state(), shell.scaling.borrow_mut());
+    let state = scaler.state();
+    let mut scaling = shell.scaling.borrow_mut();
     if scaling.state.replace(state) != Some(state) {
         let (_, description) = describe(shell, state);
         tracing::info!("autoscaler: {description}");
@@ -61,7 +63,8 @@ fn next_step(shell: &Shell, scaler: &mut Scaler) -> Option<Action> {
 }
 
 async fn drain(shell: &Shell, change_request: ChangeRequest) {
-    let (ring, liveness) = (shell.shared.ring(), shell.engine.borrow().node().liveness_view());
+    let ring = shell.shared.ring();
+    let liveness = shell.engine.borrow().node().liveness_view();
     match tokio::task::spawn_blocking(move || change_request.preview(ring.cluster(), &liveness)).await {
         Ok(Ok(preview)) if !shell.shared.is_draining() => shell.engine.borrow_mut().propose(preview.command),
         Ok(Ok(_)) => {}
@@ -74,7 +77,8 @@ async fn execute(shell: &Shell, scaler: &mut Scaler, order: &Order) {
     let Some(executor) = shell.shared.config.scaling.executor() else {
         return;
     };
-    let (nodes, epoch) = (order.nodes, shell.shared.ring().cluster().epoch());
+    let nodes = order.nodes;
+    let epoch = shell.shared.ring().cluster().epoch();
     tracing::info!(removed = ?order.removed, "autoscaler: it orders {nodes} nodes");
     let result = executor::execute(&executor, order, epoch, executor::TIME_MAX).await;
     let failure = result

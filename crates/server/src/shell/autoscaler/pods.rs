@@ -24,9 +24,11 @@ const WATCH_EVERY: Duration = Duration::from_millis(100);
 
 /// The name of the StatefulSet, if Torc is to change it.
 pub(super) fn stateful_set(config: &ScalingConfig) -> Option<&str> {
-    config
-        .stateful_set()
-        .filter(|_| config.mode() == Some(ScalingMode::Apply))
+    if config.mode() == Some(ScalingMode::Apply) {
+        config.stateful_set()
+    } else {
+        None
+    }
 }
 
 /// Starts a pod for each node in `join`, while this node has no cluster yet. A StatefulSet without `replicas` begins
@@ -35,7 +37,8 @@ pub(crate) fn start_founders(config: &Config) {
     let Some(name) = stateful_set(&config.scaling) else {
         return;
     };
-    let (name, founders) = (name.to_owned(), config.join.len());
+    let name = name.to_owned();
+    let founders = config.join.len();
     tokio::task::spawn_local(async move {
         let mut failure = Failure::default();
         while !failure.note(raise(&name, founders).await) {
@@ -46,7 +49,8 @@ pub(crate) fn start_founders(config: &Config) {
 
 /// Keeps a pod for every member, and deletes the volume claims of nodes that have left, until the node stops.
 pub(super) async fn tend(shell: Rc<Shell>, name: String) {
-    let (leavers, mut failure) = (RefCell::new(Leavers::default()), Failure::default());
+    let leavers = RefCell::new(Leavers::default());
+    let mut failure = Failure::default();
     let watch = async {
         while !shell.shared.is_draining() {
             let ring = shell.shared.ring();
@@ -79,10 +83,12 @@ async fn round(shell: &Shell, name: &str, leavers: &RefCell<Leavers>) -> anyhow:
     let highest = members.filter_map(|(_, member)| ordinal(&member.name)).max();
     raise(name, highest.map_or(0, |number| number + 1)).await?;
     let spare = leavers.borrow().spare.clone();
-    for pod in spare.into_iter().filter(|_| is_leading) {
-        if StatefulSet::of_this_pod(name)?.delete_claim(&pod).await? {
-            tracing::info!("autoscaler: {pod} has handed everything over, and has no volume claim any more");
-            leavers.borrow_mut().spare.remove(&pod);
+    if is_leading {
+        for pod in spare {
+            if StatefulSet::of_this_pod(name)?.delete_claim(&pod).await? {
+                tracing::info!("autoscaler: {pod} has handed everything over, and has no volume claim any more");
+                leavers.borrow_mut().spare.remove(&pod);
+            }
         }
     }
     Ok(())
@@ -141,7 +147,8 @@ pub(super) struct Excess(Option<Instant>);
 impl Excess {
     /// The request that drains the pods with the highest ordinals, once the excess has lasted `scaling.rest_seconds`.
     pub(super) fn check(&mut self, shell: &Shell, state: State) -> Option<ChangeRequest> {
-        let (config, ring) = (&shell.shared.config.scaling, shell.shared.ring());
+        let config = &shell.shared.config.scaling;
+        let ring = shell.shared.ring();
         let copies = ring
             .cluster()
             .placements()
@@ -176,7 +183,9 @@ impl Failure {
     /// Logs a failure unless it equals the previous one. Returns true for a success.
     fn note(&mut self, result: anyhow::Result<()>) -> bool {
         let failure = result.err().map(|error| format!("{error:#}"));
-        if let Some(news) = failure.as_ref().filter(|_| failure != self.0) {
+        if let Some(news) = failure.as_ref()
+            && failure != self.0
+        {
             tracing::warn!("autoscaler: a call to Kubernetes failed, and will be repeated: {news}");
         }
         self.0 = failure;
@@ -196,7 +205,8 @@ mod tests {
 
     #[test]
     fn only_the_volume_of_a_node_that_has_handed_over_is_spare_and_only_until_another_joins() {
-        let (mut cluster, mut leavers) = (Cluster::new(8), Leavers::default());
+        let mut cluster = Cluster::new(8);
+        let mut leavers = Leavers::default();
         for id in 1..=5 {
             apply(
                 &mut cluster,

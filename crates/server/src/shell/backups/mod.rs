@@ -26,9 +26,11 @@ const UPLOADS_END_WITHIN: Duration = Duration::from_secs(2);
 
 /// Begins scheduled backups and takes part in every job, until the node stops.
 pub async fn drive(shell: Rc<Shell>) {
-    let (mut rings, mut schedule) = (shell.shared.rings(), Schedule::default());
+    let mut rings = shell.shared.rings();
+    let mut schedule = Schedule::default();
     while !shell.shared.is_draining() {
-        let (cluster, now) = (cluster(&shell), shell.shared.clock.time());
+        let cluster = cluster(&shell);
+        let now = shell.shared.clock.time();
         let is_due = cluster
             .backups()
             .is_due(shell.shared.config.backup.every_ms(), now_ms(&shell));
@@ -66,7 +68,9 @@ async fn follow(shell: &Shell, begun: &Job) {
         // differs.
         !begun.settings
     });
-    let (mut rings, mut seen, mut seen_at) = (shell.shared.rings(), Vec::new(), Instant::now());
+    let mut rings = shell.shared.rings();
+    let mut seen = Vec::new();
+    let mut seen_at = Instant::now();
     while !shell.shared.is_draining() {
         rings.mark_unchanged();
         let cluster = cluster(shell);
@@ -75,12 +79,11 @@ async fn follow(shell: &Shell, begun: &Job) {
         };
         let state = Vec::from_iter(job.tasks.iter().map(|task| (task.worker, task.result.is_some())));
         if state != seen {
-            (seen, seen_at) = (state, Instant::now());
+            seen = state;
+            seen_at = Instant::now();
         }
-        let (dead, idle_ms) = (
-            shell.engine.borrow().node().liveness_view().dead,
-            seen_at.elapsed().as_millis() as u64,
-        );
+        let dead = shell.engine.borrow().node().liveness_view().dead;
+        let idle_ms = seen_at.elapsed().as_millis() as u64;
         let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
         match job.duty(shell.shared.id, settings, is_away, idle_ms, now_ms(shell)) {
             Duty::Wait => {}
@@ -101,7 +104,8 @@ async fn discard_tables_if_failed(shell: &Shell, job: &Job) {
     let has_failed =
         |(ended, error): &(Job, Option<_>)| ended.number == job.number && error.is_some() && is_cleaner(shell, ended);
     if has_tables && cluster(shell).backups().ended.iter().any(has_failed) {
-        let (number, time_max) = (job.number, archive::REQUEST_TIME_MAX);
+        let number = job.number;
+        let time_max = archive::REQUEST_TIME_MAX;
         let discard = async move |worker: &_| restore::discard_tables(worker, number).await;
         if let Err(error) = worker_thread::run(shell, time_max, 0, Arc::default(), discard).await {
             tracing::warn!(%error, "the tables of the failed restore take space until the next restore of tables");
@@ -118,7 +122,8 @@ async fn discard_files(shell: Rc<Shell>, number: u64) {
     };
     if job.number == number && job.stage() > 0 && is_cleaner(&shell, job) {
         sleep(UPLOADS_END_WITHIN).await;
-        let (folder, id) = (save::folder_of(&cluster), job.backup.clone());
+        let folder = save::folder_of(&cluster);
+        let id = job.backup.clone();
         let discard = async move |worker: &Worker| {
             worker.archive.discard_unfinished(&folder, &id).await;
             Ok(())
@@ -139,7 +144,8 @@ fn running(cluster: &Cluster, number: u64) -> Option<&Job> {
 
 /// True if this node is the one to clean up after a failed job: the first reachable one that has worked on it.
 fn is_cleaner(shell: &Shell, ended: &Job) -> bool {
-    let (engine, own) = (shell.engine.borrow(), shell.shared.id);
+    let engine = shell.engine.borrow();
+    let own = shell.shared.id;
     ended.cleaner(|node| node != own && !engine.node().is_reachable(node)) == Some(own)
 }
 

@@ -59,7 +59,8 @@ pub async fn answer(shell: &Shell, request: BackupRequest) -> Result<HttpReply, 
 }
 
 fn status(shell: &Shell) -> BackupStatus {
-    let (config, cluster) = (&shell.shared.config.backup, cluster(shell));
+    let config = &shell.shared.config.backup;
+    let cluster = cluster(shell);
     let last_good = cluster.backups().last_good.as_ref();
     BackupStatus {
         target: Some(config.to.clone()).filter(|to| !to.is_empty()),
@@ -73,7 +74,8 @@ fn status(shell: &Shell) -> BackupStatus {
 }
 
 pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<BackupJob, Problem> {
-    let (config, cluster) = (&shell.shared.config, idle_cluster(shell).await?);
+    let config = &shell.shared.config;
+    let cluster = idle_cluster(shell).await?;
     let mut plan = save::Plan {
         cluster_name: config.cluster.clone(),
         is_full: request.full,
@@ -84,10 +86,8 @@ pub(super) async fn begin_backup(shell: &Shell, request: NewBackup) -> Result<Ba
         bytes_per_second: request.bytes_per_second.unwrap_or(config.backup.bytes_per_second.0),
         ..save::Plan::default()
     };
-    let (tasks, time) = (
-        plan.tasks(&cluster),
-        rfc3339(Wall(now_ms(shell))).replace(['-', ':'], ""),
-    );
+    let tasks = plan.tasks(&cluster);
+    let time = rfc3339(Wall(now_ms(shell))).replace(['-', ':'], "");
     let id = format!("{time:.15}Z-{}", cluster.backups().last_number);
     begin(
         shell,
@@ -118,7 +118,8 @@ async fn list(shell: &Shell) -> Result<BackupsView, Problem> {
 
 async fn begin_verification(shell: &Shell, request: Verification) -> Result<BackupJob, Problem> {
     let cluster = idle_cluster(shell).await?;
-    let (known, id) = (Arc::clone(&cluster), request.backup.unwrap_or("latest".into()));
+    let known = Arc::clone(&cluster);
+    let id = request.backup.unwrap_or("latest".into());
     let now_ms = now_ms(shell);
     let found = at_target(shell, async move |worker| {
         let backups = Backups::list(&worker.archive, &known, now_ms, date).await?;
@@ -208,7 +209,8 @@ async fn plan_restore(shell: &Shell, request: Restore) -> Result<PlannedRestore,
 }
 
 fn moment(text: &str, now_ms: u64) -> Result<u64, Problem> {
-    let (now, moment) = (date(now_ms), OffsetDateTime::parse(text, &Rfc3339).ok());
+    let now = date(now_ms);
+    let moment = OffsetDateTime::parse(text, &Rfc3339).ok();
     let ms = moment.and_then(|moment| u64::try_from(moment.unix_timestamp_nanos() / 1_000_000).ok());
     ms.ok_or_else(|| {
         Problem::bad_request(format!(
@@ -226,7 +228,8 @@ async fn cancel(shell: &Shell) -> Result<BackupJob, Problem> {
     let cluster = cluster(shell);
     let refused = |text: &str| Problem::new(Code::ChangeRefused, text);
     let job = cluster.backups().job.as_ref().ok_or_else(|| refused("no job runs"))?;
-    let (number, change) = (job.number, JobChange::Cancel { at_ms: now_ms(shell) });
+    let number = job.number;
+    let change = JobChange::Cancel { at_ms: now_ms(shell) };
     match decide(shell, Command::Job { number, change }).await {
         Err(problem) if problem.code != Code::RingChanged => return Err(problem),
         Ok(_) | Err(_) => {}
@@ -273,11 +276,9 @@ async fn new_job(
 }
 
 async fn begin(shell: &Shell, cluster: &Cluster, job: Job) -> Result<BackupJob, Problem> {
-    let (number, id, began_at) = (
-        cluster.backups().last_number,
-        job.backup.clone(),
-        rfc3339(Wall(job.began_ms)),
-    );
+    let number = cluster.backups().last_number;
+    let id = job.backup.clone();
+    let began_at = rfc3339(Wall(job.began_ms));
     let change = JobChange::Begin(job);
     let verdict = decide(shell, Command::Job { number, change }).await;
     let is_ours = |job: &BackupJob| job.number > number && *job.backup == *id && job.began_at == began_at;

@@ -67,7 +67,8 @@ impl Task<'_> {
     /// Does the work and proposes its result until `run` drops this future. The last task, or one that fails, ends the
     /// job.
     async fn work_and_tell(&self, cluster: &Arc<Cluster>) {
-        let (shell, number) = (self.shell, self.job.number);
+        let shell = self.shell;
+        let number = self.job.number;
         let reports = async {
             loop {
                 sleep(REPORT_EVERY).await;
@@ -108,7 +109,10 @@ impl Task<'_> {
     }
 
     async fn work(&self, cluster: &Arc<Cluster>) -> Result<Bytes> {
-        let (cluster, job, at, now_ms) = (Arc::clone(cluster), self.job.clone(), self.at, now_ms(self.shell));
+        let cluster = Arc::clone(cluster);
+        let job = self.job.clone();
+        let at = self.at;
+        let now_ms = now_ms(self.shell);
         match job.kind {
             JobKind::Backup => {
                 let plan: save::Plan = self.plan()?;
@@ -163,7 +167,8 @@ impl Task<'_> {
     /// Gives the bucket of DynamoDB's tables the number of replicas and of Raft groups that the plan asks for. It
     /// retries, because the cluster group refuses to change a bucket's replication while that bucket moves.
     async fn adjust_tables_bucket(&self, plan: &restore::Plan) -> Result<()> {
-        let (plan, give_up_at) = (Arc::new(plan.clone()), Instant::now() + self.time_max());
+        let plan = Arc::new(plan.clone());
+        let give_up_at = Instant::now() + self.time_max();
         let make = move |cluster: &Cluster| plan.to_adjust_tables_bucket(cluster);
         while let Err(problem) = self.decide_command(make.clone()).await {
             if problem.code != Code::ChangeRefused || Instant::now() >= give_up_at {
@@ -179,11 +184,14 @@ impl Task<'_> {
 
     /// Ends a restore: makes the hidden buckets and tables visible, then applies the remaining settings and the users.
     async fn publish(&self, plan: restore::Plan) -> Result<()> {
-        let (shell, number, (path, takes_plain)) =
-            (self.shell, self.job.number, (plan.manifest.clone(), plan.takes_plain));
+        let shell = self.shell;
+        let number = self.job.number;
+        let path = plan.manifest.clone();
+        let takes_plain = plan.takes_plain;
         let manifest = self.on_worker_thread(0, async move |worker| worker.archive.manifest(&path, takes_plain).await);
         let both = Arc::new((plan, manifest.await?));
-        let ((plan, manifest), shared) = (&*both, Arc::clone(&both));
+        let (plan, manifest) = &*both;
+        let shared = Arc::clone(&both);
         self.decide(move |cluster| shared.0.to_publish(cluster, &shared.1))
             .await?;
         if plan.has_tables() {
@@ -241,7 +249,8 @@ impl Task<'_> {
         make: impl Fn(&Cluster) -> Option<Command> + Clone + Send + 'static,
     ) -> std::result::Result<(), Problem> {
         loop {
-            let (cluster, make) = (cluster(self.shell), make.clone());
+            let cluster = cluster(self.shell);
+            let make = make.clone();
             let command = tokio::task::spawn_blocking(move || make(&cluster)).await;
             let failed = |error| Problem::new(Code::Unavailable, format!("no plan could be made: {error}"));
             let Some(command) = command.map_err(failed)? else {

@@ -22,7 +22,8 @@ pub(super) async fn run<T: Send + 'static>(
     progress: Arc<Mutex<TaskProgress>>,
     work: impl AsyncFnOnce(&Worker) -> Result<T> + Send + 'static,
 ) -> Result<T> {
-    let (config, (asks, asked)) = (shell.shared.config.backup.clone(), mpsc::unbounded_channel());
+    let config = shell.shared.config.backup.clone();
+    let (asks, asked) = mpsc::unbounded_channel();
     let (mut sender, result) = oneshot::channel();
     let clock = Clock::new(super::now_ms(shell));
     let on_thread = move || {

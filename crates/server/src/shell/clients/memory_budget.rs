@@ -221,10 +221,8 @@ mod tests {
     #[test]
     fn an_answer_keeps_its_memory_before_the_connection_counts_anew() {
         let clients = clients();
-        let (share, other) = (
-            MemoryShare::new(Arc::clone(&clients)),
-            MemoryShare::new(Arc::clone(&clients)),
-        );
+        let share = MemoryShare::new(Arc::clone(&clients));
+        let other = MemoryShare::new(Arc::clone(&clients));
         share.holds_more(3 * MIB);
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);
         assert_eq!(share.may_hold(), 4 * MIB + OWN_BYTES);
@@ -246,10 +244,8 @@ mod tests {
     #[test]
     fn connections_share_what_the_rest_of_the_node_leaves() {
         let clients = clients();
-        let (share, other) = (
-            MemoryShare::new(Arc::clone(&clients)),
-            MemoryShare::new(Arc::clone(&clients)),
-        );
+        let share = MemoryShare::new(Arc::clone(&clients));
+        let other = MemoryShare::new(Arc::clone(&clients));
         clients.memory_budget.set_spare(6 * MIB);
         assert_eq!(share.may_hold(), 3 * MIB + OWN_BYTES);
         share.holds(2 * MIB + OWN_BYTES);
@@ -259,10 +255,8 @@ mod tests {
     #[test]
     fn a_connection_has_its_own_whatever_the_others_hold_and_their_share_when_they_go() {
         let clients = clients();
-        let (greedy, other) = (
-            MemoryShare::new(Arc::clone(&clients)),
-            MemoryShare::new(Arc::clone(&clients)),
-        );
+        let greedy = MemoryShare::new(Arc::clone(&clients));
+        let other = MemoryShare::new(Arc::clone(&clients));
         assert_eq!(greedy.may_hold(), 4 * MIB + OWN_BYTES);
         greedy.holds(3 * MIB + OWN_BYTES);
         assert_eq!(other.may_hold(), MIB + OWN_BYTES);

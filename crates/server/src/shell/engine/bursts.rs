@@ -87,7 +87,8 @@ mod tests {
 
     /// How many inputs of a stream one burst takes, if each needs 100 microseconds.
     fn taken_of(inputs: u64) -> u64 {
-        let (burst, taken) = (Burst::default(), Cell::new(0));
+        let burst = Burst::default();
+        let taken = Cell::new(0);
         let now = || Time(taken.get() * 100);
         let mut gather = pin!(burst.gather(now));
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());

@@ -92,10 +92,8 @@ pub fn log(entry: u64, command: &Command, ring: &Ring) {
         Command::SplitDone(group) => {
             let group = ring.cluster().slot_group(*group);
             let bucket = group.and_then(|group| ring.catalog().bucket(group.bucket));
-            let (bucket, slots) = (
-                bucket.map(|bucket| &*bucket.name),
-                group.map(|group| group.slots.to_string()),
-            );
+            let bucket = bucket.map(|bucket| &*bucket.name);
+            let slots = group.map(|group| group.slots.to_string());
             tracing::info!(entry, bucket, slots, "a new group has taken over its slots");
         }
         Command::ReassignSplit { avoided, .. } => {

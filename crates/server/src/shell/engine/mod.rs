@@ -97,7 +97,8 @@ pub struct Engine {
 impl Engine {
     /// Wraps a node that has just been created, and carries out its first effects, which are in `out`.
     pub fn new(mut node: Node, store: Store, mut links: Links, shared: &Arc<SharedState>, out: Outbox) -> Self {
-        let (clock, budget) = (shared.clock, Budget::of(&shared.config));
+        let clock = shared.clock;
+        let budget = Budget::of(&shared.config);
         node.set_backlog_bytes_max(budget.backlog());
         node.set_hint_limits(budget.hints());
         links.share(budget.peer_queues());
@@ -530,7 +531,8 @@ impl Engine {
                 let refused = self.links.send(&[node], &unknown);
                 debug_assert!(refused.is_empty(), "a short outcome is always queued");
             } else {
-                let (ops, attempt) = (envelope.message.awaited_ops().flatten(), envelope.message.attempt());
+                let ops = envelope.message.awaited_ops().flatten();
+                let attempt = envelope.message.attempt();
                 self.unsent.extend(ops.map(|op| Input::Unsent { node, op, attempt }));
             }
         }

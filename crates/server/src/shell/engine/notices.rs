@@ -155,7 +155,8 @@ fn liveness(node: NodeId, from: Liveness, to: Liveness, reason: Reason, ring: &R
             "nothing was heard of it for {silence_ms} ms on fresh connections either, and there is nobody else to ask"
         ),
     };
-    let (from, to_name) = (from.name(), to.name());
+    let from = from.name();
+    let to_name = to.name();
     match to {
         Liveness::Alive => tracing::info!(peer, from, to = to_name, reason, "a peer is alive"),
         Liveness::Suspect => tracing::warn!(peer, from, to = to_name, reason, "a peer is suspect"),

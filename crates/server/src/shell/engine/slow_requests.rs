@@ -20,10 +20,13 @@ const NAMES_MAX: usize = 8;
 
 /// Logs and keeps a request that took longer than `slow_ms`.
 pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
-    let (subject, client) = (&waiting.subject, waiting.waiter.client());
+    let subject = &waiting.subject;
+    let client = waiting.waiter.client();
     let verdict = Verdict::of(outcome, subject.job().map_or(Redis::ID, Job::language));
-    let (command, key) = (subject.job().and_then(command_of), subject.key());
-    let (operation, outcome) = (waiting.operation.name(), verdict.name());
+    let command = subject.job().and_then(command_of);
+    let key = subject.key();
+    let operation = waiting.operation.name();
+    let outcome = verdict.name();
     let bucket = subject.bucket.and_then(|bucket| name_of(shared, bucket));
     // A key that was refused for its length can be as long as a value.
     let key = key.as_deref().map(|key| &key[..key.len().min(PARTITION_KEY_BYTES_MAX)]);
@@ -59,7 +62,8 @@ pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms
 /// Logs and keeps a Redis command that ran as several requests and was slow in total, though none of those may have
 /// been.
 pub fn note_in_parts(shared: &SharedState, scope: &Scope, client: SocketAddr, took_ms: u64) {
-    let (operation, bucket) = (scope.command, name_of(shared, scope.bucket));
+    let operation = scope.command;
+    let bucket = name_of(shared, scope.bucket);
     tracing::warn!(%client, operation, bucket = bucket.as_deref(), took_ms, "slow request, in parts");
     shared.slow.add(SlowRequest {
         at: rfc3339(shared.clock.now().wall),

@@ -65,7 +65,8 @@ pub fn member_id(node: NodeId) -> u64 {
 
 impl Bucket {
     pub fn of(connection: &Rc<Connection>) -> Result<Self> {
-        let (shard, name) = (&connection.shard, &connection.bucket);
+        let shard = &connection.shard;
+        let name = &connection.bucket;
         let ring = shard.ring();
         let Some(bucket) = ring.catalog().named(name).filter(|bucket| bucket.api == Api::Etcd) else {
             let text = match ring.catalog().named(name) {
@@ -124,7 +125,9 @@ impl Bucket {
             return Err(Error::TOO_MANY_REQUESTS);
         }
         let client = connection.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), |it| it.client.address());
-        let (may_write, job_bytes, (sender, outcome)) = (job.may_write(), job.as_bytes().len(), oneshot::channel());
+        let may_write = job.may_write();
+        let job_bytes = job.as_bytes().len();
+        let (sender, outcome) = oneshot::channel();
         let options = Options {
             stale,
             timeout_ms: Some(TIMEOUT_MS),

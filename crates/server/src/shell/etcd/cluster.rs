@@ -17,7 +17,8 @@ use super::connection::Connection;
 /// Lists the members from this node's view of the cluster, so it works without a leader. As in etcd, its header has no
 /// revision.
 pub fn member_list(connection: &Connection) -> Reply {
-    let (shared, ring) = (&connection.shard.shared, connection.shard.ring());
+    let shared = &connection.shard.shared;
+    let ring = connection.shard.ring();
     let scheme = if connection.client.caller.is_tls.get() {
         "https"
     } else {
@@ -77,7 +78,8 @@ async fn leader(connection: &Connection) -> Option<u64> {
     let reply = (shard.document(NodeRequest::Cluster, &http::Method::GET, &Rights::Open)).await;
     let view: ClusterView = serde_json::from_slice(&reply.body).ok()?;
     let group = (view.groups.into_iter()).find(|group| group.bucket == connection.bucket)?;
-    let (name, ring) = (group.leader?, shard.ring());
+    let name = group.leader?;
+    let ring = shard.ring();
     let mut nodes = ring.cluster().members();
     let (id, _) = nodes.find(|(_, node)| *node.name == *name && !node.is_gone)?;
     Some(member_id(id))

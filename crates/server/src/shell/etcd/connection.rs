@@ -107,7 +107,8 @@ impl Held {
 
     /// Holds this many bytes, if the clients' budget has them.
     pub fn try_hold(&self, bytes: usize) -> Result<()> {
-        let (connection, bytes_now) = (&self.connection, self.bytes.get());
+        let connection = &self.connection;
+        let bytes_now = self.bytes.get();
         let all = connection.held_bytes.get() - bytes_now + REQUEST_BYTES + bytes;
         if REQUEST_BYTES + bytes > bytes_now && all > connection.client.may_hold() {
             connection.shard.shared.clients.memory_budget.refuse();
@@ -123,13 +124,15 @@ impl Held {
     }
 
     fn set(&self, bytes: usize) {
-        let (all, before) = (&self.connection.held_bytes, self.bytes.replace(bytes));
+        let all = &self.connection.held_bytes;
+        let before = self.bytes.replace(bytes);
         all.update(|all| all - before + bytes);
         self.connection.client.holds(all.get());
     }
 
     pub fn enter(&self, transfer: Option<Transfer>) {
-        let (client, transfers) = (&self.connection.client, &mut *self.connection.transfers.borrow_mut());
+        let client = &self.connection.client;
+        let transfers = &mut *self.connection.transfers.borrow_mut();
         let before = self.transfer.get();
         if before.map(|number| transfers[&number]) == transfer {
             return;

@@ -124,7 +124,8 @@ impl Guard {
             return Err(Error::NOT_SECURED);
         }
         self.require_tls()?;
-        let (user, key) = (request.name.as_bytes(), request.password.as_bytes());
+        let user = request.name.as_bytes();
+        let key = request.password.as_bytes();
         let who = security.authenticate(client, Some(user), key, || self.action());
         security.note_served(client, &who.ok_or(Error::WRONG_PASSWORD)?);
         client.caller.stop_authentication_timer();

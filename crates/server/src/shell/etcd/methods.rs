@@ -31,7 +31,8 @@ const SHORT_BYTES: usize = 2 << 10;
 const RENEWALS_MAX: usize = 256;
 
 pub async fn answer(connection: &Rc<Connection>, headers: &HeaderMap, mut requests: Requests) -> Result<Answer> {
-    let (method, guard) = (requests.method, Guard::new(connection, requests.method, headers));
+    let method = requests.method;
+    let guard = Guard::new(connection, requests.method, headers);
     if method == Method::Authenticate {
         return authenticate(connection, &guard, requests).await;
     }
@@ -81,10 +82,8 @@ async fn single_job(
         guard.may_write()?;
     }
     let reply = bucket.call(call).await?;
-    match held
-        .filter(|_| reply.body.len() > SHORT_BYTES)
-        .map(|held| held.try_hold(reply.body.len()))
-    {
+    let held = if reply.body.len() > SHORT_BYTES { held } else { None };
+    match held.map(|held| held.try_hold(reply.body.len())) {
         // The request has run, and no other error says that it may have.
         Some(Err(_)) if may_write => Err(Error::TIMED_OUT),
         Some(Err(error)) => Err(error),
@@ -149,7 +148,8 @@ fn range_stream(bucket: Bucket, ranging: Ranging, guard: Guard, held: Held) -> A
 /// Renews leases in the order of their requests. Those that have arrived together go to the leader together, or a
 /// client with many leases would wait for one commit after another.
 async fn keep_alive(bucket: Bucket, guard: Guard, requests: Requests) -> Result<Answer> {
-    let (shared, is_json) = (Arc::clone(&bucket.shard.shared), requests.is_json());
+    let shared = Arc::clone(&bucket.shard.shared);
+    let is_json = requests.is_json();
     let requests = try_unfold((requests, shared), async |(mut requests, shared)| {
         let request = tokio::select! {
             request = requests.next() => request?,
@@ -160,7 +160,8 @@ async fn keep_alive(bucket: Bucket, guard: Guard, requests: Requests) -> Result<
         Ok(lease.map(|lease| (lease, (requests, shared))))
     });
     let renewals = requests.map(move |lease: Result<LeaseId>| {
-        let (bucket, guard) = (bucket.clone(), guard.clone());
+        let bucket = bucket.clone();
+        let guard = guard.clone();
         async move {
             let request = lease?.encode_to_vec().into();
             let reply = single_job(&bucket, &guard, Method::LeaseKeepAlive, &request, None).await?;

@@ -83,7 +83,8 @@ pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, port:
         .max_send_buf_size(UNSENT_BYTES_MAX)
         .auto_date_header(false);
     let mut served = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
-    let (mut is_told, told) = (false, Notify::new());
+    let mut is_told = false;
+    let told = Notify::new();
     let ended = std::future::poll_fn(|context| {
         client.turn(context, |context| {
             if client.ending() == Ending::Late {
@@ -148,7 +149,8 @@ async fn answer(connection: Rc<Connection>, request: Request<Incoming>) -> Respo
     let began = shard.begin_turn().time;
     let requests = Requests::new(&connection, codec, method, body);
     let answer = methods::answer(&connection, &head.headers, requests).await;
-    let (error, took_us) = (answer.as_ref().err(), shard.begin_turn().time.0.saturating_sub(began.0));
+    let error = answer.as_ref().err();
+    let took_us = shard.begin_turn().time.0.saturating_sub(began.0);
     (shard.shared.etcd).answered(&connection.bucket, method, error.map(|error| error.code), took_us);
     (shard.shared.requests()).add(Operation::Call, Verdict::of_etcd(error), 1);
     match answer {

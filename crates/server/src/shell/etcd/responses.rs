@@ -172,7 +172,8 @@ impl Body for Responses {
             let Some((stream, codec, method)) = &mut self.stream else {
                 return Poll::Ready(self.trailers.take().map(|trailers| Ok(Frame::trailers(trailers))));
             };
-            let (codec, method) = (*codec, *method);
+            let codec = *codec;
+            let method = *method;
             match ready!(stream.poll_next_unpin(context)) {
                 None => self.end(codec, None),
                 Some(next) => {

@@ -114,7 +114,8 @@ async fn summary(bucket: &Bucket, requires_leader: bool) -> Result<Summary> {
 async fn follow(bucket: Bucket, hub: Rc<EtcdHub>) {
     let shared = &bucket.shard.shared;
     let progress_every = Duration::from_secs(shared.config.etcd.progress_seconds);
-    let (mut heard_at, mut progress_at) = (Instant::now(), Instant::now() + progress_every);
+    let mut heard_at = Instant::now();
+    let mut progress_at = Instant::now() + progress_every;
     while !hub.with(|hub| hub.is_empty()) {
         let reply = bucket.read(hub.with(Hub::shared_job), WAIT_MS).await;
         match reply.and_then(|reply| hub.with(|hub| hub.on_shared(&reply, shared.clients.memory_budget.left()))) {

@@ -33,7 +33,9 @@ const PAUSE_PER_READING: u32 = 20;
 /// Checks the backup target periodically, until the node stops. Returns at once if no target is configured.
 pub(super) async fn watch_target(shell: Rc<Shell>) {
     let config = &shell.shared.config.backup;
-    let (mut last_backup, mut checks, mut rests_until) = (None, 0, Instant::now());
+    let mut last_backup = None;
+    let mut checks = 0;
+    let mut rests_until = Instant::now();
     while !config.to.is_empty() {
         let cluster = Arc::clone(shell.shared.ring().cluster());
         let ended = cluster.backups().last(JobKind::Backup).map(|(job, _)| job.number);
@@ -104,7 +106,8 @@ async fn check_target(shell: &Shell, cluster: Option<Arc<Cluster>>) {
 }
 
 async fn read(config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<BackupTargetHealth> {
-    let (archive, folder) = (archive::open_aside(config).await?, save::folder_of(cluster));
+    let archive = archive::open_aside(config).await?;
+    let folder = save::folder_of(cluster);
     let mut health = BackupTargetHealth {
         why_undeleted: archive.undeleted(&folder).await?,
         ..BackupTargetHealth::default()
@@ -120,7 +123,8 @@ async fn read(config: &BackupConfig, cluster: &Cluster) -> torc_backup::Result<B
 }
 
 pub(super) fn check(shell: &Shell, report: &mut Report) {
-    let (ring, health) = (shell.shared.ring(), shell.health.borrow());
+    let ring = shell.shared.ring();
+    let health = shell.health.borrow();
     let backups = ring.cluster().backups();
     let target = &health.target;
     report.extend(

@@ -30,7 +30,8 @@ fn check_databases(shell: &Shell, report: &mut Report) {
 }
 
 fn check_loads(shell: &Shell, report: &mut Report) {
-    let (health, ring) = (shell.health.borrow(), shell.shared.ring());
+    let health = shell.health.borrow();
+    let ring = shell.shared.ring();
     for bucket in health.half_loaded.iter().filter_map(|id| ring.catalog().bucket(*id)) {
         let name = &*bucket.name;
         let cause = format!("etcd bucket '{name}' refuses all requests: `torc load` stands still, or has broken off");
@@ -40,7 +41,8 @@ fn check_loads(shell: &Shell, report: &mut Report) {
 
 /// Reports the longest counter of each bucket that can't be folded.
 fn check_folds(shell: &Shell, report: &mut Report) {
-    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
+    let engine = shell.engine.borrow();
+    let ring = shell.shared.ring();
     let mut longest = BTreeMap::new();
     for failed in engine.node().failed_folds() {
         let failing_ms = failed.first_at.ms_until(failed.last_at) + age_ms(shell);

@@ -70,7 +70,8 @@ pub async fn answer(shell: &Shell) -> CheckupView {
 }
 
 fn begin(shell: &Shell, args: Option<ServeArgs>) -> RunningCheckup {
-    let (config, check_backup) = (shell.shared.config.clone(), backups::check_anew(shell));
+    let config = shell.shared.config.clone();
+    let check_backup = backups::check_anew(shell);
     let (done, running) = watch::channel(None);
     tokio::task::spawn_local(async move {
         let work = move || {
@@ -98,7 +99,8 @@ fn begin(shell: &Shell, args: Option<ServeArgs>) -> RunningCheckup {
 }
 
 fn shared_settings(shell: &Shell) -> BTreeMap<String, String> {
-    let (config, security) = (&shell.shared.config, &shell.shared.security);
+    let config = &shell.shared.config;
+    let security = &shell.shared.security;
     let all = settings::by_name(config);
     let value = |name: &str| all.get(name).cloned().unwrap_or_default().to_string();
     let mut settings = BTreeMap::from_iter(SHARED.map(|name| (name.to_owned(), value(name))));

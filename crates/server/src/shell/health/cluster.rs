@@ -23,10 +23,8 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
     check_peers(shell, report);
     let skew_ms = node.clock_skew_ms();
     if skew_ms.unsigned_abs() > CLOCK_SKEW_MS_MAX {
-        let (seconds, side) = (
-            skew_ms.unsigned_abs() / 1_000,
-            if skew_ms > 0 { "ahead of" } else { "behind" },
-        );
+        let seconds = skew_ms.unsigned_abs() / 1_000;
+        let side = if skew_ms > 0 { "ahead of" } else { "behind" };
         report.add(table::CLOCK_OFF.found(format!("the clock is {seconds} s {side} the other nodes'")));
     }
     if node.refuses_request_ids() {
@@ -63,7 +61,8 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
 }
 
 fn check_peers(shell: &Shell, report: &mut Report) {
-    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
+    let engine = shell.engine.borrow();
+    let ring = shell.shared.ring();
     let node = engine.node();
     for LinkReport { peer: id, is_up, .. } in engine.links.stats() {
         let peer = name(&ring, id);
@@ -121,7 +120,9 @@ fn check_group(group: &BucketGroupView, report: &mut Report) {
 fn check_size(shell: &Shell, report: &mut Report) {
     let ring = shell.shared.ring();
     let is_alone = ring.members().len() == 1;
-    if let Some(warning) = shell.join_warning.as_ref().filter(|_| is_alone) {
+    if let Some(warning) = shell.join_warning.as_ref()
+        && is_alone
+    {
         report.add(table::JOIN_IGNORED.found(warning));
     }
     let copies = ring.catalog().iter().map(|bucket| (bucket.n, ring.copies(bucket.id)));

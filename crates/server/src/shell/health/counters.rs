@@ -27,16 +27,20 @@ const TIMED: [Operation; 6] = [
 /// Reads the counters every second, until the node stops.
 pub(super) async fn watch(shell: Rc<Shell>) {
     loop {
-        let (reading, now) = (read(&shell), now(&shell).time);
+        let reading = read(&shell);
+        let now = now(&shell).time;
         shell.health.borrow_mut().counters.add(now, reading);
         tokio::time::sleep(READ_EVERY).await;
     }
 }
 
 fn read(shell: &Shell) -> Reading {
-    let (engine, shared) = (shell.engine.borrow(), &shell.shared);
-    let (node, store) = (engine.node(), engine.store().stats());
-    let (stats, verdicts) = (node.stats(), engine.measures.total(shared.requests()).verdicts);
+    let engine = shell.engine.borrow();
+    let shared = &shell.shared;
+    let node = engine.node();
+    let store = engine.store().stats();
+    let stats = node.stats();
+    let verdicts = engine.measures.total(shared.requests()).verdicts;
     let fast_buckets = LATENCY_BOUNDS_US.partition_point(|bound| *bound <= SLOW_US);
     let timed_from = |bucket: usize| {
         TIMED

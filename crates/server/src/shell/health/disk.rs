@@ -89,7 +89,8 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
 
 /// Reports a key whose context, the version vector of its writes, has outgrown its bound.
 fn check_contexts(shell: &Shell, rights: &Rights, report: &mut Report) {
-    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
+    let engine = shell.engine.borrow();
+    let ring = shell.shared.ring();
     let Some(long) = engine.node().long_context() else {
         return;
     };
@@ -111,7 +112,8 @@ fn check_contexts(shell: &Shell, rights: &Rights, report: &mut Report) {
 }
 
 fn check_work(shell: &Shell, report: &mut Report) {
-    let (engine, now) = (shell.engine.borrow(), now(shell));
+    let engine = shell.engine.borrow();
+    let now = now(shell);
     let node = engine.node();
     for work in Work::ALL
         .into_iter()
@@ -142,7 +144,8 @@ fn check_work(shell: &Shell, report: &mut Report) {
 }
 
 fn check_backlogs(shell: &Shell, report: &mut Report) {
-    let (engine, now) = (shell.engine.borrow(), now(shell).time);
+    let engine = shell.engine.borrow();
+    let now = now(shell).time;
     for (work, backlog) in engine.node().backlogs() {
         let records = backlog.records;
         let has_grown = |since: Time| since.ms_until(now) >= GROWTH_MS_MAX;

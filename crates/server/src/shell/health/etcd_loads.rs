@@ -69,7 +69,8 @@ pub(super) async fn watch(shell: Rc<Shell>) {
                 }
                 Err(error) if error == Error::LOADING => {
                     let loaded = summary(&shell, id, Summary::job_during_load()).await;
-                    let (bytes, now) = (loaded.ok().map(|loaded| loaded.bytes), Instant::now());
+                    let bytes = loaded.ok().map(|loaded| loaded.bytes);
+                    let now = Instant::now();
                     let progress = loads.entry(id).or_insert(Progress { bytes, since: now });
                     let half_loaded = &mut shell.health.borrow_mut().half_loaded;
                     if progress.observe(bytes, now) {

@@ -14,7 +14,8 @@ use crate::shell::state::Shell;
 
 pub fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
     let health = shell.engine.borrow().health();
-    let (free, needed) = (store.free_bytes, store.free_bytes_min);
+    let free = store.free_bytes;
+    let needed = store.free_bytes_min;
     if health.slow {
         let cause = "syncs are slow: other replicas stamp this node's writes while they can";
         report.add(table::DISK_SLOW.found(cause));
@@ -32,7 +33,8 @@ pub fn check_space(shell: &Shell, store: &StoreStats, report: &mut Report) {
     let is_disk_full = free < needed;
     let is_memory_full = store.memory_bytes > Budget::split(config.memory_max.0).record_cache;
     if is_disk_full {
-        let (free, needed) = (free >> 20, needed.div_ceil(1 << 20));
+        let free = free >> 20;
+        let needed = needed.div_ceil(1 << 20);
         report.add(full(&format!(
             "{free} MiB are free on the disk, and {needed} MiB are needed"
         )));

@@ -101,7 +101,8 @@ fn check_ports(shell: &Shell, report: &mut Report) {
     for why in &shell.health.borrow().closed_ports {
         report.add(table::PORT_CLOSED.found(why));
     }
-    let (name, ring) = (&shell.shared.config.memcached.bucket, shell.shared.ring());
+    let name = &shell.shared.config.memcached.bucket;
+    let ring = shell.shared.ring();
     let is_consistent =
         |bucket: &Bucket| *bucket.name == **name && (bucket.mode, bucket.api) == (Mode::Consistent, Api::Keys);
     if !name.is_empty() && !ring.catalog().iter().any(|bucket| is_consistent(bucket)) {
@@ -121,7 +122,8 @@ fn check_ports(shell: &Shell, report: &mut Report) {
 }
 
 fn check_security(shell: &Shell, report: &mut Report) {
-    let (config, security) = (&shell.shared.config, &shell.shared.security);
+    let config = &shell.shared.config;
+    let security = &shell.shared.security;
     report.extend(security.findings(now_seconds()));
     report.extend(exceptions(config));
     if let tokens @ 2.. = security.peer_trust().fingerprints.len() {
@@ -146,7 +148,8 @@ fn age_ms(shell: &Shell) -> u64 {
 
 /// The clocks by which findings are judged.
 fn now(shell: &Shell) -> Now {
-    let (now, age_ms) = (shell.shared.clock.now(), age_ms(shell));
+    let now = shell.shared.clock.now();
+    let age_ms = age_ms(shell);
     Now {
         time: now.time.plus_ms(age_ms),
         wall: Wall(shell.shared.agreed_wall(now).0 + age_ms),

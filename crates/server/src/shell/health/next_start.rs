@@ -84,7 +84,8 @@ async fn note_inputs(shell: &Shell) -> Arc<NextStart> {
 
 /// The obstacles; `None` if no thread could be started.
 async fn check(shell: &Shell, next_start: &Arc<NextStart>) -> Option<Vec<String>> {
-    let (next_start, trust) = (Arc::clone(next_start), shell.shared.security.peer_trust());
+    let next_start = Arc::clone(next_start);
+    let trust = shell.shared.security.peer_trust();
     let obstacles = on_thread(move || next_start.obstacles(&trust)).await?;
     Some(obstacles.iter().map(ToString::to_string).collect())
 }

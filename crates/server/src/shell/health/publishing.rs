@@ -39,7 +39,8 @@ pub(super) fn publish(shell: &Shell, findings: &[Finding]) {
     let published = Published::new(findings.to_vec(), failed_slots(shell, findings));
     shell.shared.clients.resp.set_findings(published);
 
-    let (engine, ring) = (shell.engine.borrow(), shell.shared.ring());
+    let engine = shell.engine.borrow();
+    let ring = shell.shared.ring();
     let node = engine.node();
     let mut full = Vec::from_iter(ring.members().iter().map(|member| member.id));
     full.retain(|&id| id != node.id() && node.is_reachable(id) && node.load_of(id).is_some_and(|load| load.full));

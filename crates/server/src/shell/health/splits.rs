@@ -15,10 +15,12 @@ use torc_frontends::http::api::Finding;
 use crate::shell::engine::notices::name;
 
 pub(super) fn findings(node: &Node) -> Vec<Finding> {
-    let (ring, liveness) = (node.ring(), node.liveness_view());
+    let ring = node.ring();
+    let liveness = node.liveness_view();
     let found = |group: &GroupView| {
         let (kind, why) = obstacle(group, &liveness, ring)?;
-        let (bucket, slots) = (ring.catalog().bucket(group.bucket)?.label(), group.slots?);
+        let bucket = ring.catalog().bucket(group.bucket)?.label();
+        let slots = group.slots?;
         let finding = kind.found(format!("bucket '{bucket}' (slots {slots}) {why}"));
         Some(
             finding
@@ -81,7 +83,8 @@ mod tests {
     #[test]
     fn a_full_disk_the_limit_of_groups_and_a_rescue_are_findings() {
         let cluster = Cluster::found(7, 16, vec![Member::named("n1")], Bucket::initial());
-        let (ring, mut liveness) = (Ring::of(cluster.into()), LivenessView::default());
+        let ring = Ring::of(cluster.into());
+        let mut liveness = LivenessView::default();
         let mut group = GroupView {
             bucket: BucketId(3),
             id: GroupId(4),

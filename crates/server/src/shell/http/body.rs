@@ -66,7 +66,8 @@ pub(super) async fn read(
         return Ok(Bytes::new());
     }
     // Most bodies come in one piece, which is kept as it is.
-    let (mut first, mut whole) = (Bytes::new(), BytesMut::new());
+    let mut first = Bytes::new();
+    let mut whole = BytesMut::new();
     let mut is_begun = false;
     let why = loop {
         let read = first.len().max(whole.len());

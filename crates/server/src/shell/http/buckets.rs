@@ -40,10 +40,13 @@ struct Entry {
 
 pub async fn list(shard: &Shard, client: &Rc<Client>, rights: &Rights) -> HttpReply {
     let mut all = BucketsView::of(shard.ring().catalog(), &shard.ring());
-    let (tables_bucket, visible) = (all.pool.clone(), visible(rights));
+    let tables_bucket = all.pool.clone();
+    let visible = visible(rights);
     all.buckets.retain(|bucket| rights.may_see(&bucket.name));
     all.pool.take_if(|bucket| !rights.may_see(&bucket.name));
-    if let Some(tables_bucket) = tables_bucket.filter(|_| visible.as_ref().is_none_or(|names| !names.is_empty())) {
+    if let Some(tables_bucket) = tables_bucket
+        && visible.as_ref().is_none_or(|names| !names.is_empty())
+    {
         match tables(shard, client, &tables_bucket, visible.as_deref()).await {
             Ok(tables) => all.tables = Some(tables),
             Err(why) => all.tables_error = Some(why),

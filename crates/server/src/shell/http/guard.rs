@@ -39,7 +39,8 @@ pub fn action(head: &Parts) -> String {
 /// # Errors
 /// 401 or 403. The refusal is in the audit log.
 pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) -> Result<Passed, Problem> {
-    let (security, unauthenticated) = (&shared.security, Identity::keyless(Rights::Unauthenticated));
+    let security = &shared.security;
+    let unauthenticated = Identity::keyless(Rights::Unauthenticated);
     let refused = |refusal, who: &Identity, problem: Problem| {
         (security.audit).refused(refusal, who, client.address(), &action(head), &problem.message);
         problem
@@ -88,7 +89,8 @@ pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) 
 }
 
 fn identify(shared: &SharedState, client: &Client, head: &Parts) -> Result<Identity, Problem> {
-    let (security, keyless) = (&shared.security, client.caller.identity());
+    let security = &shared.security;
+    let keyless = client.caller.identity();
     if matches!(keyless.credential, Credential::Account(_)) {
         return Ok(Identity::clone(&keyless));
     }

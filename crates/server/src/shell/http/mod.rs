@@ -52,7 +52,8 @@ const RETRY_AFTER_MS: u32 = 100;
 /// Serves an HTTP client until its connection ends.
 pub async fn serve(shard: &Rc<Shard>, stream: Stream, client: &Rc<Client>, protocol: Protocol) {
     let service = service_fn(|request| {
-        let (shard, client) = (Rc::clone(shard), Rc::clone(client));
+        let shard = Rc::clone(shard);
+        let client = Rc::clone(client);
         async move { Ok::<_, Infallible>(answer(&shard, &client, request, protocol).await) }
     });
     let connection = http1::Builder::new()
@@ -261,8 +262,10 @@ async fn reply(
     audited: Option<&mut AuditedAction<'_>>,
 ) -> (HttpReply, Option<Watch>) {
     let now = shard.shared.agreed_wall(shard.begin_turn());
-    let (ring, security) = (shard.ring(), &shard.shared.security);
-    let (catalog, seals) = (ring.catalog(), &shard.shared.seals);
+    let ring = shard.ring();
+    let security = &shard.shared.security;
+    let catalog = ring.catalog();
+    let seals = &shard.shared.seals;
     // A body can take a minute to arrive, and the key may have been revoked meanwhile.
     let is_revoked = security.is_secured() && security.keyring().renew(who).is_none();
     let rights = if is_revoked {
@@ -323,7 +326,8 @@ async fn reply(
                 let action = guard::action(head);
                 (security.audit).refused(Refusal::Forbidden, who, client.address(), &action, &problem.message);
             }
-            let (may_change, operation) = (command.may_write(), Operation::of(&command));
+            let may_change = command.may_write();
+            let operation = Operation::of(&command);
             // An HTTP connection has one request at a time, so any ticket will do.
             shard.request(command, Waiter::Client(Rc::clone(client), Ticket(0)));
             let outcome = client.outcome().await;
@@ -350,7 +354,8 @@ fn over_budget(may_have_changed: bool) -> HttpReply {
     if may_have_changed {
         let text = "the request was run, but clients hold as many bytes as they may (limits.in_flight_bytes_max), and \
             the answer is long";
-        let (cause, certainty) = (Cause::Unavailable(text.into()), Certainty::Unknown);
+        let cause = Cause::Unavailable(text.into());
+        let certainty = Certainty::Unknown;
         return Problem::from(Failure { cause, certainty }).reply();
     }
     Problem::from(Failure::refused(Cause::NoMemory)).reply()

@@ -21,7 +21,8 @@ use crate::shell::shards::Shard;
 const CLIENT_ID: u64 = 0;
 
 pub(super) async fn run(shard: &Rc<Shard>, caller: &Client, who: &Identity, mut commands: RedisCommands) -> HttpReply {
-    let (clients, address) = (&shard.shared.clients, caller.address());
+    let clients = &shard.shared.clients;
+    let address = caller.address();
     // With a client of its own, neither the identity nor a late outcome reaches the caller's next request.
     let client = Rc::new(Client::new(Arc::clone(clients), address));
     shard.shared.security.identify(&client, who.clone());
@@ -76,7 +77,8 @@ impl Session<'_> {
             return Poll::Ready(Err(RedisCommands::revoked()));
         }
         self.connection.may_hold(self.client.may_hold());
-        let (mut host, mut outcomes) = (RespHost::new(self.shard, &self.client, CLIENT_ID), Vec::new());
+        let mut host = RespHost::new(self.shard, &self.client, CLIENT_ID);
+        let mut outcomes = Vec::new();
         self.client.swap_outcomes(&mut outcomes);
         for (ticket, outcome) in outcomes {
             self.connection.on_outcome(ticket, outcome, &mut host);

@@ -39,7 +39,8 @@ struct WatchStream {
 /// # Errors
 /// Why the watch can't begin, as the answer to its request.
 pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Result<Events, Problem> {
-    let (bucket, shared) = (watch.bucket, &shard.shared);
+    let bucket = watch.bucket;
+    let shared = &shard.shared;
     let calls = Calls {
         shard: Rc::clone(shard),
         client: Rc::clone(client),
@@ -64,7 +65,8 @@ pub async fn open(shard: &Rc<Shard>, client: &Rc<Client>, watch: Watch) -> Resul
     }
     client.is_watching.set(true);
     let texts = stream::unfold(watcher, async |mut watcher| Some((watcher.next().await?, watcher)));
-    let (mut frames, client) = (texts.map(|text| Ok(Frame::data(text))).boxed_local(), Rc::clone(client));
+    let mut frames = texts.map(|text| Ok(Frame::data(text))).boxed_local();
+    let client = Rc::clone(client);
     let until_ended = stream::poll_fn(move |context| match frames.poll_next_unpin(context) {
         Poll::Pending if client.ending() != Ending::Never => Poll::Ready(None),
         polled => polled,
@@ -118,7 +120,8 @@ impl WatchStream {
 
     /// Reads one page of the feed, and joins the hub unless the hub is still ahead.
     async fn catch_up(&mut self) -> Result<(), Problem> {
-        let (calls, member) = (&self.calls, &self.member);
+        let calls = &self.calls;
+        let member = &self.member;
         let shard = &calls.shard;
         let reader = self.reader.get_or_insert_with(|| Watcher::after(member.revision()));
         let readers = shard.hubs.readers(calls.bucket);

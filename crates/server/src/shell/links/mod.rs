@@ -164,13 +164,17 @@ impl Links {
     /// Registers a new connection to a peer, and gives up the old one. Returns the new send queue, and whether there
     /// was an old connection; `None` if the node is no member, or this node is stopping.
     pub fn connect(&mut self, node: NodeId) -> Option<(Rc<Outgoing>, bool)> {
-        let link = self.links.get_mut(&node).filter(|_| !self.is_ending)?;
+        let link = self.links.get_mut(&node)?;
+        if self.is_ending {
+            return None;
+        }
         let outgoing = Rc::new(Outgoing::default());
         let replaced = link.outgoing.replace(Rc::clone(&outgoing));
         if let Some(old) = &replaced {
             old.give_up();
         }
-        (link.security, link.has_warned) = (None, false);
+        link.security = None;
+        link.has_warned = false;
         link.stats.connections += 1;
         Some((outgoing, replaced.is_some()))
     }
@@ -184,7 +188,11 @@ impl Links {
 
     /// How the connection to a peer is protected; `None` if there is none.
     pub fn security(&self, node: NodeId) -> Option<LinkSecurity> {
-        self.links.get(&node)?.security.filter(|_| self.is_connected(node))
+        if self.is_connected(node) {
+            self.links.get(&node)?.security
+        } else {
+            None
+        }
     }
 
     /// Registers the end of a connection. True if it was the current one, so that the peer is now unreachable.
@@ -316,7 +324,8 @@ impl Links {
     /// Sends a frame that is no message of the core, at background urgency. False if there is no connection, or its
     /// queue is long.
     pub fn send_frame(&mut self, to: NodeId, frame: &[u8]) -> bool {
-        let (is_lost, bytes_max) = (self.is_lost(to), self.usable_bytes(to) / 2);
+        let is_lost = self.is_lost(to);
+        let bytes_max = self.usable_bytes(to) / 2;
         let outgoing = self.links.get(&to).and_then(|link| link.outgoing.as_ref());
         let Some(outgoing) = outgoing.filter(|outgoing| !is_lost && outgoing.len() <= bytes_max) else {
             return false;

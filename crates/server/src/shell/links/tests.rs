@@ -60,7 +60,9 @@ fn read(op: u64, bytes: usize) -> Box<Envelope> {
         above: Hlc(0),
         summary: None,
     };
-    let (op, attempt, epoch) = (OpId(op), 0, Epoch(0));
+    let op = OpId(op);
+    let attempt = 0;
+    let epoch = Epoch(0);
     Box::new(envelope(Message::Read(Read {
         op,
         attempt,
@@ -133,7 +135,8 @@ fn reads_of_a_peer_wait_in_order_while_earlier_answers_have_not_left() {
 #[test]
 fn a_batch_of_reads_is_refused_where_a_single_read_would_wait() {
     let (mut links, peer, _outgoing) = linked();
-    let (op, reads) = (OpId(7), Vec::new());
+    let op = OpId(7);
+    let reads = Vec::new();
     let batch = Box::new(envelope(Message::ReadBatch(ReadBatch { op, reads })));
     assert!(matches!(links.postpone(peer, batch.clone(), Time(0)), Postponed::No(_)));
     assert!(links.send(&[peer], &answer(QUEUE_BYTES_MAX / 7)).is_empty());

@@ -92,7 +92,8 @@ pub fn begin_redirects(shared: &SharedState) -> bool {
 }
 
 async fn accept(shell: &Shell, shards: &Shards, listeners: &Listeners) {
-    let (clients, security) = (&shell.shared.clients, &shell.shared.security);
+    let clients = &shell.shared.clients;
+    let security = &shell.shared.security;
     loop {
         shards.take(listeners.accept().await);
         // Evicted unauthenticated connections close in tasks of their own. Yield to those, or a burst of connections

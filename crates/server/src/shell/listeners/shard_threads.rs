@@ -70,7 +70,9 @@ impl Shards {
             let (arrivals, arrived) = mpsc::unbounded_channel();
             let (started, has_started) = std::sync::mpsc::channel();
             let work = {
-                let (shared, channel, seed) = (Arc::clone(shared), Arc::clone(&channel), seeds.next_u64());
+                let shared = Arc::clone(shared);
+                let channel = Arc::clone(&channel);
+                let seed = seeds.next_u64();
                 move || match LocalRuntime::new() {
                     Ok(runtime) => {
                         // The first shard waits for this.

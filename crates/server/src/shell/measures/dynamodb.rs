@@ -70,7 +70,9 @@ impl DynamoDbMeasures {
     pub fn expose(&self, now: Time, exposition: &mut Exposition) {
         let mut counts = self.counts();
         (counts.tables).retain(|_, (_, last)| last.ms_until(now) < TABLE_IDLE_MS_MAX);
-        let (mut requests, mut errors, mut latencies) = (Vec::new(), Vec::new(), Vec::new());
+        let mut requests = Vec::new();
+        let mut errors = Vec::new();
+        let mut latencies = Vec::new();
         for (name, counted) in &counts.operations {
             let operation = ("operation", (*name).to_owned());
             requests.push((vec![operation.clone()], counted.requests));
@@ -117,7 +119,8 @@ impl Counts {
 
     fn table(&mut self, name: &str, exists: bool, now: Time) {
         if let Some((count, last)) = self.tables.get_mut(name) {
-            (*count, *last) = (*count + 1, now);
+            *count += 1;
+            *last = now;
         } else if exists && self.tables.len() < TABLES_MAX {
             self.tables.insert(name.to_owned(), (1, now));
         }

@@ -42,7 +42,9 @@ impl EtcdMeasures {
     }
 
     pub fn expose(&self, exposition: &mut Exposition) {
-        let (mut requests, mut errors, mut latencies) = (Vec::new(), Vec::new(), Vec::new());
+        let mut requests = Vec::new();
+        let mut errors = Vec::new();
+        let mut latencies = Vec::new();
         for (bucket, methods) in &*self.buckets() {
             for (method, counted) in methods {
                 let labels = vec![("bucket", bucket.clone()), ("method", method.name().to_owned())];

@@ -53,8 +53,11 @@ mod tests {
 
     #[test]
     fn a_sample_has_what_came_since_the_one_before() {
-        let (mut history, mut total) = (History::default(), Totals::default());
-        total.verdicts = [7, 0, 1, 0];
+        let mut history = History::default();
+        let mut total = Totals {
+            verdicts: [7, 0, 1, 0],
+            ..Totals::default()
+        };
         total.latency.counts[5] = 8;
         history.add(1, total);
         total.verdicts = [10, 4, 3, 1];

@@ -92,12 +92,14 @@ impl Trends {
             }
         };
 
-        let (failed, requests) = (rise(|it| it.failed), rise(|it| it.requests));
+        let failed = rise(|it| it.failed);
+        let requests = rise(|it| it.requests);
         let cause = format!("{failed} of {requests} requests have failed in the last {WINDOW} s");
         let are_many = failed >= FAILED_REQUESTS_MIN && failed * 100 > requests;
         judge(&table::REQUESTS_FAIL, 0, 0, are_many, cause);
 
-        let (slow, timed) = (rise(|it| it.slow), rise(|it| it.timed));
+        let slow = rise(|it| it.slow);
+        let timed = rise(|it| it.timed);
         let cause = format!("{slow} of {timed} requests have taken over 100 ms in the last {WINDOW} s");
         judge(&table::REQUESTS_SLOW, MINUTE_MS, 0, slow * 100 > timed, cause);
 

@@ -7,7 +7,8 @@ use torc_core::node::Node;
 use crate::shell::measures::exposition::Exposition;
 
 pub(super) fn cluster(node: &Node, exposition: &mut Exposition) {
-    let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+    let cluster = node.ring().cluster();
+    let liveness = node.liveness_view();
     let waiting: u32 = cluster.waits(&liveness).values().sum();
     let is_blocked = waiting > 0 || matches!(cluster.phase(), Phase::Blocked(_));
     for (name, help, value) in [

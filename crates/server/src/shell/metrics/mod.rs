@@ -90,7 +90,8 @@ fn clients(shell: &Shell, exposition: &mut Exposition) {
         "Bytes of requests and answers that client connections hold, beyond the little that each may",
         shell.shared.clients.memory_budget.taken() as f64,
     );
-    let (accepted, refused) = (shell.shared.clients.accepted(), shell.shared.clients.refused());
+    let accepted = shell.shared.clients.accepted();
+    let refused = shell.shared.clients.refused();
     exposition.gauge(
         "torc_client_connections",
         "Open client connections",

@@ -119,9 +119,13 @@ pub(super) fn peers(shell: &Shell, exposition: &mut Exposition) {
     let engine = shell.engine.borrow();
     let mut up = Vec::new();
     let mut queued = Vec::new();
-    let (mut connections, mut messages, mut bytes, mut unsent, mut overflows) =
-        (Vec::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let (mut refused, mut postponed) = (Vec::new(), Vec::new());
+    let mut connections = Vec::new();
+    let mut messages = Vec::new();
+    let mut bytes = Vec::new();
+    let mut unsent = Vec::new();
+    let mut overflows = Vec::new();
+    let mut refused = Vec::new();
+    let mut postponed = Vec::new();
     for LinkReport {
         peer,
         is_up,

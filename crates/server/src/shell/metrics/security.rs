@@ -6,7 +6,8 @@ use crate::shell::measures::exposition::Exposition;
 use crate::shell::shared::SharedState;
 
 pub(super) fn security(shared: &SharedState, exposition: &mut Exposition) {
-    let (config, security) = (&shared.config, &shared.security);
+    let config = &shared.config;
+    let security = &shared.security;
     let one_if = |is_so: bool| f64::from(u8::from(is_so));
     exposition.gauge(
         "torc_secured",

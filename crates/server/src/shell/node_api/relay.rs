@@ -46,7 +46,9 @@ pub async fn ask(shell: &Shell, name: &str, path: &str, rights: &Rights) -> Resu
     }
     let relays = &shell.relays;
     relays.last.update(|last| last.wrapping_add(1));
-    let (id, path, rights) = (relays.last.get(), path.into(), rights.clone());
+    let id = relays.last.get();
+    let path = path.into();
+    let rights = rights.clone();
     let unavailable = |why| Problem::new(Code::Unavailable, format!("'{name}' {why}"));
     if !send(shell, node, &Relay::Request { id, path, rights }) {
         return Err(unavailable(
@@ -65,7 +67,8 @@ pub async fn ask(shell: &Shell, name: &str, path: &str, rights: &Rights) -> Resu
 pub fn on_frame(shell: &Rc<Shell>, from: NodeId, relay: Relay) {
     match relay {
         Relay::Request { id, path, rights } => {
-            let (shell, turn) = (Rc::clone(shell), ANSWERING.try_acquire());
+            let shell = Rc::clone(shell);
+            let turn = ANSWERING.try_acquire();
             tokio::task::spawn_local(async move {
                 let reply = match turn {
                     Ok(_turn) => answer(&shell, &path, &rights).await,
@@ -104,7 +107,9 @@ async fn answer(shell: &Shell, path: &str, rights: &Rights) -> HttpReply {
     if !frontend::is_about_one_node(path) {
         return Problem::no_such_path().reply();
     }
-    let (shared, ring, headers) = (&shell.shared, shell.shared.ring(), HeaderMap::new());
+    let shared = &shell.shared;
+    let ring = shell.shared.ring();
+    let headers = HeaderMap::new();
     let now = shared.clock.now().wall;
     match frontend::route(
         &Method::GET,

@@ -74,7 +74,8 @@ fn hints(shell: &Shell, engine: &Engine) -> HintsView {
 
 fn anti_entropy(engine: &Engine) -> AntiEntropyView {
     let node = engine.node();
-    let (progress, stats) = (node.anti_entropy(), node.stats());
+    let progress = node.anti_entropy();
+    let stats = node.stats();
     AntiEntropyView {
         running: progress.is_comparing,
         run_going: node.is_run_going(Work::AntiEntropy),
@@ -88,7 +89,8 @@ fn anti_entropy(engine: &Engine) -> AntiEntropyView {
 
 fn tombstone_gc(shell: &Shell, engine: &Engine) -> TombstoneGcView {
     let node = engine.node();
-    let (progress, stats) = (node.tombstone_gc(), node.stats());
+    let progress = node.tombstone_gc();
+    let stats = node.stats();
     let now = engine.now();
     let blocks = progress.blocks.into_iter().map(|(peer, block, since)| BlockView {
         node: name(&shell.shared.ring(), peer),

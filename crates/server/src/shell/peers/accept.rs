@@ -23,7 +23,8 @@ pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
     let warnings = Rc::<Warnings>::default();
     loop {
         let (inbound, socket) = handshakes.accept(&listener).await;
-        let (membership, warnings) = (Rc::clone(&membership), Rc::clone(&warnings));
+        let membership = Rc::clone(&membership);
+        let warnings = Rc::clone(&warnings);
         tokio::task::spawn_local(async move {
             let address = inbound.address;
             if let Err(error) = welcome(&membership, inbound, socket).await {
@@ -36,7 +37,8 @@ pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
 /// Makes one caller's handshake. If the connection becomes the link to a member, runs it until it ends.
 async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket: TcpStream) -> anyhow::Result<()> {
     let (caller, call) = inbound.hello(socket, &membership.policy()).await?;
-    let (shell, origin) = (&membership.shell, inbound.origin());
+    let shell = &membership.shell;
+    let origin = inbound.origin();
     let judge = || membership.join_gate(&shell.shared.ring()).judge(&caller, origin);
     if let Ok(JoinDecision::Propose(command)) = judge() {
         propose(membership, *command, &caller).await;
@@ -50,9 +52,8 @@ async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket:
     };
     // Turn away a second process under a connected member's name. But a removed node must still learn of its removal,
     // even if a new member has its name.
-    if let Some(why) = membership
-        .second_process(&caller)
-        .filter(|_| !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss))
+    if let Some(why) = membership.second_process(&caller)
+        && !matches!(verdict, JoinDecision::Tell | JoinDecision::Dismiss)
     {
         inbound.reply(call, &Reply::Wait(why.clone())).await?;
         anyhow::bail!("the caller at {}: {why}", caller.member.address);
@@ -89,7 +90,8 @@ async fn propose(membership: &Membership, command: Command, caller: &Hello) {
 /// cluster's state nor the news of its removal.
 fn reply(membership: &Membership, verdict: &JoinDecision, caller: &Hello, link: LinkSecurity) -> Reply {
     let engine = membership.shell.engine.borrow();
-    let (node, own) = (engine.node(), membership.hello(None));
+    let node = engine.node();
+    let own = membership.hello(None);
     let is_cut = caller.standing.is_some_and(|its| engine.links.is_cut(its.node));
     // Check again that the caller may see the snapshot. The join gate has judged by the state that this node acts on
     // (the ring). The snapshot may be newer, and of a cluster that has been secured and has secrets.

@@ -91,7 +91,8 @@ pub async fn enter(
     if let Some((_, cluster)) = known(&opened.boot) {
         begin_bucket_history(&config.dir, &cluster).with_context(|| format!("cannot write to {dir}"))?;
     }
-    let (store, token) = (&mut opened.store, Token(1));
+    let store = &mut opened.store;
+    let token = Token(1);
     let reply = match store.submit(token, StoreOp::ChangeLog(Box::new(change))) {
         Some(reply) => reply,
         None => completions.answer(store, token).await,
@@ -153,7 +154,9 @@ async fn find_cluster(
     startup: &Startup,
 ) -> anyhow::Result<LogChange> {
     let listed = addresses(config)?;
-    let (began, mut told, mut told_at) = (Instant::now(), String::new(), Instant::now());
+    let began = Instant::now();
+    let mut told = String::new();
+    let mut told_at = Instant::now();
     let mut pause = ROUND_PAUSE_MIN;
     loop {
         // Also call any member that has dialled this address for one of its peers: this node may be that peer, and have
@@ -194,7 +197,8 @@ async fn find_cluster(
                 if is_due && began.elapsed() >= QUIET_TIME {
                     tracing::warn!(waits_for, "this node has no cluster yet, and keeps trying");
                     systemd::show(&startup.words());
-                    (told, told_at) = (waits_for, Instant::now());
+                    told = waits_for;
+                    told_at = Instant::now();
                 }
             }
         }
@@ -232,7 +236,9 @@ async fn ask_all(
     let mut calls = JoinSet::new();
     for (at, address) in addresses.iter().enumerate() {
         round.push((address.clone(), Err("no answer yet".to_owned())));
-        let (address, hello, policy) = (address.clone(), hello.clone(), policy.clone());
+        let address = address.clone();
+        let hello = hello.clone();
+        let policy = policy.clone();
         calls.spawn_local(async move { (at, Call::make(&address, &hello, &policy).await) });
     }
     while let Some(Ok((at, called))) = calls.join_next().await {
@@ -259,13 +265,17 @@ async fn answer_nodes(
     let Some(listener) = listener else {
         return std::future::pending().await;
     };
-    let (handshakes, warnings) = (InboundHandshakes::default(), Rc::<Warnings>::default());
+    let handshakes = InboundHandshakes::default();
+    let warnings = Rc::<Warnings>::default();
     let mut callers = JoinSet::new();
     loop {
         let (mut inbound, socket) = handshakes.accept(listener).await;
         while callers.try_join_next().is_some() {}
-        let (bootstrap, warnings, security) = (Rc::clone(bootstrap), Rc::clone(&warnings), Arc::clone(security));
-        let (policy, seals) = (policy(config, &security), config.seals());
+        let bootstrap = Rc::clone(bootstrap);
+        let warnings = Rc::clone(&warnings);
+        let security = Arc::clone(security);
+        let policy = policy(config, &security);
+        let seals = config.seals();
         callers.spawn_local(async move {
             match inbound.hello(socket, &policy).await {
                 Ok((caller, call)) => {

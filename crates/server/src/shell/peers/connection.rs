@@ -73,7 +73,8 @@ async fn read(
     mut buffer: BytesMut,
     heard: &Cell<Instant>,
 ) -> anyhow::Result<Infallible> {
-    let (decoder, mut reported) = (FrameDecoder::new(), heard.get());
+    let decoder = FrameDecoder::new();
+    let mut reported = heard.get();
     loop {
         while hand_over(shell, node, &decoder, &mut buffer)? {
             yield_now().await;

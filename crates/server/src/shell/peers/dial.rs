@@ -54,7 +54,8 @@ pub async fn keep_link(membership: Rc<Membership>, peer: NodeId) {
         match call(&membership, &address, source, Some(peer)).await {
             Ok(Some((hello, call))) => {
                 membership.link(peer, &hello, call).await;
-                (wait, reported) = (RETRY_TIME_MIN, String::new());
+                wait = RETRY_TIME_MIN;
+                reported = String::new();
             }
             Ok(None) => reported.clear(),
             Err(error) => {
@@ -96,7 +97,11 @@ pub async fn seek(membership: Rc<Membership>) {
         sleep(SEEK_EVERY).await;
         let ahead = ahead.filter(|(ring, _)| *ring > shell.shared.ring().cluster().epoch());
         let misses_a_peer = shell.engine.borrow().links.stats().any(|link| !link.is_up);
-        let configured = shell.shared.config.join.iter().filter(|_| misses_a_peer);
+        let configured = if misses_a_peer {
+            shell.shared.config.join.iter()
+        } else {
+            [].iter()
+        };
         let configured = configured.map(|address| (address.clone(), Source::Trusted));
         let mut calls = JoinSet::new();
         for (address, source) in configured.chain(ahead.map(|(_, address)| (address, Source::Claimed))) {

@@ -132,7 +132,8 @@ impl Membership {
     /// Ends the links that may not carry a secured cluster's secrets. A node may have gone back to plain links just as
     /// its cluster was secured.
     fn end_unsafe_links(&self, ring: &Ring) {
-        let (gate, linked) = (self.join_gate(ring), self.linked.borrow());
+        let gate = self.join_gate(ring);
+        let linked = self.linked.borrow();
         for (peer, _) in linked
             .iter()
             .filter(|(_, its)| !gate.may_share_with(its) || !gate.may_share_with(&self.own))
@@ -144,7 +145,9 @@ impl Membership {
     /// Keeps this node's address, machine and release up to date in the cluster state.
     async fn describe(self: Rc<Self>) {
         let is_upgraded = self.shell.shared.ring().cluster().has_feature(features::UPKEEP);
-        if let Some(machine) = self.own.member.machine.as_deref().filter(|_| !is_upgraded) {
+        if let Some(machine) = self.own.member.machine.as_deref()
+            && !is_upgraded
+        {
             tracing::warn!(
                 machine,
                 "the configured `machine` has no effect until all members are upgraded, so replicas may share it"
@@ -153,7 +156,9 @@ impl Membership {
         let mut rings = self.shell.shared.rings();
         loop {
             let description = self.join_gate(&self.shell.shared.ring()).description();
-            if let Some(command) = description.filter(|_| !self.shell.shared.is_draining()) {
+            if let Some(command) = description
+                && !self.shell.shared.is_draining()
+            {
                 self.shell.engine.borrow_mut().propose(command);
                 tokio::time::sleep(DESCRIBE_EVERY).await;
             } else if rings.changed().await.is_err() {

@@ -48,7 +48,8 @@ pub async fn keep(shell: Rc<Shell>) {
             .take(ADDRESSES_MAX)
             .collect();
         if written.as_ref() != Some(&addresses) {
-            let (dir, text) = (shared.config.dir.clone(), addresses.join("\n"));
+            let dir = shared.config.dir.clone();
+            let text = addresses.join("\n");
             let result = tokio::task::spawn_blocking(move || replace_file(&dir, PEERS_FILE, &text)).await;
             match result.map_err(io::Error::other).flatten() {
                 Ok(()) => written = Some(addresses),

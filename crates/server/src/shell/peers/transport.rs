@@ -106,10 +106,8 @@ pub async fn accept(mut socket: TcpStream, policy: &TransportPolicy) -> anyhow::
         return Ok(Transport::plain(socket));
     }
     // The same words for everybody: they say nothing of this node, and no hello is read.
-    let (words, mut frame) = (
-        "it takes only TLS; give this node the cluster's `token_file`",
-        BytesMut::new(),
-    );
+    let words = "it takes only TLS; give this node the cluster's `token_file`";
+    let mut frame = BytesMut::new();
     encode_reply_frame(&Reply::Wait(words.into()), &mut frame)?;
     socket.write_all(&frame).await?;
     Stream::Tcp(socket).linger(LINGER_TIME_MAX).await;
@@ -163,7 +161,8 @@ impl Membership {
             let Some(realm) = realm.filter(is_trusted) else {
                 return "its token or certificate is no longer trusted";
             };
-            let (shared, ring) = (&self.shell.shared, self.shell.shared.ring());
+            let shared = &self.shell.shared;
+            let ring = self.shell.shared.ring();
             let ranks = [shared.id, peer].map(|node| ring.members().iter().filter(|member| member.id < node).count());
             let turn = sleep(until_slot(ranks, ring.members().len(), shared.clock.now().wall.0));
             tokio::select! {

@@ -58,7 +58,8 @@ async fn send(sending: &RemoteCommands) -> io::Result<Vec<Reply>> {
     let mut stream = timeout(time_max, TcpStream::connect((&*sending.host, sending.port))).await??;
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.split();
-    let (mut reader, mut lines) = (BufReader::new(reader), Vec::new());
+    let mut reader = BufReader::new(reader);
+    let mut lines = Vec::new();
     // Commands go one at a time, so that the two sides can't deadlock on full socket buffers.
     for batch in &sending.batches {
         for words in batch {

@@ -39,7 +39,8 @@ pub struct RespHost<'a> {
 
 impl<'a> RespHost<'a> {
     pub fn new(shard: &'a Rc<Shard>, client: &'a Rc<Client>, id: u64) -> Self {
-        let (ring, identity) = (shard.ring(), client.caller.identity());
+        let ring = shard.ring();
+        let identity = client.caller.identity();
         Self {
             shard,
             ring,
@@ -72,11 +73,9 @@ impl Host for RespHost<'_> {
     }
 
     fn send(&mut self, ticket: Ticket, request: HostRequest) {
-        let (shard, client, rights) = (
-            Rc::clone(self.shard),
-            Rc::clone(self.client),
-            self.identity.rights.clone(),
-        );
+        let shard = Rc::clone(self.shard);
+        let client = Rc::clone(self.client);
+        let rights = self.identity.rights.clone();
         tokio::task::spawn_local(async move {
             client.put(ticket, background_commands::run(&shard, request, &rights).await)
         });
@@ -196,7 +195,8 @@ impl Host for RespHost<'_> {
     }
 
     fn on_denied(&mut self, command: &'static str, denied: &Denied) {
-        let (audit, address) = (&self.shard.shared.security.audit, self.client.address());
+        let audit = &self.shard.shared.security.audit;
+        let address = self.client.address();
         audit.refused(
             Refusal::of(denied),
             &self.identity,
@@ -219,7 +219,8 @@ impl Host for RespHost<'_> {
 
     fn users(&self) -> Vec<UserFacts> {
         let security = &self.shard.shared.security;
-        let (keyring, hashes) = (security.keyring(), security.password_hashes());
+        let keyring = security.keyring();
+        let hashes = security.password_hashes();
         let of_password = (hashes.as_chunks().0.iter())
             .filter_map(|hash| keyring.authenticate(None, KeyHash(*hash)))
             .find(|identity| matches!(identity.credential, Credential::Password(_)));
@@ -234,7 +235,11 @@ impl Host for RespHost<'_> {
             rights: identity.rights.clone(),
             is_enabled: true,
         });
-        let access = self.ring.cluster().access().filter(|_| security.is_secured());
+        let access = if security.is_secured() {
+            self.ring.cluster().access()
+        } else {
+            None
+        };
         let named = access
             .into_iter()
             .flat_map(|access| access.users())

@@ -53,7 +53,8 @@ const LAST_PIPELINE_TIME: Duration = Duration::from_millis(50);
 /// Serves a Redis client until its connection ends.
 pub async fn serve(shard: &Rc<Shard>, mut stream: Stream, id: u64, client: &Rc<Client>, protocol: Protocol) {
     let address = client.address();
-    let (clients, security) = (&shard.shared.clients, &shard.shared.security);
+    let clients = &shard.shared.clients;
+    let security = &shard.shared.security;
     if security.lacks_tls(client) {
         let why = "this node takes only TLS from other machines: use rediss:// or --tls on the same port, with the \
             certificate that `torc tls ca` prints. If you have sent a key, replace it";
@@ -427,7 +428,8 @@ impl RespSession {
         if self.pipelined >= PIPELINE_OPERATIONS_MIN && !self.client.is_silent() {
             // An error of the socket is ignored here: the read that follows reports it.
             let _ = ready!(self.stream.poll_read_ready(context));
-            let (shard, operations) = (Rc::clone(&self.shard), self.pipelined);
+            let shard = Rc::clone(&self.shard);
+            let operations = self.pipelined;
             self.queued.begin(async move { shard.pipelines.turn(operations).await });
         }
         self.queued.poll(context)

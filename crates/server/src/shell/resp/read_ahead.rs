@@ -45,7 +45,8 @@ impl ReadAhead {
 
     /// The client has taken some of its replies.
     pub fn on_written(&mut self) {
-        (self.stuck_since, self.full_since) = (None, None);
+        self.stuck_since = None;
+        self.full_since = None;
     }
 }
 
@@ -75,7 +76,8 @@ impl RespSession {
         let count = ready!(pin!(self.stream.read_buf(&mut (&mut piece).limit(memory_budget))).poll(context))?;
         // A short piece must not keep the whole buffer.
         self.ahead.pieces.push_back(Bytes::copy_from_slice(&piece));
-        (self.ahead.bytes, self.ahead.full_since) = (self.ahead.bytes + count, None);
+        self.ahead.bytes += count;
+        self.ahead.full_since = None;
         self.client.has_read(count);
         self.shard
             .shared

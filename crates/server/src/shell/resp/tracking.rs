@@ -25,11 +25,10 @@ pub async fn follow_changes(shard: Rc<Shard>) {
 }
 
 async fn follow(shard: Rc<Shard>, source: TrackedGroup) {
-    let (clients, address) = (&shard.shared.clients, SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0));
-    let (tracker, client) = (
-        &clients.resp.tracker,
-        Rc::new(Client::new(Arc::clone(clients), address)),
-    );
+    let clients = &shard.shared.clients;
+    let address = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
+    let tracker = &clients.resp.tracker;
+    let client = Rc::new(Client::new(Arc::clone(clients), address));
     while let Some(call) = tracker.next_call(source) {
         shard.begin_turn();
         shard.request(call, Waiter::Client(Rc::clone(&client), Ticket(0)));

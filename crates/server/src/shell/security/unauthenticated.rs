@@ -43,8 +43,10 @@ impl UnauthenticatedClients {
                 seats.free(address, number);
             }
         }
-        let (number, (stays, replaced)) = (seats.next, oneshot::channel());
-        (seats.next, seats.count) = (number + 1, seats.count + 1);
+        let number = seats.next;
+        let (stays, replaced) = oneshot::channel();
+        seats.next = number + 1;
+        seats.count += 1;
         seats.taken.entry(address).or_default().insert(number, stays);
         Seat {
             clients: Arc::clone(self),

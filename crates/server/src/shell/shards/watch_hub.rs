@@ -113,7 +113,8 @@ impl Hubs {
 /// Adds a watcher to its bucket's hub. Returns false if there is no hub, or if the hub is ahead and the watcher would
 /// miss changes. Only a watcher that `is_current` starts a hub, so that a hub is never far behind.
 pub fn join(calls: &Calls, member: &Rc<Member>, is_current: bool) -> bool {
-    let (shard, bucket) = (&calls.shard, calls.bucket);
+    let shard = &calls.shard;
+    let bucket = calls.bucket;
     let mut hubs = shard.hubs.by_bucket.borrow_mut();
     if is_current && !hubs.contains_key(&bucket) {
         let address = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
@@ -163,9 +164,11 @@ impl Hub {
     }
 
     async fn follow(&self, calls: &Calls) -> Result<(), Problem> {
-        let (mut reader, kept_ms) = (Watcher::after(self.revision.get()), calls.shard.shared.config.feed_ms());
+        let mut reader = Watcher::after(self.revision.get());
+        let kept_ms = calls.shard.shared.config.feed_ms();
         let renew_every = Duration::from_millis(kept_ms / 4);
-        let (mut renew_at, mut progress_at) = (Instant::now(), Instant::now() + PROGRESS_EVERY);
+        let mut renew_at = Instant::now();
+        let mut progress_at = Instant::now() + PROGRESS_EVERY;
         while !self.members.borrow().is_empty() {
             if Instant::now() >= renew_at {
                 let job = calls.opening_job(kept_ms);

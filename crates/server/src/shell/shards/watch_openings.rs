@@ -63,7 +63,8 @@ mod tests {
 
     #[tokio::test]
     async fn watchers_that_come_during_a_call_share_the_next_one() {
-        let (openings, calls) = (Openings::default(), Cell::new(0));
+        let openings = Openings::default();
+        let calls = Cell::new(0);
         let call = async || {
             calls.update(|calls| calls + 1);
             tokio::task::yield_now().await;

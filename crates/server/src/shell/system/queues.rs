@@ -130,9 +130,11 @@ mod tests {
     fn tasks_that_are_ready_together_make_one_turn() {
         let runtime = tokio::runtime::LocalRuntime::new().expect("a runtime");
         let turns = runtime.block_on(async {
-            let (turn, queue) = (std::rc::Rc::new(TurnBatch::default()), Arc::new(BatchQueue::default()));
+            let turn = std::rc::Rc::new(TurnBatch::default());
+            let queue = Arc::new(BatchQueue::default());
             {
-                let (turn, queue) = (std::rc::Rc::clone(&turn), Arc::clone(&queue));
+                let turn = std::rc::Rc::clone(&turn);
+                let queue = Arc::clone(&queue);
                 tokio::task::spawn_local(async move { turn.hand_over(&queue).await });
             }
             // The task that hands over waits from here on.

@@ -128,7 +128,8 @@ fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
 
 /// Flips a bit in each copy of `value` in the tables of a stopped node.
 fn damage(node: &Node, value: &[u8]) {
-    let (part, mut copies) = (&value[1_000..1_032], 0);
+    let part = &value[1_000..1_032];
+    let mut copies = 0;
     for table in files_with(&node.dir, "/records/tables/") {
         let mut bytes = std::fs::read(&table).expect("a file");
         while let Some(at) = bytes.windows(part.len()).position(|window| window == part) {

@@ -84,7 +84,8 @@ fn a_node_whose_clock_is_off_its_peers_does_its_share_of_a_restore() {
     let target = Target::new();
     let mut cluster = target.cluster(3, "backup.patience_seconds = 20");
     fill(&cluster[0], 0..300, 0);
-    let (id, before) = (back_up(&cluster), exported(&cluster, "redis"));
+    let id = back_up(&cluster);
+    let before = exported(&cluster, "redis");
     cluster[2].stop();
     cluster[2].set("clock.offset_ms", &(-DAY_MS).to_string());
     cluster[2].start();

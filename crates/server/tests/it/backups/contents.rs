@@ -58,7 +58,8 @@ fn three_nodes_are_restored_into_five_and_into_one_with_other_partitions() {
             .iter()
             .zip(&before)
             .for_each(|(bucket, before)| assert_same(&exported(&new, bucket), before));
-        let (node, mut strong) = (&new[usize::from(nodes) - 1], new[0].database(1));
+        let node = &new[usize::from(nodes) - 1];
+        let mut strong = new[0].database(1);
         assert_eq!(
             (orders(node, "Orders"), node.database(5).call("GET fifth").text()),
             (vec!["a".into()], "5".into())

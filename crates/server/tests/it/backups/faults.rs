@@ -51,7 +51,8 @@ fn a_cancelled_restore_leaves_nothing_and_a_bucket_without_a_quorum_is_named() {
     let mut cluster = target.cluster(3, "backup.patience_seconds = 2");
     cluster.make_bucket("single", r#"{"n":1}"#);
     fill(&cluster[0], 0..3_000, 0);
-    let (good, buckets) = (back_up(&cluster), cluster[0].json("/v1/buckets"));
+    let good = back_up(&cluster);
+    let buckets = cluster[0].json("/v1/buckets");
     run(
         &cluster,
         "restore latest --bucket strong --as other --rate 100KiB --no-wait --yes",

@@ -21,10 +21,8 @@ fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
     assert_eq!(id_of(&run(&cluster, &verify_alone)), id);
     let data = target.files(".data");
     for file in [&data[0], &data[1], &target.files(".manifest")[0]] {
-        let (intact, name) = (
-            read(file).expect("a file"),
-            file.file_name().expect("a name").to_string_lossy(),
-        );
+        let intact = read(file).expect("a file");
+        let name = file.file_name().expect("a name").to_string_lossy();
         let mut flipped = intact.clone();
         flipped[intact.len() / 2] ^= 1;
         for damaged in [
@@ -97,7 +95,8 @@ fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
     assert_has(&refused(&cluster, &restore(&plain)), "add --unencrypted");
     run(&cluster, &(restore(&plain) + " --unencrypted"));
 
-    let (encrypted, old_key) = (back_up(&cluster), std::fs::read_to_string(&file).expect("a key"));
+    let encrypted = back_up(&cluster);
+    let old_key = std::fs::read_to_string(&file).expect("a key");
     write_secret(&file, "another key, of enough letters");
     assert_has(
         &refused(&cluster, &restore(&encrypted)),
@@ -118,7 +117,8 @@ fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backup_fails_if_its_key_changes_meanwhile() {
-    let (target, keys) = (Target::new(), Target::new());
+    let target = Target::new();
+    let keys = Target::new();
     let file = keys.0.path().join("backup.key");
     write_secret(&file, "the first key, of enough letters");
     let cluster = target.cluster(1, &format!("backup.key_file = {file:?}"));

@@ -81,8 +81,10 @@ fn a_failed_verification_is_listed_and_no_cancelled_backup_hides_it() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_folder_that_goes_during_a_backup_is_not_made_again() {
-    let (target, away) = (Target::new(), Target::new());
-    let (cluster, root) = (target.cluster(1, ""), target.0.path());
+    let target = Target::new();
+    let away = Target::new();
+    let cluster = target.cluster(1, "");
+    let root = target.0.path();
     fill(&cluster[0], 0..2_000, 0);
     // An unmount leaves an empty folder, unless the target is below the mount point.
     for (name, leaves_mount_point) in [("a", true), ("b", false)] {
@@ -90,7 +92,8 @@ fn a_folder_that_goes_during_a_backup_is_not_made_again() {
         let empty = away.0.path().join(name);
         if leaves_mount_point {
             fs::create_dir(&empty).expect("a folder");
-            let (here, exchange) = (rustix::fs::CWD, rustix::fs::RenameFlags::EXCHANGE);
+            let here = rustix::fs::CWD;
+            let exchange = rustix::fs::RenameFlags::EXCHANGE;
             rustix::fs::renameat_with(here, root, here, &empty, exchange).expect("exchanged");
         } else {
             fs::rename(root, empty).expect("moved");
@@ -106,7 +109,8 @@ fn a_folder_that_goes_during_a_backup_is_not_made_again() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn foreign_files_and_links_disturb_neither_backups_nor_probes() {
     let target = Target::new();
-    let (cluster, root) = (target.cluster(1, ""), target.0.path());
+    let cluster = target.cluster(1, "");
+    let root = target.0.path();
     let first = back_up(&cluster);
     let manifest = target.files(".manifest").remove(0);
     for folder in manifest.ancestors().skip(1).take(3) {
@@ -143,14 +147,17 @@ fn nodes_with_different_uids_share_a_folder_through_its_group_and_say_so_if_they
         return crate::harness::not_run("it takes root and setpriv(1)");
     }
     // Other accounts may not reach the build's own folder.
-    let (turn, dir) = (Turn::take(), tempfile::tempdir().expect("a directory"));
-    let (dir, port) = (dir.path(), turn.base_port());
+    let turn = Turn::take();
+    let dir = tempfile::tempdir().expect("a directory");
+    let dir = dir.path();
+    let port = turn.base_port();
     let make = |path: &Path, uid: u32, mode: u32| {
         fs::create_dir_all(path).expect("a folder");
         chown(path, Some(uid), Some(uid)).expect("we are root");
         fs::set_permissions(path, Permissions::from_mode(mode)).expect("we are root");
     };
-    let (to, program) = (dir.join("to"), dir.join("torc"));
+    let to = dir.join("to");
+    let program = dir.join("torc");
     make(dir, 0, 0o755);
     make(&to, 0, 0o777);
     make(&to.join("lost+found"), 0, 0o700);
@@ -158,7 +165,8 @@ fn nodes_with_different_uids_share_a_folder_through_its_group_and_say_so_if_they
     done(&Command::new("cp").arg(TORC).arg(&program).output().expect("cp starts"));
     let join = format!("127.0.0.1:{},127.0.0.1:{}", port + 1, port + 11);
     let _nodes = [0, 1].map(|at: u16| {
-        let (uid, own) = (GROUP + 1 + u32::from(at), dir.join(format!("n{at}")));
+        let uid = GROUP + 1 + u32::from(at);
+        let own = dir.join(format!("n{at}"));
         make(&own, uid, 0o700);
         let line = format!(
             "umask 077; exec setpriv --reuid {uid} --regid {uid} --groups {GROUP} \"$0\" serve --exit-with-parent \

@@ -11,7 +11,8 @@ fn a_new_cluster_does_not_take_its_own_first_backup_for_that_of_the_lost_one() {
     let before_the_loss = moment();
     fill(&old[0], 0..100, 0);
     create_orders(&old[0]);
-    let (id, data) = (back_up(&old), exported(&old, "strong"));
+    let id = back_up(&old);
+    let data = exported(&old, "strong");
     drop(old);
 
     let new = target.cluster(1, "");

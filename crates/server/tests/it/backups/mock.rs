@@ -176,7 +176,8 @@ impl S3 {
 
 impl Request {
     fn read(stream: &mut impl Read) -> io::Result<Self> {
-        let (mut reader, mut request) = (BufReader::new(stream), Self::default());
+        let mut reader = BufReader::new(stream);
+        let mut request = Self::default();
         while !request.head.ends_with("\r\n\r\n") {
             if reader.read_line(&mut request.head)? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
@@ -191,7 +192,8 @@ impl Request {
         let key = path
             .split_once("/backups")
             .map_or(path, |(_, key)| key.trim_start_matches('/'));
-        (request.method, request.key) = (words[0].into(), key.into());
+        request.method = words[0].into();
+        request.key = key.into();
         let length = request
             .head
             .lines()
@@ -242,14 +244,18 @@ impl State {
 
     /// In descending order, since not every store sorts. A token is the number of rows before its page.
     fn list(&self, request: &Request) -> String {
-        let (prefix, has_delimiter) = (request.parameter("prefix"), request.parameter("delimiter") == "/");
+        let prefix = request.parameter("prefix");
+        let has_delimiter = request.parameter("delimiter") == "/";
         let mut rows = Vec::new();
         for (key, (content, written)) in self.objects.iter().rev() {
             let Some(rest) = key.strip_prefix(prefix) else { continue };
-            let (size, date) = (content.len(), rfc3339(Wall(written.unix_timestamp() as u64 * 1_000)));
-            rows.push(match rest.split_once('/').filter(|_| has_delimiter) {
-                Some((folder, _)) => format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>"),
-                None => format!(
+            let size = content.len();
+            let date = rfc3339(Wall(written.unix_timestamp() as u64 * 1_000));
+            rows.push(match rest.split_once('/') {
+                Some((folder, _)) if has_delimiter => {
+                    format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>")
+                }
+                _ => format!(
                     "<Contents><Key>{key}</Key><LastModified>{date}</LastModified><Size>{size}</Size></Contents>"
                 ),
             });

@@ -144,7 +144,11 @@ fn fill(node: &Node, numbers: impl IntoIterator<Item = u64>, salt: u64) {
                 .iter()
                 .flat_map(|(key, value)| command(&[b"SET", key.as_bytes(), value]));
             redis.send_raw(&Vec::from_iter(sets)).expect("sent");
-            let failed = Vec::from_iter(batch.iter().filter(|_| redis.reply().expect("a reply") != Reply::ok()));
+            let failed = Vec::from_iter(
+                batch
+                    .iter()
+                    .filter(|_command| redis.reply().expect("a reply") != Reply::ok()),
+            );
             failed
                 .iter()
                 .for_each(|(key, value)| redis.insist(&[b"SET", key.as_bytes(), value]));
@@ -219,7 +223,8 @@ fn exported(cluster: &Cluster, bucket: &str) -> BTreeSet<String> {
 
 #[track_caller]
 fn assert_same(found: &BTreeSet<String>, expected: &BTreeSet<String>) {
-    let (extra, lacking) = (found.difference(expected).next(), expected.difference(found).next());
+    let extra = found.difference(expected).next();
+    let lacking = expected.difference(found).next();
     assert_eq!(
         (extra, lacking),
         (None, None),

@@ -146,7 +146,8 @@ fn undo_with_until(prepare: impl FnOnce(&Cluster)) {
     let target = Target::new();
     let cluster = target.cluster(3, "");
     prepare(&cluster);
-    let (node, mut redis) = (&cluster[1], cluster[0].database(1));
+    let node = &cluster[1];
+    let mut redis = cluster[0].database(1);
     fill(node, 0..500, 0);
     create_orders(node);
     put_order(node, "a");
@@ -154,7 +155,8 @@ fn undo_with_until(prepare: impl FnOnce(&Cluster)) {
     back_up(&cluster);
     redis.call("HSET later f 1");
     put_order(node, "b");
-    let (before, until) = (exported(&cluster, "strong"), moment());
+    let before = exported(&cluster, "strong");
+    let until = moment();
     assert_eq!(redis.call("FLUSHDB"), Reply::ok());
     dynamodb(node, "DeleteTable", &json!({ "TableName": "Orders" }));
     redis.call("SET after 1");

@@ -24,7 +24,8 @@ fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_b
     cluster.make_bucket("copy", ETCD);
     assert_eq!(Gateway::at(&cluster[0], "copy").put("k", "v"), 2);
     back_up(&cluster);
-    let (create, restore) = ("bucket create k8s --api etcd", "restore latest --bucket k8s --yes");
+    let create = "bucket create k8s --api etcd";
+    let restore = "restore latest --bucket k8s --yes";
     let load = format!("load k8s --from etcd://{}", address(&cluster[0], "copy"));
     let rename = "restore latest --bucket copy --as k8s --yes";
     for lines in [&[create][..], &[restore], &[restore], &[create, &load], &[rename]] {

@@ -141,7 +141,8 @@ fn an_error_does_not_repeat_the_session_token_that_s3_sends_back() {
 #[ignore = "needs SeaweedFS: cargo xtask ci s3"]
 fn a_backup_to_seaweedfs_waits_out_its_restart_and_is_restored() {
     let (cluster, file) = aimed_at_spare_port(3, "");
-    let (dir, port) = (Target::new(), cluster.spare_ports());
+    let dir = Target::new();
+    let port = cluster.spare_ports();
     let weed = Seaweed::start(dir.0.path(), port);
     let mut create = Command::new("curl");
     create.args([

@@ -80,7 +80,8 @@ fn requests_take_the_proxy_of_the_variables_unless_their_host_is_excepted() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_setting_beats_the_variables_of_aws() {
-    let (s3, other) = (S3::start(), S3::start());
+    let s3 = S3::start();
+    let other = S3::start();
     let url = other.url();
     let variables = [
         ("AWS_ACCESS_KEY_ID", "dummy"),
@@ -102,8 +103,10 @@ fn a_setting_beats_the_variables_of_aws() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_metadata_service_is_asked_without_a_proxy_and_never_if_it_is_disabled() {
-    let (s3, metadata) = (S3::start(), S3::start());
-    let (settings, url) = ("credentials = 'role'\nendpoint = 'http://s3.invalid'", metadata.url());
+    let s3 = S3::start();
+    let metadata = S3::start();
+    let settings = "credentials = 'role'\nendpoint = 'http://s3.invalid'";
+    let url = metadata.url();
     let variables = [
         ("HTTP_PROXY", &*s3.url()),
         ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &url),

@@ -114,7 +114,8 @@ fn files_that_cannot_be_deleted_fail_no_backup_hold_up_no_others_and_are_told_un
     let undeleted = || block_on(s3.archive(SOON).undeleted(&own)).expect("an answer");
     assert_eq!(undeleted(), None);
     (s3.state().objects.values_mut()).for_each(|(_, written)| *written -= time::Duration::days(5));
-    let (manifest, files) = (format!("{locked}.manifest"), s3.keys(&format!("{locked}-")));
+    let manifest = format!("{locked}.manifest");
+    let files = s3.keys(&format!("{locked}-"));
     s3.set_rule(move |request| {
         (request.method == "DELETE" && request.key.ends_with(&manifest)).then_some(Fault::Refuse(403, "AccessDenied"))
     });

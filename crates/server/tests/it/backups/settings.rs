@@ -85,7 +85,8 @@ fn a_bucket_keeps_its_settings_and_its_quorums_fit_fewer_copies() {
     assert_eq!(swapped, Reply::ok());
     let told = done(&torc(&new, &format!("restore {id} --all --replace --yes")));
     assert_has(&told, "'counted' gets w=all instead of 3");
-    (counted["r"], counted["w"]) = ("quorum".into(), "all".into());
+    counted["r"] = "quorum".into();
+    counted["w"] = "all".into();
     assert_eq!(buckets.map(|(name, _)| shown(&new, name)), [counted, sized]);
     for (name, _) in buckets {
         assert_eq!(new[0].get(&format!("/v1/kv/{name}/k")).expect(200).body.len(), 500);

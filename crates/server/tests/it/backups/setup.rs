@@ -22,8 +22,11 @@ fn read(path: impl AsRef<Path>) -> String {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn one_command_makes_a_node_whose_encrypted_backups_begin_by_themselves() {
-    let (turn, dir, s3) = (Turn::take(), Target::new(), S3::start());
-    let (dir, port) = (dir.0.path(), turn.base_port());
+    let turn = Turn::take();
+    let dir = Target::new();
+    let s3 = S3::start();
+    let dir = dir.0.path();
+    let port = turn.base_port();
     write_secret(&dir.join("credentials"), CREDENTIALS);
     fs::write(dir.join("ca.pem"), &s3.ca).expect("written");
     let flags = format!(
@@ -61,7 +64,8 @@ fn one_command_makes_a_node_whose_encrypted_backups_begin_by_themselves() {
 fn a_machine_that_is_set_up_keeps_its_comments_its_settings_and_its_key() {
     let dir = Target::new();
     let dir = dir.0.path();
-    let (config, key) = (dir.join("r/etc/torc/torc.toml"), dir.join("r/etc/torc/backup.key"));
+    let config = dir.join("r/etc/torc/torc.toml");
+    let key = dir.join("r/etc/torc/backup.key");
     done(&setup(dir, "--root r --name a"));
     let before = format!(
         "{}\n# Ours.\n[backup]\nto = '/old' # NFS\n\n[limits]\n# Later.\n",
@@ -85,7 +89,8 @@ fn a_machine_that_is_set_up_keeps_its_comments_its_settings_and_its_key() {
     done(&setup(dir, "--root r --backup-to /mnt/other"));
     assert_has(&read(&drop_in), "/mnt/other\n");
 
-    let (old, new) = (read(&key), "a new key, of enough letters\n");
+    let old = read(&key);
+    let new = "a new key, of enough letters\n";
     write_secret(&dir.join("new"), new);
     assert_has(&err(&setup(dir, "--root r --backup-key-file new")), "has another key");
     done(&setup(dir, "--root r --backup-key-file missing"));
@@ -98,7 +103,8 @@ fn a_machine_that_is_set_up_keeps_its_comments_its_settings_and_its_key() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_mistake_in_the_flags_of_backups_is_named_before_anything_is_made() {
-    let (dir, secret) = (Target::new(), "0123456789abcdef".repeat(4));
+    let dir = Target::new();
+    let secret = "0123456789abcdef".repeat(4);
     let dir = dir.0.path();
     fs::write(dir.join("short"), "hunter2\n").expect("written");
     for (flags, told) in [

@@ -52,7 +52,8 @@ fn the_backup_of_each_release_restores() {
 #[test]
 #[ignore = "no test: writes the fixture of this release"]
 fn store_a_backup() {
-    let (target, release) = (Target::new(), env!("CARGO_PKG_VERSION"));
+    let target = Target::new();
+    let release = env!("CARGO_PKG_VERSION");
     assert!(!archive_of(release).exists(), "a fixture is never changed");
     let cluster = cluster_with_key(&target);
     create_orders(&cluster[0]);

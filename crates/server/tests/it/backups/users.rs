@@ -20,7 +20,8 @@ fn secured(target: &Target) -> Cluster {
 fn as_root(cluster: &Cluster, line: &str) -> Output {
     let [profile, key] = ["root.toml", "root.key"].map(|name| cluster.dir.path().join(name));
     write_secret(&key, cluster[0].key.as_ref().expect("a key"));
-    let (address, ca) = (cluster[0].http_address(), cluster.ca_file());
+    let address = cluster[0].http_address();
+    let ca = cluster.ca_file();
     write_secret(
         &profile,
         &format!("addr = [{address:?}]\nca_file = {ca:?}\nkey_file = {key:?}\n"),

@@ -57,7 +57,8 @@ fn the_last_slow_requests_name_only_keys_that_the_user_may_read() {
         top: "partitions = 16\nslow_ms = 5",
         ..small(1)
     });
-    let (node, key) = (&cluster[0], cluster.create_user("ana", &["monitor", "read:strong"]));
+    let node = &cluster[0];
+    let key = cluster.create_user("ana", &["monitor", "read:strong"]);
     node.faults(r#"{"fsync":"slow","fsync_ms":6}"#);
     for _ in 0..130 {
         node.ask("PUT", "/v1/kv/redis/secret", &[], b"v").expect(204);

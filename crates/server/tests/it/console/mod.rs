@@ -68,7 +68,8 @@ impl Gateway {
 
     /// With a profile that has this key, and all nodes by TLS.
     fn of_user(cluster: &Cluster, key: &str) -> Self {
-        let (profile, key_file) = (cluster.dir.path().join("profile.toml"), cluster.dir.path().join("key"));
+        let profile = cluster.dir.path().join("profile.toml");
+        let key_file = cluster.dir.path().join("key");
         write_secret(&key_file, key);
         let addresses = Vec::from_iter(cluster.nodes.iter().map(|node| node.http_address()));
         let text = format!(
@@ -97,7 +98,8 @@ struct Lab {
 
 impl Lab {
     fn start(flags: &[&str]) -> Self {
-        let (turn, dir) = (Turn::take(), tempfile::tempdir_in(quick_disk()));
+        let turn = Turn::take();
+        let dir = tempfile::tempdir_in(quick_disk());
         let dir = dir.expect("a directory");
         let dev = Dev::start(&dir.path().join("lab"), turn.base_port(), &[&["--lab"], flags].concat());
         let url = dev.lines.iter().find_map(|line| line.strip_prefix("The lab: "));

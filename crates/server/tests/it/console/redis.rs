@@ -21,7 +21,9 @@ fn run(node: &Node, bucket: &str, commands: &Value) -> Value {
 fn every_kind_of_reply_comes_in_order_and_bytes_and_long_integers_stay_exact() {
     for top in ["partitions = 16\nshards = 1", "partitions = 16\nshards = 2"] {
         let cluster = Cluster::start(&Settings { top, ..small(1) });
-        let (node, bytes, ok) = (&cluster[0], json!({ "base64": "/wAN" }), json!({ "status": "OK" }));
+        let node = &cluster[0];
+        let bytes = json!({ "base64": "/wAN" });
+        let ok = json!({ "status": "OK" });
         for bucket in ["strong", "redis"] {
             let commands = json!([
                 ["SET", bytes, bytes],
@@ -59,7 +61,8 @@ fn every_kind_of_reply_comes_in_order_and_bytes_and_long_integers_stay_exact() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_request_that_could_wait_leave_its_bucket_or_come_from_another_site_runs_nothing() {
     let cluster = Cluster::start(&small(1));
-    let (node, set) = (&cluster[0], json!(["SET", "k", "v"]));
+    let node = &cluster[0];
+    let set = json!(["SET", "k", "v"]);
     for (second, why) in [
         (json!(["blpop", "list", 0]), "may block"),
         (json!(["XREAD", "BLOCK", 0, "STREAMS", "s", "$"]), "may block"),
@@ -78,7 +81,8 @@ fn a_request_that_could_wait_leave_its_bucket_or_come_from_another_site_runs_not
         let text = answer.expect(400).text();
         assert!(text.contains(why), "{second}: {text}");
     }
-    let (only_set, foreign) = (body(&json!([set])), [("sec-fetch-site", "cross-site")]);
+    let only_set = body(&json!([set]));
+    let foreign = [("sec-fetch-site", "cross-site")];
     node.ask("POST", "/v1/redis/strong", &foreign, &only_set).expect(403);
     node.ask("POST", "/v1/redis/nope", &[], &only_set).expect(404);
     for database in [0, 1] {
@@ -94,7 +98,8 @@ fn a_request_that_could_wait_leave_its_bucket_or_come_from_another_site_runs_not
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn commands_have_their_users_grants_are_audited_and_pass_a_gateway() {
     let cluster = Cluster::secured(&small(1));
-    let (node, reader) = (&cluster[0], cluster.create_user("reader", &["read:strong"]));
+    let node = &cluster[0];
+    let reader = cluster.create_user("reader", &["read:strong"]);
     run(node, "strong", &json!([["SET", "k", "v"]]));
     let script = "return redis.call('DEL', 'k')";
     let commands = json!([
@@ -130,13 +135,15 @@ fn commands_have_their_users_grants_are_audited_and_pass_a_gateway() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_request_begins_no_further_command_once_its_key_is_revoked() {
     let cluster = Cluster::secured(&small(1));
-    let (node, key) = (&cluster[0], cluster.create_user("leaver", &["admin"]));
+    let node = &cluster[0];
+    let key = cluster.create_user("leaver", &["admin"]);
     run(node, "strong", &json!([["SET", "k", "v"]]));
     // MIGRATE holds the request up until this server hangs up.
     let server = TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = server.local_addr().expect("its address").port();
     let commands = body(&json!([["MIGRATE", "127.0.0.1", port, "k", 0, 20_000], ["DEL", "k"]]));
-    let (address, shown) = (node.http_address(), Some(key.clone()));
+    let address = node.http_address();
+    let shown = Some(key.clone());
     let request = std::thread::spawn(move || {
         let http = Http::connect(&address).expect("it listens");
         http.with(shown).send("POST", "/v1/redis/strong", &[], &commands)

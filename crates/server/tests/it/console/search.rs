@@ -22,7 +22,10 @@ fn a_search_reads_bounded_pages_and_finds_each_match_once_in_every_kind_of_bucke
         let body = json!({ "commands": sets }).to_string();
         (node.ask("POST", &format!("/v1/redis/{bucket}"), &[], body.as_bytes())).expect(200);
 
-        let (mut start, mut found, mut examined, mut shares) = (Some(String::new()), 0, 0, Vec::new());
+        let mut start = Some(String::new());
+        let mut found = 0;
+        let mut examined = 0;
+        let mut shares = Vec::new();
         while let Some(cursor) = start {
             let page = node.json(&format!("/v1/keys/{bucket}?match=user%3A7%3F&limit=50&start={cursor}"));
             let read = page["examined"].as_u64().expect("a count");

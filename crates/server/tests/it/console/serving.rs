@@ -55,7 +55,8 @@ fn a_gateway_acts_as_its_user_only_for_who_has_its_key_and_outlives_a_node() {
     let mut cluster = Cluster::secured(&small(3));
     let user_key = cluster.create_user("ana", &["write:redis"]);
     let gateway = Gateway::of_user(&cluster, &user_key);
-    let (url, put) = (&gateway.url, "/v1/kv/redis/k");
+    let url = &gateway.url;
+    let put = "/v1/kv/redis/k";
     url.ask_as(None, "GET", "/console/", &[]).expect(200);
     for key in [None, Some("0123"), Some(&*user_key)] {
         url.ask_as(key, "PUT", put, &[]).expect(401);

@@ -10,7 +10,8 @@ use crate::health::come;
 
 /// Flips a bit in each copy of a value that a stopped node has in its tables or value files.
 fn flip_value(dir: &Path, at: usize) {
-    let (value, mut flipped) = (value(at), 0);
+    let value = value(at);
+    let mut flipped = 0;
     for file in files_with(dir, "/tables/records/") {
         let bytes = std::fs::read(&file).expect("readable");
         for at in memchr::memmem::find_iter(&bytes, &value[100..132]) {

@@ -70,7 +70,8 @@ fn fill(node: &Node, table: &str, count: usize) {
 }
 
 pub(super) fn items(node: &Node, table: &str) -> Vec<Value> {
-    let (mut all, mut request) = (Vec::new(), json!({ "TableName": table, "ConsistentRead": true }));
+    let mut all = Vec::new();
+    let mut request = json!({ "TableName": table, "ConsistentRead": true });
     loop {
         let page = ask(node, "Scan", request.clone());
         all.extend(page["Items"].as_array().expect("items").iter().cloned());
@@ -113,7 +114,8 @@ pub(super) fn refused(cluster: &Cluster, words: &[&str], cause: &str) {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_backup_of_everything_restores_tables_with_indexes_tags_ttl_and_settings() {
     let backup = tempfile::tempdir().expect("a directory");
-    let (dir, long) = (word(backup.path()), "L".repeat(255));
+    let dir = word(backup.path());
+    let long = "L".repeat(255);
     let (described, sales) = {
         let old = Cluster::start(&small(1, ""));
         create_sales(&old[0], "Sales");
@@ -158,7 +160,8 @@ fn a_backup_of_everything_restores_tables_with_indexes_tags_ttl_and_settings() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_import_adds_what_is_missing_and_leaves_newer_items() {
     let cluster = Cluster::start(&small(1, ""));
-    let (node, schema) = (&cluster[0], cluster.dir.path().join("schema.json"));
+    let node = &cluster[0];
+    let schema = cluster.dir.path().join("schema.json");
     create_sales(node, "Sales");
     fill(node, "Sales", 5);
     let lines = done(&torc(&cluster, &["export", "ddb.Sales", "--table", word(&schema)]));
@@ -184,15 +187,14 @@ fn an_import_adds_what_is_missing_and_leaves_newer_items() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_file_that_is_cut_or_edited_is_refused_and_one_that_is_saved_anew_is_not() {
     let cluster = Cluster::start(&small(1, ""));
-    let (node, file) = (&cluster[0], cluster.dir.path().join("sales.jsonl"));
+    let node = &cluster[0];
+    let file = cluster.dir.path().join("sales.jsonl");
     create_sales(node, "Sales");
     create_orders(node);
     fill(node, "Sales", 3);
     done(&torc(&cluster, &["export", "ddb.Sales", "-o", word(&file)]));
-    let (whole, import) = (
-        read_to_string(&file).expect("the items"),
-        ["import", "ddb.Copy", word(&file)],
-    );
+    let whole = read_to_string(&file).expect("the items");
+    let import = ["import", "ddb.Copy", word(&file)];
     for (text, cause) in [
         (whole[..whole.len() - 9].to_owned(), "cut short in this line"),
         (String::new(), "it has 0 items"),
@@ -222,7 +224,8 @@ fn a_file_that_is_cut_or_edited_is_refused_and_one_that_is_saved_anew_is_not() {
 #[test]
 fn an_item_that_is_older_than_an_index_and_does_not_fit_it_is_restored() {
     let cluster = Cluster::start(&small(1, ""));
-    let (node, file) = (&cluster[0], cluster.dir.path().join("orders.jsonl"));
+    let node = &cluster[0];
+    let file = cluster.dir.path().join("orders.jsonl");
     create_orders(node);
     for (id, day) in [("fits", json!({ "S": "1" })), ("does not", json!({ "N": "1" }))] {
         ask(
@@ -266,7 +269,8 @@ fn an_item_that_is_older_than_an_index_and_does_not_fit_it_is_restored() {
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn an_item_whose_numbers_print_longer_than_a_request_is_restored_from_gzip() {
     let cluster = Cluster::start(&small(1, ""));
-    let (node, file) = (&cluster[0], cluster.dir.path().join("orders.jsonl.gz"));
+    let node = &cluster[0];
+    let file = cluster.dir.path().join("orders.jsonl.gz");
     create_orders(node);
     let mut numbers = vec![json!({ "N": "1E125" }); 130_000];
     numbers.extend(["-12E-120", "0", "-0.5", "100.25"].map(|number| json!({ "M": { "N": { "NS": [number] } } })));

@@ -57,7 +57,8 @@ fn summary(count: u32, format: &str, kind: &str) -> Vec<u8> {
 }
 
 fn export(top: &Path, id: &str) -> PathBuf {
-    let (folder, mut listed) = (top.join("AWSDynamoDB").join(id), String::new());
+    let folder = top.join("AWSDynamoDB").join(id);
+    let mut listed = String::new();
     create_dir_all(folder.join("data")).expect("a folder");
     for (name, ids) in [("a", &["1", "2"][..]), ("empty", &[]), ("b", &["3"])] {
         write(folder.join(format!("data/{name}.json.gz")), packed(ids)).expect("written");
@@ -79,11 +80,9 @@ fn export(top: &Path, id: &str) -> PathBuf {
 #[test]
 fn an_export_to_s3_is_imported_with_the_description_of_its_table_however_that_was_saved() {
     let cluster = Cluster::start(&small(1, ""));
-    let (node, top, schema) = (
-        &cluster[0],
-        cluster.dir.path().join("s3"),
-        cluster.dir.path().join("table.json"),
-    );
+    let node = &cluster[0];
+    let top = cluster.dir.path().join("s3");
+    let schema = cluster.dir.path().join("table.json");
     let folder = export(&top, "01-a");
     let wrapped = format!("\u{feff}{{\"Table\": {DESCRIBED}}}\n").replace('\n', "\r\n");
     write(
@@ -115,14 +114,14 @@ fn an_export_to_s3_is_imported_with_the_description_of_its_table_however_that_wa
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_export_to_s3_that_is_damaged_or_of_another_kind_is_refused() {
     let cluster = Cluster::start(&small(1, ""));
-    let (top, schema) = (cluster.dir.path().join("s3"), cluster.dir.path().join("table.json"));
-    let (folder, import) = (
-        export(&top, "01-a"),
-        ["import", "ddb.Copy", word(&top), "--table", word(&schema)],
-    );
+    let top = cluster.dir.path().join("s3");
+    let schema = cluster.dir.path().join("table.json");
+    let folder = export(&top, "01-a");
+    let import = ["import", "ddb.Copy", word(&top), "--table", word(&schema)];
     write(&schema, DESCRIBED).expect("written");
     refused(&cluster, &import[..3], "--table FILE");
-    let (whole, mut flipped) = (packed(&["3"]), packed(&["3"]));
+    let whole = packed(&["3"]);
+    let mut flipped = packed(&["3"]);
     flipped[whole.len() - 8] ^= 1;
     for (name, bytes, cause) in [
         ("manifest-summary.json", summary(3, "ION", "FULL_EXPORT"), "format ION"),
@@ -141,7 +140,8 @@ fn an_export_to_s3_that_is_damaged_or_of_another_kind_is_refused() {
         ("data/b.json.gz", whole[..whole.len() - 4].to_vec(), "cut short"),
         ("data/b.json.gz", flipped, "checksum"),
     ] {
-        let (path, original) = (folder.join(name), read(folder.join(name)).expect("a file"));
+        let path = folder.join(name);
+        let original = read(folder.join(name)).expect("a file");
         write(&path, bytes).expect("written");
         refused(&cluster, &import, cause);
         write(&path, original).expect("written");

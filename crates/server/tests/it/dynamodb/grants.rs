@@ -30,18 +30,18 @@ const USERS: [(char, &[&str]); 7] = [
 
 /// Who may make each request about the table `Orders`. An operation without a row fails.
 fn table() -> Vec<(&'static str, &'static str, Value)> {
-    let (named, key) = (json!({ "TableName": "Orders" }), of_item(json!({})));
+    let named = json!({ "TableName": "Orders" });
+    let key = of_item(json!({}));
     let with = |member: &str, value: Value| json!({ "TableName": "Orders", member: value });
     let tagged = |member: &str, value: Value| json!({ "ResourceArn": ARN, member: value });
-    let (item, only_key) = (&key["Key"], json!({ "Key": key["Key"] }));
+    let item = &key["Key"];
+    let only_key = json!({ "Key": key["Key"] });
     let select = json!({ "Statement": "SELECT * FROM Orders WHERE id = 'a'" });
     let delete = json!({ "Statement": "DELETE FROM Orders WHERE id = 'a'" });
     let query = json!({ "id": { "ComparisonOperator": "EQ", "AttributeValueList": [{ "S": "a" }] } });
     let ttl = json!({ "Enabled": true, "AttributeName": "ends" });
-    let (stream, shard) = (
-        format!("{ARN}/stream/2026-01-01T00:00:00.000"),
-        "shardId-00000001767225600000-00000001",
-    );
+    let stream = format!("{ARN}/stream/2026-01-01T00:00:00.000");
+    let shard = "shardId-00000001767225600000-00000001";
     let recovery = json!({ "PointInTimeRecoveryEnabled": false });
     vec![
         (
@@ -126,7 +126,8 @@ fn table() -> Vec<(&'static str, &'static str, Value)> {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn every_operation_is_open_to_these_grants_and_to_no_others() {
     let cluster = Cluster::secured(&small(1, "[dynamodb]\nlenient = true"));
-    let (node, table) = (&cluster[0], table());
+    let node = &cluster[0];
+    let table = table();
     create_orders(node);
     let users = USERS.map(|(letter, grants)| (letter, Signer::of_user(&cluster, &letter.to_string(), grants)));
     let mut faults = Vec::new();
@@ -152,7 +153,8 @@ fn every_operation_is_open_to_these_grants_and_to_no_others() {
 #[test]
 fn a_user_learns_nothing_of_other_tables_and_a_transaction_needs_all_its_grants() {
     let cluster = Cluster::secured(&small(1, ""));
-    let (node, longest) = (&cluster[0], "Z".repeat(255));
+    let node = &cluster[0];
+    let longest = "Z".repeat(255);
     let root = Signer::of_user(&cluster, "all", &["admin"]);
     for name in ["Orders", "Other", &longest] {
         root.call(node, "CreateTable", &new_table(name)).expect(200);

@@ -110,7 +110,8 @@ fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
         groups.find(|group| group["bucket"] == "ddb.")?["copy"][field].as_u64()
     };
     write();
-    let (first, mut writes) = (copy(leader, "committed"), 1);
+    let first = copy(leader, "committed");
+    let mut writes = 1;
     eventually("the follower has applied a write", WAIT, || {
         let has_applied = copy(follower, "stored") >= first;
         write();

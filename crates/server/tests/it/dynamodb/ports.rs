@@ -136,7 +136,8 @@ fn only_a_development_cluster_takes_options_that_have_no_effect() {
     let dev = Dev::start(&parent.path().join("cluster"), turn.base_port(), &["--nodes", "1"]);
     assert!(dev.lines[1].contains(dev.text(0, "dynamodb")), "{:?}", dev.lines);
     let mut http = Http::connect(dev.text(0, "dynamodb")).expect("it listens");
-    let (target, body) = (target("CreateTable"), encrypted.to_string());
+    let target = target("CreateTable");
+    let body = encrypted.to_string();
     let created = http.send("POST", "/", &[("x-amz-target", &target)], body.as_bytes());
     created.expect("an answer").expect(200);
     assert_eq!(dev.end(Signal::INT), Some(0));

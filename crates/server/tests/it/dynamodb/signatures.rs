@@ -40,10 +40,8 @@ fn only_a_current_signature_of_the_whole_request_passes() {
     }
     assert_eq!(list(&Signer::new(&shop.id, "another secret"), node), INVALID);
     assert_eq!(list(&Signer::new("AKIDEXAMPLE", &shop.secret), node), UNKNOWN);
-    let (root, root_key) = (
-        node.json("/v1/users")["users"][0].take(),
-        node.key.as_deref().expect("a key"),
-    );
+    let root = node.json("/v1/users")["users"][0].take();
+    let root_key = node.key.as_deref().expect("a key");
     let without_sigv4 = Signer::new(root["keys"][0]["id"].as_str().expect("an id"), root_key);
     assert_eq!(list(&without_sigv4, node), UNKNOWN);
 
@@ -87,7 +85,8 @@ fn only_a_current_signature_of_the_whole_request_passes() {
 #[test]
 fn a_key_that_is_revoked_while_a_body_arrives_changes_nothing() {
     let (cluster, shop) = secured("");
-    let (node, body) = (&cluster[0], increment().to_string());
+    let node = &cluster[0];
+    let body = increment().to_string();
     let mut http = connect(node);
     let head = shop.head("UpdateItem", body.as_bytes());
     let head = head.replace("content-length", "expect: 100-continue\r\ncontent-length");
@@ -109,7 +108,8 @@ fn a_key_that_is_revoked_while_a_body_arrives_changes_nothing() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn unverified_bodies_share_a_quarter_of_the_budget_and_their_senders_have_ten_seconds() {
     let (cluster, shop) = secured("[limits]\nin_flight_bytes_max = \"4MiB\"");
-    let (node, long) = (&cluster[0], json!({ "Ignored": "x".repeat(800_000) }));
+    let node = &cluster[0];
+    let long = json!({ "Ignored": "x".repeat(800_000) });
     let mut user = connect(node);
     let mut ask = || {
         let request = shop.head("ListTables", b"{}") + "{}";
@@ -118,7 +118,8 @@ fn unverified_bodies_share_a_quarter_of_the_budget_and_their_senders_have_ten_se
     };
     ask();
     shop.call(node, "ListTables", &long).expect(200);
-    let (mut slow, body) = (connect(node), long.to_string());
+    let mut slow = connect(node);
+    let body = long.to_string();
     let unfinished = Signer::new(&shop.id, "wrong").head("ListTables", body.as_bytes()) + &body[..700_000];
     slow.write(unfinished.as_bytes()).expect("it reads");
     eventually("the node holds it", WAIT, || {
@@ -137,7 +138,8 @@ fn unverified_bodies_share_a_quarter_of_the_budget_and_their_senders_have_ten_se
 #[test]
 fn a_password_signs_as_default_and_with_anonymous_made_up_keys_count_as_none() {
     let (mut cluster, shop) = secured("");
-    let (password, made_up) = ("correct horse battery", Signer::new("dummy", "dummy"));
+    let password = "correct horse battery";
+    let made_up = Signer::new("dummy", "dummy");
     cluster[0].stop();
     cluster[0].give_file("password_file", &format!("an older password\n{password}\n"));
     cluster[0].set("allow", r#"["anonymous"]"#);

@@ -41,10 +41,8 @@ impl Signer {
         let day = format!("{}{:02}{:02}", now.year(), u8::from(now.month()), now.day());
         let date = format!("{day}T{:02}{:02}{:02}Z", now.hour(), now.minute(), now.second());
         let headers = format!("host:test\nx-amz-date:{date}\nx-amz-target:{}\n", target(operation));
-        let (names, scope) = (
-            "host;x-amz-date;x-amz-target",
-            format!("{day}/eu-west-1/dynamodb/aws4_request"),
-        );
+        let names = "host;x-amz-date;x-amz-target";
+        let scope = format!("{day}/eu-west-1/dynamodb/aws4_request");
         let request = format!("POST\n/\n\n{headers}\n{names}\n{}", hex(digest(&SHA256, body)));
         let request_hash = hex(digest(&SHA256, request.as_bytes()));
         let signed = format!("AWS4-HMAC-SHA256\n{date}\n{scope}\n{request_hash}");
@@ -53,7 +51,9 @@ impl Signer {
             let key = hmac::Key::new(hmac::HMAC_SHA256, &mac);
             mac = hmac::sign(&key, part.as_bytes()).as_ref().to_vec();
         }
-        let (id, mac, length) = (&self.id, hex(mac), body.len());
+        let id = &self.id;
+        let mac = hex(mac);
+        let length = body.len();
         let signature = format!("AWS4-HMAC-SHA256 Credential={id}/{scope}, SignedHeaders={names}, Signature={mac}");
         format!("POST / HTTP/1.1\n{headers}authorization: {signature}\ncontent-length: {length}\n\n")
             .replace('\n', "\r\n")

@@ -50,7 +50,8 @@ fn every_answer_has_its_type_an_id_of_its_own_and_its_checksum() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn malformed_and_deep_requests_are_refused_and_the_connection_goes_on() {
     let cluster = with_orders(1, "");
-    let (mut http, target) = (connect(&cluster[0]), target("PutItem"));
+    let mut http = connect(&cluster[0]);
+    let target = target("PutItem");
     let mut put = |body: &[u8]| {
         let answer = http.send("POST", "/", &[("x-amz-target", &target)], body);
         verdict(&answer.expect("an answer"))
@@ -76,7 +77,8 @@ fn a_request_has_sixteen_mebibytes_whether_it_is_whole_chunked_or_packed() {
     });
     let node = &cluster[0];
     let chunked = |body: &[u8]| -> Answer {
-        let (mut http, target) = (connect(node), target("ListTables"));
+        let mut http = connect(node);
+        let target = target("ListTables");
         let head = format!("POST / HTTP/1.1\r\nhost: test\r\ntransfer-encoding: chunked\r\nx-amz-target: {target}\r\n");
         let mut bytes = format!("{head}\r\n").into_bytes();
         for chunk in body.chunks(100_000).chain([&[][..]]) {
@@ -111,7 +113,8 @@ fn a_request_has_sixteen_mebibytes_whether_it_is_whole_chunked_or_packed() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn what_exceeds_the_memory_budget_of_clients_is_throttled() {
     let cluster = with_orders(1, "[limits]\nin_flight_bytes_max = \"1MiB\"");
-    let (node, long) = (&cluster[0], padded(2 << 20));
+    let node = &cluster[0];
+    let long = padded(2 << 20);
     let throttled = "400 ThrottlingException";
     assert_eq!(verdict(&send(node, "ListTables", &[], &long)), throttled);
     let gzip = send(node, "ListTables", &[("content-encoding", "gzip")], &packed(&long));

@@ -33,10 +33,8 @@ fn a_password_is_a_users_key_and_its_grants_hold_until_they_are_revoked() {
         "permission denied",
     );
 
-    let (mut writer, mut reader) = (
-        logged_in(&cluster, "writer", &writers),
-        logged_in(&cluster, "reader", &readers),
-    );
+    let mut writer = logged_in(&cluster, "writer", &writers);
+    let mut reader = logged_in(&cluster, "reader", &readers);
     let revision = writer.put("a", "1");
     let hidden_write = json!({"failure": [{"request_put": putting("a", "2")}]});
     for (path, request) in [

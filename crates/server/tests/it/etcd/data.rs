@@ -18,7 +18,8 @@ fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_aga
         "kv/put",
         &json!({"key": encoded("b"), "value": encoded("2"), "lease": 7}),
     );
-    let (then, until) = (client.kvs(0), moment());
+    let then = client.kvs(0);
+    let until = moment();
     client.ask("kv/deleterange", &all_at(0));
     let last = client.put("c", "3");
     let mut watcher = Gateway::at(&cluster[1], "k8s").watch(last + 1);
@@ -41,7 +42,8 @@ fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_aga
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_load_copies_keys_with_their_revisions_and_leases() {
     let cluster = of_nodes(1);
-    let (node, mut source) = (&cluster[0], Gateway::at(&cluster[0], "k8s"));
+    let node = &cluster[0];
+    let mut source = Gateway::at(&cluster[0], "k8s");
     for lease in [7, 8] {
         source.ask("lease/grant", &json!({"ID": lease, "TTL": 9_000}));
     }

@@ -89,7 +89,8 @@ impl Gateway {
 
     pub fn post(&mut self, path: &str, request: &Value) -> (u16, Value) {
         let headers = Vec::from_iter(self.token.as_deref().map(|token| ("authorization", token)));
-        let (path, body) = (format!("/v3/{path}"), request.to_string());
+        let path = format!("/v3/{path}");
+        let body = request.to_string();
         let answer = self
             .http
             .send("POST", &path, &headers, body.as_bytes())

@@ -22,7 +22,8 @@ fn no_port_opens_unless_it_is_asked_for() {
 #[test]
 fn a_port_without_its_bucket_says_so_and_serves_once_that_is_there() {
     let cluster = of_nodes(1);
-    let (node, mut copy) = (&cluster[0], Gateway::at(&cluster[0], "copy"));
+    let node = &cluster[0];
+    let mut copy = Gateway::at(&cluster[0], "copy");
     assert_has(
         &copy.refusal("kv/range", &all_at(0)),
         "torc bucket create copy --api etcd",
@@ -87,7 +88,8 @@ fn the_members_are_listed_with_their_ports_and_a_status_names_the_leader_while_a
 #[test]
 fn each_response_of_a_watch_at_the_gateway_is_one_chunk() {
     let cluster = of_nodes(1);
-    let (mut client, long) = (Gateway::at(&cluster[0], "k8s"), "x".repeat(200_000));
+    let mut client = Gateway::at(&cluster[0], "k8s");
+    let long = "x".repeat(200_000);
     let mut watcher = Gateway::at(&cluster[0], "k8s").watch(client.put("a", &long));
     assert!(watcher.events(1) == format!("a={long}"));
 }
@@ -110,7 +112,8 @@ fn keys_history_and_the_floor_survive_a_crash_of_all_nodes() {
 #[test]
 fn the_other_ports_show_keys_and_change_none() {
     let cluster = of_nodes(1);
-    let (node, mut client) = (&cluster[0], Gateway::at(&cluster[0], "k8s"));
+    let node = &cluster[0];
+    let mut client = Gateway::at(&cluster[0], "k8s");
     let [_, revision, _] = ["/c", "/a", "/b"].map(|key| client.put(key, "1"));
     let value = node.get("/v1/kv/k8s/%2Fa").expect(200);
     assert_eq!(
@@ -153,7 +156,8 @@ fn no_redis_database_gets_an_etcd_bucket() {
 #[test]
 fn requests_are_counted_and_a_web_page_is_refused() {
     let cluster = of_nodes(1);
-    let (node, mut client) = (&cluster[0], Gateway::at(&cluster[0], "k8s"));
+    let node = &cluster[0];
+    let mut client = Gateway::at(&cluster[0], "k8s");
     client.pairs(0);
     client.put("a", "1");
     client.refusal("kv/put", &putting("", "1"));
@@ -169,10 +173,8 @@ fn requests_are_counted_and_a_web_page_is_refused() {
     );
     assert_eq!(metrics.metric("torc_etcd_watch_streams"), 1.0);
 
-    let (mut page, body) = (
-        Http::connect(&address(node, "k8s")).expect("open"),
-        putting("a", "2").to_string(),
-    );
+    let mut page = Http::connect(&address(node, "k8s")).expect("open");
+    let body = putting("a", "2").to_string();
     let answer = page.send(
         "POST",
         "/v3/kv/put",

@@ -87,7 +87,8 @@ fn import_takes_an_export_and_a_whole_directory_after_gzip() {
         std::fs::remove_file(file.path()).expect("removed");
     }
     let packed = std::fs::read(export.join("strong.jsonl.gz")).expect("a file");
-    let (cut, take) = (&packed[..packed.len() - 1], || cluster[0].database(1).call("GETDEL k"));
+    let cut = &packed[..packed.len() - 1];
+    let take = || cluster[0].database(1).call("GETDEL k");
     take();
 
     refused(both_ways(&cluster, &["import", "strong"], cut), "cut short");

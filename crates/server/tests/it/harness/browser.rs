@@ -57,7 +57,8 @@ pub struct Browser {
 impl Browser {
     /// With a laptop's screen. It takes any certificate.
     pub fn start() -> Self {
-        let (turn, profile) = (Turn::take(), tempfile::tempdir().expect("a directory"));
+        let turn = Turn::take();
+        let profile = tempfile::tempdir().expect("a directory");
         let driver = Command::new("chromedriver")
             .arg(format!("--port={}", turn.base_port()))
             .stdout(Stdio::null())
@@ -241,7 +242,8 @@ impl Browser {
     }
 
     fn send(&self, method: &str, path: &str, body: &str) -> Result<Value, String> {
-        let (Self { address, session, .. }, length) = (self, body.len());
+        let Self { address, session, .. } = self;
+        let length = body.len();
         let head = format!("{method} /session{session}{path} HTTP/1.1\r\nhost: {address}\r\ncontent-length: {length}");
         let answer = Http::connect(address).and_then(|mut http| {
             http.write(format!("{head}\r\n\r\n{body}").as_bytes())?;

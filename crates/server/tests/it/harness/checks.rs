@@ -60,7 +60,8 @@ impl Cluster {
         let cluster = Arc::new(self);
         let mut failures = Vec::new();
         for check in checks {
-            let (name, began) = (check.name, Instant::now());
+            let name = check.name;
+            let began = Instant::now();
             let outcome = check.run(Arc::clone(&cluster));
             println!("check {name}: {outcome:?} after {:.1} s", began.elapsed().as_secs_f64());
             if outcome != Outcome::Passed {
@@ -118,7 +119,8 @@ mod tests {
             nodes: 1,
             ..Settings::default()
         });
-        let (address, pid) = (cluster[0].http_address(), cluster[0].pid());
+        let address = cluster[0].http_address();
+        let pid = cluster[0].pid();
         let dir = cluster.dir.path().to_owned();
         let hanging = Check {
             time_max: Duration::from_millis(100),

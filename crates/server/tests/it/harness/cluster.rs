@@ -115,7 +115,9 @@ impl Cluster {
         let at = self.nodes.len();
         let base_port = self.turn.base_port() + 10 * at as u16;
         let node = Node::new(&format!("n{}", at + 1), base_port, self.dir.path());
-        let (name, dir, common) = (&node.name, node.dir.display(), &self.common);
+        let name = &node.name;
+        let dir = node.dir.display();
+        let common = &self.common;
         // Nodes of one, two and three threads: nothing that others see depends on their number.
         let shards = if common.contains("shards") {
             String::new()

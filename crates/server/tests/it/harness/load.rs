@@ -55,7 +55,9 @@ impl Load {
     pub fn start(bucket: &str, nodes: [&Node; 2]) -> Self {
         let shared = Arc::new(Shared::default());
         let clients = [0, 1].map(|at| {
-            let (writer, reader, shared) = (nodes[at].http(), nodes[1 - at].http(), Arc::clone(&shared));
+            let writer = nodes[at].http();
+            let reader = nodes[1 - at].http();
+            let shared = Arc::clone(&shared);
             let prefix = format!("/v1/kv/{bucket}/c{at}");
             std::thread::spawn(move || run(&prefix, writer, reader, &shared))
         });

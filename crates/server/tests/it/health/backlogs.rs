@@ -13,7 +13,8 @@ fn backlog_in(status: &Value, work: &str) -> Value {
 
 /// Long names and slow syncs let the sweep delete a few hundred keys a second.
 fn fall_behind(node: &Node) {
-    let (mut client, padding) = (node.database(1), "k".repeat(2_000));
+    let mut client = node.database(1);
+    let padding = "k".repeat(2_000);
     let script = b"for key = 1, 100 do redis.call('SET', ARGV[1] .. key, 'v', 'PX', 1) end";
     for batch in 0..40 {
         client.insist(&[b"TORC.HOLDEXPIRY", b"60000"]);
@@ -32,7 +33,8 @@ fn a_sweep_that_falls_behind_is_in_the_status_the_metrics_and_the_findings() {
     assert_eq!(sweep()["backlog"], 0);
     fall_behind(node);
     let behind = come(node, &[&table::BACKLOG_GROWS]);
-    let (seen, metrics) = (sweep(), node.get("/metrics"));
+    let seen = sweep();
+    let metrics = node.get("/metrics");
     node.faults(r#"{"age_seconds":3600}"#);
     assert_eq!(behind.findings[0]["subject"]["work"], "sweep");
     assert!(seen["lag_seconds"].as_u64() >= Some(1), "{seen}");

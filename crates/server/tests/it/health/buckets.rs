@@ -77,7 +77,8 @@ fn a_full_disk_and_full_memory_buckets_are_each_named_only_while_they_are_full()
     node.faults(&json!({"free_bytes": 272 << 20}).to_string());
     full.go(node);
 
-    let (value, mut count) = (vec![b'v'; 1_000_000], 0);
+    let value = vec![b'v'; 1_000_000];
+    let mut count = 0;
     let full = come_while(node, &[&table::DISK_FULL], || {
         count += 1;
         node.ask("PUT", &format!("/v1/kv/cache/{count}"), &[], &value);

@@ -22,12 +22,14 @@ impl Drop for Ending<'_> {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_overloaded_node_is_found_slow_with_clients_that_wait_and_are_shed() {
     let cluster = Cluster::start(&small(1));
-    let (node, is_over) = (&cluster[0], AtomicBool::new(false));
+    let node = &cluster[0];
+    let is_over = AtomicBool::new(false);
     let faults = json!({ "fsync": "slow", "fsync_ms": 200, "running_max": 1 });
     let seen = std::thread::scope(|scope| {
         let _ending = Ending(&is_over);
         for client in 0..12 {
-            let (mut http, is_over) = (node.http(), &is_over);
+            let mut http = node.http();
+            let is_over = &is_over;
             scope.spawn(move || {
                 while !is_over.load(Ordering::Relaxed) {
                     drop(http.send("PUT", &format!("/v1/kv/default/{client}"), &[], b"v"));
@@ -51,7 +53,8 @@ fn connections_above_the_limit_are_found() {
         tables: "[limits]\nconnections_max = 8",
         ..small(1)
     });
-    let (node, mut http) = (&cluster[0], cluster[0].http());
+    let node = &cluster[0];
+    let mut http = cluster[0].http();
     http.send("GET", "/healthz", &[], b"").expect("an answer");
     let held = Vec::from_iter((0..12).map(|_| TcpStream::connect(node.resp_address())));
     let mut metric = |name| http.send("GET", "/metrics", &[], b"").expect("an answer").metric(name);

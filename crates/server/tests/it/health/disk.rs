@@ -19,7 +19,8 @@ fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
     let mut cluster = Cluster::start(&small(1));
     let node = &mut cluster[0];
     node.faults(r#"{"free_bytes":400000000}"#);
-    let (low, faults) = (come(node, &[&table::DISK_LOW]), come(node, &[&table::FAULTS_INJECTED]));
+    let low = come(node, &[&table::DISK_LOW]);
+    let faults = come(node, &[&table::FAULTS_INJECTED]);
     node.faults(r#"{"free_bytes":1000000}"#);
     let full = come(node, &[&table::DISK_FULL]);
     let failing = come_while(node, &[&table::REQUESTS_FAIL], || {
@@ -84,7 +85,8 @@ fn a_backlog_is_found_growing_until_it_is_worked_off() {
     let node = &cluster[0];
     node.admin("reaping", r#"{"paused":true}"#);
     node.faults(r#"{"age_seconds":7200,"reap_age_ms":100}"#);
-    let (mut client, mut keys) = (node.resp(), 0..);
+    let mut client = node.resp();
+    let mut keys = 0..;
     let mut write = |count| {
         let set = |key: u32| command(&[b"SET", key.to_string().as_bytes(), b"v", b"PX", b"1"]);
         let pipeline = Vec::from_iter(keys.by_ref().take(count).flat_map(set));
@@ -110,7 +112,8 @@ fn a_backlog_is_found_growing_until_it_is_worked_off() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn contexts_are_found_too_long_and_pruned() {
     let mut cluster = Cluster::start(&small(1));
-    let (node, mut round) = (&mut cluster[0], 0);
+    let node = &mut cluster[0];
+    let mut round = 0;
     let seen = come_while(node, &[&table::CONTEXT_TOO_LONG, &table::CONTEXT_PRUNED], || {
         round += 1;
         let actor = |key_epoch| ActorId {

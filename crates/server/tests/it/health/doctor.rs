@@ -77,7 +77,8 @@ fn set_mode(path: &Path, mode: u32) {
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn it_finds_what_would_keep_a_node_from_starting_or_from_lasting() {
     let cluster = Cluster::configure(&small(1));
-    let (node, file) = (&cluster[0], cluster.dir.path().join("file"));
+    let node = &cluster[0];
+    let file = cluster.dir.path().join("file");
     node.give_token(TOKEN);
     write_secret(&file, TOKEN);
     let valid = std::fs::read_to_string(&node.config).expect("its file");
@@ -142,10 +143,8 @@ fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
     restart_with(&mut cluster[2], &odd.map(|(name, _)| (name, "")));
     await_healthy(&cluster[0]);
 
-    let (key, profile) = (
-        cluster.create_user("eyes", &["monitor"]),
-        cluster.dir.path().join("profile"),
-    );
+    let key = cluster.create_user("eyes", &["monitor"]);
+    let profile = cluster.dir.path().join("profile");
     write_secret(&profile.with_extension("key"), &key);
     write_secret(
         &profile,
@@ -199,7 +198,8 @@ fn it_names_backups_on_the_disk_of_the_data_also_behind_a_link() {
         below: Path::new("/var/tmp"),
         ..small(1)
     });
-    let (node, elsewhere) = (&cluster[0], tempfile::tempdir_in("/dev/shm").expect("a folder"));
+    let node = &cluster[0];
+    let elsewhere = tempfile::tempdir_in("/dev/shm").expect("a folder");
     node.set("backup.to", &format!("{:?}", elsewhere.path()));
     assert_eq!(doctor(node)["notices"], serde_json::json!([]));
 
@@ -220,7 +220,8 @@ fn root_checks_with_the_rights_of_the_account_that_owns_the_data() {
         below: Path::new("/var/tmp"),
         ..small(1)
     });
-    let (node, target) = (&cluster[0], cluster.dir.path().join("backups"));
+    let node = &cluster[0];
+    let target = cluster.dir.path().join("backups");
     set_mode(cluster.dir.path(), 0o755);
     node.give_token(TOKEN);
     node.set("backup.to", &format!("{target:?}"));

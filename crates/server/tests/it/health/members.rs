@@ -210,11 +210,10 @@ fn a_node_that_ignores_its_join_list_and_an_executor_that_fails_are_found() {
         top: "partitions = 16\nscaling.rest_seconds = 1\nscaling.grow_after_seconds = 1",
         ..small(1)
     });
-    let (works, nobody) = (cluster.dir.path().join("works"), cluster.spare_ports() + 1);
-    let (join, command) = (
-        format!("[\"127.0.0.1:{nobody}\"]"),
-        format!("\"test -e {}\"", works.display()),
-    );
+    let works = cluster.dir.path().join("works");
+    let nobody = cluster.spare_ports() + 1;
+    let join = format!("[\"127.0.0.1:{nobody}\"]");
+    let command = format!("\"test -e {}\"", works.display());
     let node = &mut cluster[0];
     restart_with(
         node,
@@ -224,10 +223,8 @@ fn a_node_that_ignores_its_join_list_and_an_executor_that_fails_are_found() {
             ("scaling.command", &command),
         ],
     );
-    let (ignored, failing) = (
-        come(node, &[&table::JOIN_IGNORED]),
-        come(node, &[&table::SCALING_FAILS]),
-    );
+    let ignored = come(node, &[&table::JOIN_IGNORED]);
+    let failing = come(node, &[&table::SCALING_FAILS]);
     std::fs::write(works, "").expect("written");
     failing.go(node);
     restart_with(node, &[("join", "")]);

@@ -60,7 +60,12 @@ pub fn come_while(node: &Node, kinds: &[&'static Kind], mut push: impl FnMut()) 
     for kind in kinds {
         eventually(&format!("{} comes", kind.name), WAIT, || {
             push();
-            let found = finding_of(node, kind).filter(|_| has_series(node, kind, 1));
+            let found = finding_of(node, kind);
+            let found = if found.is_some() && has_series(node, kind, 1) {
+                found
+            } else {
+                None
+            };
             findings.extend(found.clone());
             found.is_some()
         });
@@ -128,7 +133,8 @@ fn finding_of(node: &Node, kind: &Kind) -> Option<Value> {
 }
 
 fn has_series(node: &Node, kind: &Kind, value: u8) -> bool {
-    let (begin, end) = (format!("torc_finding{{finding=\"{}\",", kind.name), format!(" {value}"));
+    let begin = format!("torc_finding{{finding=\"{}\",", kind.name);
+    let end = format!(" {value}");
     let metrics = node.get("/metrics").text();
     metrics
         .lines()

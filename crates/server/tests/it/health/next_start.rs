@@ -69,7 +69,8 @@ fn a_service_may_not_stop_while_it_is_denied_its_own_files_whatever_the_rights_t
     });
     cluster.start_all();
     cluster.stop_all();
-    let (top, node) = (cluster.dir.path(), &cluster[0]);
+    let top = cluster.dir.path();
+    let node = &cluster[0];
     std::fs::set_permissions(top, PermissionsExt::from_mode(0o755)).expect("our own");
     chown(&node.config, Some(NOBODY), None).expect("root may");
     // The service may have no way to the build's folder.
@@ -133,10 +134,12 @@ fn a_node_may_not_stop_while_its_store_is_mounted_read_only() {
         below: &disk.path,
         ..small(1)
     });
-    let (node, store) = (&cluster[0], cluster[0].dir.join("store"));
+    let node = &cluster[0];
+    let store = cluster[0].dir.join("store");
     shell(&node.dir, "mount --bind store store");
     let _unmount = Unmount(&store);
-    let (harm, cure) = ("mount -o remount,bind,ro store", "mount -o remount,bind,rw store");
+    let harm = "mount -o remount,bind,ro store";
+    let cure = "mount -o remount,bind,rw store";
     is_blocked_between(node, harm, "read-only file system", cure);
     shell(&node.dir, harm);
     eventually("the doctor says so", WAIT, || {

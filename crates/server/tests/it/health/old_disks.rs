@@ -26,7 +26,8 @@ fn groups_that_have_lost_committed_entries_say_so_and_converge() {
     change(&cluster[0], "before", "{}");
     let [restored, keeper, away] = cluster.roles("strong");
     cluster[away].kill();
-    let (dir, copy) = (cluster[restored].dir.clone(), cluster.dir.path().join("copy"));
+    let dir = cluster[restored].dir.clone();
+    let copy = cluster.dir.path().join("copy");
     change(&cluster[restored], "copied", "{}");
     cluster[restored].signal(Signal::STOP);
     done(

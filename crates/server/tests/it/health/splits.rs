@@ -84,7 +84,8 @@ fn a_cache_that_is_too_uneven_to_split_says_so_until_its_size_is_taken_away() {
 fn a_rescued_group_waits_for_one_that_is_down() {
     let mut cluster = Cluster::start(&small(7));
     cluster.split_strong(2);
-    let (mut lower, mut upper) = (Vec::new(), Vec::new());
+    let mut lower = Vec::new();
+    let mut upper = Vec::new();
     eventually("both groups have their voters", WAIT, || {
         let groups = cluster[0].groups();
         [lower, upper] = [0, 1].map(|at| groups.get(at).map(voters).unwrap_or_default());

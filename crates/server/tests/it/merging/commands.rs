@@ -63,7 +63,8 @@ fn http_runs_counters_and_sets_in_a_merging_bucket_only() {
     let cluster = with_votes();
     let commands = json!({"commands": [["INCRBY", "n", 2], ["SADD", "s", "a", "b"], ["SMEMBERS", "s"], ["SPOP", "s"]]});
     let replies_of = |bucket: &str| {
-        let (target, headers) = (format!("/v1/redis/{bucket}"), [("Content-Type", "application/json")]);
+        let target = format!("/v1/redis/{bucket}");
+        let headers = [("Content-Type", "application/json")];
         let answer = cluster[0].ask("POST", &target, &headers, commands.to_string().as_bytes());
         let answer: Value = serde_json::from_str(&answer.text()).expect("JSON");
         answer["replies"].as_array().expect("replies").clone()

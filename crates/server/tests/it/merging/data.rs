@@ -120,7 +120,8 @@ fn a_merging_bucket_is_created_by_the_command_and_by_the_configuration() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn over_http_a_counter_is_a_string_and_a_set_is_listed_like_a_hash() {
     let cluster = with_votes(3);
-    let (node, mut redis) = (&cluster[1], using(&cluster[0], "votes"));
+    let node = &cluster[1];
+    let mut redis = using(&cluster[0], "votes");
     fill(&mut redis);
     for (path, value) in [
         ("new", "6"),
@@ -243,7 +244,8 @@ fn a_counter_and_its_imported_copy_count_on_and_add_up() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_lww_export_goes_into_a_merging_bucket_but_counters_and_sets_not_the_other_way() {
     let cluster = with_votes(1);
-    let (mut lww, mut votes) = (cluster[0].resp(), using(&cluster[0], "votes"));
+    let mut lww = cluster[0].resp();
+    let mut votes = using(&cluster[0], "votes");
     say(&mut lww, "SET n 41; HSET hash likes 2");
     run(&cluster, &format!("import votes {}", export(&cluster, "redis")));
     say(&mut lww, "FLUSHDB");
@@ -278,7 +280,8 @@ fn an_lww_export_goes_into_a_merging_bucket_but_counters_and_sets_not_the_other_
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn an_import_of_all_creates_a_merging_bucket_or_converts_one() {
-    let (old, dir) = (with_votes(1), tempfile::tempdir().expect("a directory"));
+    let old = with_votes(1);
+    let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path().display();
     fill(&mut using(&old[0], "votes"));
     say(&mut old[0].resp(), "SET n 41");
@@ -344,7 +347,8 @@ fn full_and_incremental_backups_are_restored_and_count_on() {
     let full = back_up(&old);
     let change = "INCR new; DEL old; HINCRBY hash likes 1; SADD set d; SREM set a";
     say(&mut votes, change);
-    let (later, changed) = (back_up(&old), "7; nil; tea; likes 4 name ana; set; c d; 4");
+    let later = back_up(&old);
+    let changed = "7; nil; tea; likes 4 name ana; set; c d; 4";
     assert_eq!(listed(&old)[0]["content"]["base"], full);
     run(&old, &format!("backup verify {later}"));
     say(&mut votes, "INCRBY new 1000");
@@ -374,9 +378,11 @@ fn the_longest_field_and_member_are_imported_and_restored() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
     cluster.make_bucket("votes", MERGE);
-    let (mut votes, name) = (using(&cluster[0], "votes"), "x".repeat(1_024));
+    let mut votes = using(&cluster[0], "votes");
+    let name = "x".repeat(1_024);
     say(&mut votes, &format!("HSET hash {name} v; SADD set {name}"));
-    let (file, backup) = (export(&cluster, "votes"), back_up(&cluster));
+    let file = export(&cluster, "votes");
+    let backup = back_up(&cluster);
     say(&mut votes, "FLUSHDB");
     done(&torc(&cluster, &["import", "votes", &file]));
     run(&cluster, &format!("restore {backup} --bucket votes --as beside --yes"));

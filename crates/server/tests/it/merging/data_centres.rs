@@ -121,7 +121,8 @@ fn start() -> (Cluster, Wan) {
         std::fs::write(&node.config, wan.settings(at) + &rest.join("\n")).expect("writable");
     }
     cluster.start_all();
-    let (placement, quorum) = (json!({"east": 3, "west": 3}), "local_quorum");
+    let placement = json!({"east": 3, "west": 3});
+    let quorum = "local_quorum";
     let settings = json!({"conflict": "merge", "placement": placement, "r": quorum, "w": quorum});
     cluster.make_bucket(BUCKET, &settings.to_string());
     done(&torc(&cluster, &["cluster", "wait", "--timeout", "60"]));
@@ -171,7 +172,9 @@ impl Load {
     /// Panics at the first request that fails.
     fn work(&self, node: &Node) -> Written {
         let _ending = Ending(self);
-        let (mut client, mut written, name) = (connect(node), Written::default(), &node.name);
+        let mut client = connect(node);
+        let mut written = Written::default();
+        let name = &node.name;
         let mut call = |line: String| match client.call(&line) {
             Reply::Error(error) => panic!("{name} answers {line} with {error}"),
             reply => reply,

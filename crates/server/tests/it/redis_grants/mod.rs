@@ -117,7 +117,8 @@ fn an_unauthenticated_client_has_three_tries_and_sixteen_kibibytes_but_any_pipel
 #[test]
 fn each_command_of_a_pipeline_has_the_rights_of_its_time() {
     let cluster = Secured::start(1);
-    let (reader, writer) = (cluster.user("read:*"), cluster.user("write:*"));
+    let reader = cluster.user("read:*");
+    let writer = cluster.user("write:*");
     for database in [0, 1] {
         let mut client = cluster.client(0, &reader, database);
         let pipeline = format!("SET k 1\r\nAUTH {writer}\r\nSET k 2\r\nAUTH {reader}\r\nSET k 3\r\nGET k\r\n");
@@ -184,10 +185,8 @@ fn a_database_that_moves_needs_a_grant_on_its_new_bucket() {
     let cluster = Secured::start(1);
     cluster.make_bucket("other", r#"{"conflict": "lww"}"#);
     cluster.make_bucket("others", r#"{"mode": "consistent"}"#);
-    let (key, reader) = (
-        cluster.user("write:redis write:strong read:others"),
-        cluster.user("read:*"),
-    );
+    let key = cluster.user("write:redis write:strong read:others");
+    let reader = cluster.user("read:*");
     for (database, bucket) in [(0, "other"), (1, "others")] {
         let [mut plain, mut queued] = [(); 2].map(|()| cluster.client(0, &key, database));
         tell(&mut plain, "SET old v => OK");
@@ -225,7 +224,8 @@ fn a_forbidden_bucket_answers_the_same_whether_it_exists_or_not() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_script_publishes_only_where_its_caller_may_whichever_node_leads() {
     let cluster = Secured::start(3);
-    let (key, admin) = (cluster.user("write:strong channels:shop.*"), cluster.user("admin"));
+    let key = cluster.user("write:strong channels:shop.*");
+    let admin = cluster.user("admin");
     let mut listener = cluster.client(0, &admin, 0);
     tell(&mut listener, "PSUBSCRIBE * => psubscribe");
     let script = "redis.call('set','k',ARGV[1]);redis.call(ARGV[2],ARGV[1],'m')";

@@ -23,7 +23,8 @@ fn monitor_needs_the_grants_for_all_that_it_shows_and_shows_no_key() {
         let told = cluster.client(0, &cluster.user(grants), 0).call("MONITOR").text();
         assert!(told.starts_with("NOPERM") && told.contains(lacking), "{told}");
     }
-    let (key, other) = (cluster.user("monitor read:* channels:*"), cluster.user("write:redis"));
+    let key = cluster.user("monitor read:* channels:*");
+    let other = cluster.user("write:redis");
     let mut monitor = cluster.client(0, &key, 0);
     assert_eq!(monitor.call("MONITOR"), Reply::ok());
     await_audit(&cluster, "monitor");
@@ -54,10 +55,8 @@ fn monitor_needs_the_grants_for_all_that_it_shows_and_shows_no_key() {
 #[test]
 fn only_an_administrator_lists_users_and_sees_nothing_of_their_keys() {
     let cluster = Secured::start(1);
-    let (shop, admin) = (
-        cluster.user("write:carts channels:news.* monitor"),
-        cluster.user("admin"),
-    );
+    let shop = cluster.user("write:carts channels:news.* monitor");
+    let admin = cluster.user("admin");
     tell(
         &mut cluster.client(0, &shop, 0),
         "ACL WHOAMI => user0
@@ -86,10 +85,8 @@ fn flushall_of_all_databases_empties_none_unless_it_may_empty_each() {
         }),
         users: 0.into(),
     };
-    let (some, all) = (
-        cluster.user("write:redis write:strong"),
-        cluster.user("write:redis write:strong write:db.*"),
-    );
+    let some = cluster.user("write:redis write:strong");
+    let all = cluster.user("write:redis write:strong write:db.*");
     let mut clients = [0, 1].map(|database| cluster.client(0, &some, database));
     for client in &mut clients {
         client.insist(&[b"SET", b"k", b"kept"]);

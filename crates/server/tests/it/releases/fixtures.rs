@@ -164,8 +164,10 @@ fn the_version_names_release_commit_format_and_protocol() {
     let mut git = Command::new("git");
     let head = git.args(["rev-parse", "HEAD"]).current_dir(root()).output();
     let head = String::from_utf8(head.expect("git is installed").stdout).expect("text");
-    let (release, commit) = (env!("CARGO_PKG_VERSION"), head.get(..7).unwrap_or("unknown"));
-    let (format, protocol) = (torc_store::FORMAT, torc_core::cluster::handshake::PROTOCOL);
+    let release = env!("CARGO_PKG_VERSION");
+    let commit = head.get(..7).unwrap_or("unknown");
+    let format = torc_store::FORMAT;
+    let protocol = torc_core::cluster::handshake::PROTOCOL;
     assert_eq!(
         done(&torc(&cluster, &["--version"])),
         format!("torc {release} (commit {commit}, format {format}, protocol {protocol})\n")

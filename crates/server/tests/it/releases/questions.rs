@@ -116,7 +116,8 @@ impl Client {
     }
 
     fn keys(&mut self, bucket: &str) -> BTreeSet<(String, String)> {
-        let (mut keys, mut start) = (BTreeSet::new(), String::new());
+        let mut keys = BTreeSet::new();
+        let mut start = String::new();
         loop {
             let page = self
                 .get(&format!("/v1/keys/{bucket}?limit=1000{start}"))
@@ -181,7 +182,8 @@ impl Question {
         match &self.kind {
             Kind::Redis { redis, is, how } => {
                 let got = client.redis(&self.bucket, redis);
-                let (got_text, is_text) = (got.to_string(), is.to_string());
+                let got_text = got.to_string();
+                let is_text = is.to_string();
                 assert!(
                     how.holds(&got, is),
                     "{} {redis:?} is {got_text:.300}, not {is_text:.300}",

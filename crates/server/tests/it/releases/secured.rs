@@ -30,7 +30,10 @@ struct Expected {
 
 fn start(dir: &Path, number: u16) -> Node {
     let mut node = Node::new(&format!("n{number}"), BASE_PORT + 10 * number, dir);
-    let (name, data, port, token) = (&node.name, &node.dir, node.base_port, dir.join("token"));
+    let name = &node.name;
+    let data = &node.dir;
+    let port = node.base_port;
+    let token = dir.join("token");
     let settings = format!(
         "name = {name:?}\ndir = {data:?}\nbase_port = {port}\ntoken_file = {token:?}\n\
          partitions = 16\nmemory_max = \"96MiB\"\ndynamodb.enabled = true\n"

@@ -46,7 +46,8 @@ fn command(words: &[&str], lines: &mut Lines) {
             .expect("torc starts"),
     );
     let name = [&["cli torc"], words].concat().join(" ");
-    let (mut section, mut owner) = ("", "");
+    let mut section = "";
+    let mut owner = "";
     for line in help.lines() {
         let text = line.trim_start();
         let indent = line.len() - text.len();
@@ -83,7 +84,8 @@ fn values(text: &str) -> Vec<&str> {
 
 /// The fields in the tables of the manual. The program must know each.
 fn settings(dir: &Path, lines: &mut Lines) {
-    let (mut table, mut file) = (String::new(), String::new());
+    let mut table = String::new();
+    let mut file = String::new();
     for line in read(&root().join("docs/reference/configuration.md")).lines() {
         if let Some(heading) = line.strip_prefix("## ") {
             table.clear();

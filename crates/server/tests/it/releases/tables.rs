@@ -20,7 +20,8 @@ fn redis(client: &mut Client, bucket: &str, line: &str) -> Value {
 }
 
 fn dynamodb(client: &mut Client, operation: &str, request: &Value) -> Value {
-    let (path, body) = (format!("/v1/dynamodb/{operation}"), request.to_string());
+    let path = format!("/v1/dynamodb/{operation}");
+    let body = request.to_string();
     let answer = client.http.send("POST", &path, &[], body.as_bytes());
     answer.expect("an answer").expect(200).json()
 }

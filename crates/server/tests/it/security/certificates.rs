@@ -12,10 +12,8 @@ use crate::harness::{Cluster, Http, Node, Reply, TOKEN, command, done, err, even
 
 /// `curl` for `/v1/buckets` at a host name that leads to the node.
 fn curl(before: &[&str], node: &Node, ca: &Path, host: &str, flags: &[&str]) -> Output {
-    let (port, words) = (
-        node.base_port + 2,
-        [before, &["curl", "--silent", "--show-error", "--fail"]].concat(),
-    );
+    let port = node.base_port + 2;
+    let words = [before, &["curl", "--silent", "--show-error", "--fail"]].concat();
     let mut curl = Command::new(words[0]);
     curl.args(&words[1..])
         .args(flags)
@@ -37,7 +35,8 @@ fn curl_connects_by_each_name_of_the_node_and_by_no_other() {
     cluster[0].set("http_hosts", "[\"eu.shop.test\"]");
     cluster.start_all();
     cluster.create_root();
-    let (node, ca) = (&cluster[0], cluster.ca_file());
+    let node = &cluster[0];
+    let ca = cluster.ca_file();
     for host in ["localhost", "127.0.0.1", "kv.test", "eu.shop.test", "outside.test"] {
         done(&curl(&[], node, &ca, host, &[]));
     }
@@ -53,7 +52,8 @@ fn curl_connects_by_each_name_of_the_node_and_by_no_other() {
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn long_values_and_pipelines_that_are_read_late_pass_through_tls() {
     let cluster = Cluster::secured(&small(2));
-    let (ca, key) = (cluster.ca(), cluster.create_user("shop", &["write:*"]));
+    let ca = cluster.ca();
+    let key = cluster.create_user("shop", &["write:*"]);
     let value = Vec::from_iter((0..900_000_u32).map(|at| at as u8));
     for node in &cluster.nodes {
         let mut http = Http::over(wire::tls(&node.http_address(), &ca).expect("TLS")).with(Some(key.clone()));
@@ -127,7 +127,9 @@ fn clients_with_the_bundle_connect_all_through_a_rotation_of_the_authority() {
 fn an_own_certificate_is_read_again_and_a_bad_pair_leaves_the_old_one_in_use() {
     let mut cluster = Cluster::configure(&small(1));
     let [first, second] = ["first", "second"].map(|name| Authority::new(cluster.dir.path(), name));
-    let (old, new, node) = (first.issue("localhost"), second.issue("localhost"), &mut cluster[0]);
+    let old = first.issue("localhost");
+    let new = second.issue("localhost");
+    let node = &mut cluster[0];
     node.give_file("password_file", "a long enough password");
     node.set("join", "");
     node.give_file(
@@ -204,7 +206,8 @@ impl Drop for Child {
 #[ignore = "needs Prometheus: cargo xtask ci prometheus"]
 fn prometheus_scrapes_over_tls_with_a_key_by_name_and_by_address() {
     let cluster = Cluster::secured(&small(1));
-    let (dir, port) = (cluster.dir.path(), cluster[0].base_port + 2);
+    let dir = cluster.dir.path();
+    let port = cluster[0].base_port + 2;
     write_secret(
         &dir.join("key"),
         &format!("{}\n", cluster.create_user("prometheus", &["monitor"])),

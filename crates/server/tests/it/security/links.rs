@@ -53,10 +53,8 @@ fn stays_out(cluster: &mut Cluster, prepare: impl Fn(&Node), its_words: &str, me
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_node_with_another_token_or_none_stays_out_and_both_ends_say_why() {
     let mut cluster = Cluster::secured(&small(1));
-    let (theirs, ours) = (
-        "comes from another token than this node's",
-        "does not trust this node's token",
-    );
+    let theirs = "comes from another token than this node's";
+    let ours = "does not trust this node's token";
     stays_out(&mut cluster, |node| node.give_token(OTHER_TOKEN), theirs, ours);
     // It trusts the member, so it is the member that refuses.
     stays_out(
@@ -110,7 +108,8 @@ fn a_caller_without_a_certificate_gets_no_reply_and_one_without_tls_nothing_of_t
     };
     let mut frame = BytesMut::new();
     encode_hello_frame(&hello, &mut frame).expect("short");
-    let (mut plain, mut answer) = (wire::tcp(&cluster[0].peer_address()).expect("it listens"), Vec::new());
+    let mut plain = wire::tcp(&cluster[0].peer_address()).expect("it listens");
+    let mut answer = Vec::new();
     plain
         .write_all(&frame)
         .and_then(|()| plain.read_to_end(&mut answer))
@@ -123,7 +122,8 @@ fn a_caller_without_a_certificate_gets_no_reply_and_one_without_tls_nothing_of_t
 
     // This caller verifies nothing, and shows no certificate or one of its own.
     let issued = Authority::new(cluster.dir.path(), "stranger").issue("peer.torc.invalid");
-    let (own, input) = (cluster.dir.path().join("own.pem"), cluster.dir.path().join("hello"));
+    let own = cluster.dir.path().join("own.pem");
+    let input = cluster.dir.path().join("hello");
     std::fs::write(&own, issued.certificate + &issued.key)
         .and(std::fs::write(&input, &frame))
         .expect("written");
@@ -170,7 +170,8 @@ fn with_an_own_authority_both_ends_need_the_name_and_a_token_counts_beside_it() 
     );
 
     // It asks for the right name, and shows a certificate that the authority has signed for another.
-    let (issued, shown) = (own.issue("web.test"), cluster.dir.path().join("web.pem"));
+    let issued = own.issue("web.test");
+    let shown = cluster.dir.path().join("web.pem");
     std::fs::write(&shown, issued.certificate + &issued.key).expect("written");
     let mut openssl = std::process::Command::new("openssl");
     openssl.args([
@@ -279,10 +280,8 @@ fn a_removed_node_is_told_so_and_gets_none_of_the_later_secrets() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn clients_authenticate_without_a_majority_and_two_wiped_nodes_of_three_return() {
     let mut cluster = Cluster::secured(&small(3));
-    let (key, ca) = (
-        cluster.create_user("shop", &["write:default", "write:redis"]),
-        cluster.ca(),
-    );
+    let key = cluster.create_user("shop", &["write:default", "write:redis"]);
+    let ca = cluster.ca();
     let context = cluster[1]
         .ask("PUT", "/v1/kv/default/k?w=all", &[], b"v")
         .expect(204)

@@ -23,7 +23,8 @@ fn replies_until_closed(client: &mut Resp) -> usize {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_revoked_key_ends_a_wait_a_subscription_and_a_pipeline_at_every_node() {
     let cluster = Cluster::secured(&small(3));
-    let (ca, key) = (cluster.ca(), cluster.create_user("shop", &["write:*", "channels:*"]));
+    let ca = cluster.ca();
+    let key = cluster.create_user("shop", &["write:*", "channels:*"]);
     let added = cluster[0]
         .at_socket("POST", "/v1/users/shop/keys", &Value::Null)
         .expect(201)
@@ -96,7 +97,8 @@ fn a_connection_gains_a_grant_and_ends_with_one_and_a_node_that_is_cut_off_is_na
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_password_file_is_read_again_and_a_password_that_is_gone_ends_its_connections() {
-    let (old, new) = ("the first long password", "the second long password");
+    let old = "the first long password";
+    let new = "the second long password";
     let mut cluster = Cluster::configure(&small(1));
     cluster[0].give_token(TOKEN);
     cluster[0].give_file("password_file", old);
@@ -116,7 +118,8 @@ fn the_password_file_is_read_again_and_a_password_that_is_gone_ends_its_connecti
 #[test]
 fn a_request_whose_body_ends_after_the_revocation_is_refused() {
     let cluster = Cluster::secured(&small(1));
-    let (node, key) = (&cluster[0], cluster.create_user("ana", &["admin"]));
+    let node = &cluster[0];
+    let key = cluster.create_user("ana", &["admin"]);
     cluster.create_user("bo", &["admin"]);
     let mut late = wire::tcp(&node.http_address()).expect("it listens");
     let headers = format!("authorization: Bearer {key}\r\ntransfer-encoding: chunked\r\nexpect: 100-continue");

@@ -139,7 +139,8 @@ fn only_an_admin_of_the_cluster_chooses_where_revisions_begin() {
 #[test]
 fn a_user_learns_nothing_of_other_buckets_and_a_batch_is_checked_operation_by_operation() {
     let cluster = with_buckets(1);
-    let (node, key) = (&cluster[0], cluster.create_user("shop", &["write:carts"]));
+    let node = &cluster[0];
+    let key = cluster.create_user("shop", &["write:carts"]);
     let get = |path: &str| node.ask_as(&key, "GET", path, b"");
     for route in ["/v1/kv/@/k", "/v1/buckets/@", "/v1/keys/@?limit=0"] {
         let [there, absent] =

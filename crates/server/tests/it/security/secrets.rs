@@ -10,7 +10,8 @@ use crate::harness::{Cluster, Settings, TOKEN, TORC, err, eventually};
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
-    let (password, wrong) = ("the-password-of-the-file", "a-wrong-key-that-is-near-a-right-one");
+    let password = "the-password-of-the-file";
+    let wrong = "a-wrong-key-that-is-near-a-right-one";
     let top = "partitions = 16\nlog_level = \"trace\"";
     let mut cluster = Cluster::configure(&Settings { top, ..small(2) });
     for node in &cluster.nodes {
@@ -19,7 +20,8 @@ fn no_secret_shows_in_the_fullest_log_in_metrics_in_errors_or_in_arguments() {
     }
     cluster.start_all();
     cluster.create_root();
-    let (key, mut shown) = (cluster.create_user("shop", &["write:redis"]), String::new());
+    let key = cluster.create_user("shop", &["write:redis"]);
+    let mut shown = String::new();
     for node in &cluster.nodes {
         for line in [
             "AUTH @",
@@ -133,7 +135,8 @@ fn a_usage_error_does_not_repeat_the_password_of_a_url() {
 fn the_audit_log_tells_who_did_what_whatever_the_log_level_is() {
     let top = "partitions = 16\nlog_level = \"error\"\nlog = \"file\"";
     let cluster = Cluster::secured(&Settings { top, ..small(1) });
-    let (node, key) = (&cluster[0], cluster.create_user("shop", &["write:redis"]));
+    let node = &cluster[0];
+    let key = cluster.create_user("shop", &["write:redis"]);
     node.ask_as(&key, "PUT", "/v1/kv/redis/k", b"v").expect(204);
     node.ask_as(&key, "GET", "/v1/records/redis", b"").expect(200);
     node.resp_as(&key).call("FLUSHDB");

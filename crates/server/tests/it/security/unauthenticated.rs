@@ -17,9 +17,12 @@ const HALF_A_HANDSHAKE: &[u8] = &[0x16, 3, 1, 0x3f, 0, 1, 0, 0xf0];
 fn idle_slow_and_oversized_unauthenticated_clients_are_closed_and_users_are_served_meanwhile() {
     let tables = "[limits]\nconnections_max = 200";
     let cluster = Cluster::secured(&Settings { tables, ..small(1) });
-    let (node, ca) = (&cluster[0], cluster.ca());
-    let (key, before) = (node.key.as_deref().expect("a key"), resident_kib(node.pid()));
-    let (mut early, began) = (node.tls_resp_as(&ca, key), Instant::now());
+    let node = &cluster[0];
+    let ca = cluster.ca();
+    let key = node.key.as_deref().expect("a key");
+    let before = resident_kib(node.pid());
+    let mut early = node.tls_resp_as(&ca, key);
+    let began = Instant::now();
     let long = [
         b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$900000\r\n".as_slice(),
         &[b'x'; 800_000],
@@ -30,7 +33,8 @@ fn idle_slow_and_oversized_unauthenticated_clients_are_closed_and_users_are_serv
         &[b'x'; 800_000],
     ]
     .concat();
-    let (redis, http) = (node.resp_address(), node.http_address());
+    let redis = node.resp_address();
+    let http = node.http_address();
     let kinds: [(&str, &[u8]); 7] = [
         (&redis, b""),
         (&redis, b"*2\r\n$4\r\nAUTH\r\n$60\r\nslow"),
@@ -82,10 +86,8 @@ fn an_unauthenticated_client_gets_the_probes_without_details_and_metrics_only_wh
         cluster[0].log().matches("the node serves").count() == 2
     });
     let ask = |path| cluster[0].ask_as("", "GET", path, b"");
-    let (hidden, shown) = (
-        ask("/readyz").expect(503).text(),
-        cluster[0].get("/readyz").expect(503).text(),
-    );
+    let hidden = ask("/readyz").expect(503).text();
+    let shown = cluster[0].get("/readyz").expect(503).text();
     assert!(
         hidden.contains("'monitor'") && !shown.contains("'monitor'"),
         "{hidden} {shown}"

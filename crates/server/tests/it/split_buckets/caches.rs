@@ -17,7 +17,8 @@ fn a_cache_keeps_to_its_size_while_its_groups_split_and_when_the_size_is_lowered
         &cluster,
         &format!("bucket set strong --bytes-max {BYTES_MAX} --eviction allkeys-lru"),
     );
-    let (mut redis, value) = (cluster[0].database(1), [b'x'; 1_000]);
+    let mut redis = cluster[0].database(1);
+    let value = [b'x'; 1_000];
     let mut fill = |numbers: std::ops::Range<u32>| {
         for number in numbers {
             let [one, other] = ["one", "other"].map(|prefix| format!("{prefix}{number}"));

@@ -67,7 +67,9 @@ fn pipeline(redis: &mut Resp, lines: &[String]) -> Vec<Reply> {
 fn random_pipelines_and_transactions_answer_as_in_a_whole_bucket_while_groups_split() {
     let cluster = start(3, 2, "");
     cluster.make_bucket("whole", r#"{"mode":"consistent"}"#);
-    let (mut split, mut whole, mut random) = (cluster[1].database(1), cluster[2].resp(), Random::new(1));
+    let mut split = cluster[1].database(1);
+    let mut whole = cluster[2].resp();
+    let mut random = Random::new(1);
     whole.call("TORC.USE whole");
     for round in 0..240 {
         let mut lines = Vec::from_iter((0..6).map(|_| draw(&mut random)));
@@ -79,7 +81,8 @@ fn random_pipelines_and_transactions_answer_as_in_a_whole_bucket_while_groups_sp
         if round % 3 == 0 {
             lines = [vec!["MULTI".into()], lines, vec!["EXEC".into()]].concat();
         }
-        let (found, expected) = (pipeline(&mut split, &lines), pipeline(&mut whole, &lines));
+        let found = pipeline(&mut split, &lines);
+        let expected = pipeline(&mut whole, &lines);
         assert!(found == expected, "{round}: {lines:?}\n{found:?}\n{expected:?}");
     }
     cluster.await_groups(|count| count == 8);
@@ -150,7 +153,8 @@ fn http_lists_exports_and_imports_all_groups() {
     let mut redis = cluster[0].database(1);
     (0..300).for_each(|key| drop(redis.call(&format!("SET k{key} {key}"))));
     (0..30).for_each(|_| drop(redis.call(&format!("RPUSH long {}", "x".repeat(100_000)))));
-    let (mut keys, mut query) = (0, String::new());
+    let mut keys = 0;
+    let mut query = String::new();
     loop {
         let page = cluster[0].json(&format!("/v1/keys/strong?limit=70{query}"));
         keys += page["items"].as_array().expect("keys").len();
@@ -170,7 +174,9 @@ fn http_lists_exports_and_imports_all_groups() {
 #[test]
 fn cached_keys_are_invalidated_by_writes_in_any_group_also_after_a_split() {
     let cluster = start(1, 2, "");
-    let (mut listener, mut reader, mut writer) = (cluster[0].resp(), cluster[0].database(1), cluster[0].database(1));
+    let mut listener = cluster[0].resp();
+    let mut reader = cluster[0].database(1);
+    let mut writer = cluster[0].database(1);
     let id = listener.call("CLIENT ID").text();
     listener.call("SUBSCRIBE __redis__:invalidate");
     assert_eq!(reader.call(&format!("CLIENT TRACKING ON REDIRECT {id}")), Reply::ok());

@@ -28,7 +28,8 @@ fn total(redis: &mut Resp) -> Option<i64> {
 
 /// Moves money until it is told to stop, or its node has gone. Answers the errors.
 fn transfer(mut redis: Resp, seed: u64, moved: &AtomicU64, is_over: &AtomicBool) -> Vec<String> {
-    let (mut random, mut errors) = (Random::new(seed), Vec::new());
+    let mut random = Random::new(seed);
+    let mut errors = Vec::new();
     let script = b"redis.call('decrby', KEYS[1], 7) return redis.call('incrby', KEYS[2], 7)";
     while !is_over.load(Relaxed) {
         let [from, to] = [(); 2].map(|()| format!("a{}", random.below(ACCOUNTS)));
@@ -56,7 +57,10 @@ fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
     let cluster = start(3, 1, "group_bytes_max = \"4MiB\"");
     let [mut redis, mut scanner] = [0, 1].map(|at| cluster[at].database(1));
     open_accounts(&mut redis);
-    let (moved, is_over, value, mut filled) = (AtomicU64::new(0), AtomicBool::new(false), "v".repeat(10_000), 0);
+    let moved = AtomicU64::new(0);
+    let is_over = AtomicBool::new(false);
+    let value = "v".repeat(10_000);
+    let mut filled = 0;
     let mut fill = |count: usize| {
         for key in filled..filled + count {
             assert_eq!(redis.call(&format!("SET k{key} {value}")), Reply::ok());
@@ -65,7 +69,8 @@ fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
         assert_eq!(total(&mut redis), Some(100 * ACCOUNTS as i64));
     };
     let (errors, keys) = std::thread::scope(|scope| {
-        let (client, ending) = (cluster[2].database(1), Ending(&is_over));
+        let client = cluster[2].database(1);
+        let ending = Ending(&is_over);
         let client = scope.spawn(|| transfer(client, 1, &moved, &is_over));
         let keys = scanned(&mut scanner, || {
             let before = cluster[0].groups().len();
@@ -89,7 +94,8 @@ fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
     let mut cluster = start(3, 4, "");
     open_accounts(&mut cluster[0].database(1));
     for victim in 0..3 {
-        let (moved, is_over) = (&AtomicU64::new(0), &AtomicBool::new(false));
+        let moved = &AtomicU64::new(0);
+        let is_over = &AtomicBool::new(false);
         std::thread::scope(|scope| {
             let _ending = Ending(is_over);
             for seed in 0..6 {
@@ -98,7 +104,8 @@ fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
             }
             eventually("money moves", SOON, || moved.load(Relaxed) > 50);
             cluster[victim].kill();
-            let (mut reader, mut sum) = (cluster[(victim + 2) % 3].database(1), None);
+            let mut reader = cluster[(victim + 2) % 3].database(1);
+            let mut sum = None;
             eventually("all accounts can be read", SOON, || {
                 sum = total(&mut reader);
                 sum.is_some()

@@ -10,7 +10,8 @@ const GET: &str = "return(redis.call('GET',KEYS[1]))";
 /// Repeats a command that may run twice, while it times out or finds no majority.
 #[track_caller]
 fn served(redis: &mut Resp, words: &[&str]) -> String {
-    let (words, mut text) = (Vec::from_iter(words.iter().map(|word| word.as_bytes())), String::new());
+    let words = Vec::from_iter(words.iter().map(|word| word.as_bytes()));
+    let mut text = String::new();
     eventually("it is served", SOON, || {
         text = redis.try_call(&words).expect("a reply").text();
         !["UNKNOWN", "NOREPLICAS"].iter().any(|word| text.starts_with(word))
@@ -58,7 +59,8 @@ fn new_scripts_work_while_the_first_group_is_down_and_it_gets_them_later() {
     assert_eq!(served(&mut redis, &["FUNCTION", "LOAD", "REPLACE", library]), "lib");
     cluster[first].kill();
 
-    let (evaluated, key) = (format!("{GET};"), &keys[others[0]]);
+    let evaluated = format!("{GET};");
+    let key = &keys[others[0]];
     assert_eq!(&served(&mut redis, &["EVAL", &evaluated, "1", key]), key);
     let sha_of_text = "return(redis.sha1hex(ARGV[1]))";
     let shas = [
@@ -182,7 +184,8 @@ fn an_export_and_a_repeated_load_run_within_single_groups() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn a_count_after_a_write_in_one_pipeline_logs_nothing_in_other_groups() {
     let cluster = start(1, 2, "");
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
     let entries = || (node.get("/metrics")).metric(r#"torc_raft_committed_index{bucket="strong",first_slot="8192"}"#);
     let pipeline = [command(&[b"SET", b"b", b"1"]), command(&[b"DBSIZE"])].concat();
     // The log also gets entries as time passes, so a slow round proves nothing.
@@ -231,7 +234,8 @@ fn scripts_need_no_transaction_in_a_bucket_of_one_group() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn new_texts_of_eval_log_nothing_in_other_groups() {
     let cluster = start(1, 2, "");
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
     let entries = || (node.get("/metrics")).metric(r#"torc_raft_committed_index{bucket="strong",first_slot="8192"}"#);
     let mut texts = (0..).map(|number| format!("return({number})"));
     // The log also gets entries as time passes, so a slow round proves nothing.

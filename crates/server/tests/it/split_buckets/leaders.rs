@@ -7,7 +7,8 @@ use crate::harness::{Cluster, Reply, eventually};
 
 /// The ranges of `CLUSTER SLOTS` at a node: each first slot with its primary's address. They must cover all slots.
 fn owners(cluster: &Cluster, node: usize) -> BTreeMap<i64, String> {
-    let (mut owners, mut next) = (BTreeMap::new(), 0);
+    let mut owners = BTreeMap::new();
+    let mut next = 0;
     let Reply::Array(ranges) = cluster[node].resp().call("CLUSTER SLOTS") else {
         return owners;
     };
@@ -31,7 +32,9 @@ fn await_leaders(cluster: &Cluster, groups: usize) {
                 let first = group["slots"]
                     .as_str()
                     .and_then(|slots| slots.split('-').next()?.parse::<i64>().ok());
-                if let Some(first) = first.filter(|_| group["leader"] == format!("n{}", node + 1)) {
+                if let Some(first) = first
+                    && group["leader"] == format!("n{}", node + 1)
+                {
                     leaders.insert(first, cluster[node].resp_address());
                 }
             }

@@ -18,7 +18,8 @@ fn until(holds: impl Fn() -> bool) -> Option<()> {
 }
 
 fn send(cluster: &Cluster, node: usize, words: &[&str]) -> Resp {
-    let (mut redis, words) = (cluster[node].database(1), words.iter().map(|word| word.as_bytes()));
+    let mut redis = cluster[node].database(1);
+    let words = words.iter().map(|word| word.as_bytes());
     redis.send_raw(&command(&Vec::from_iter(words))).expect("sent");
     redis
 }

@@ -39,7 +39,8 @@ fn run(cluster: &Cluster, line: &str) -> String {
 
 /// All keys that SCAN finds, sorted, as often as it finds them. `between` is called after each page.
 fn scanned(redis: &mut Resp, mut between: impl FnMut()) -> Vec<String> {
-    let (mut keys, mut cursor) = (Vec::new(), "0".to_owned());
+    let mut keys = Vec::new();
+    let mut cursor = "0".to_owned();
     loop {
         let page = redis.call(&format!("SCAN {cursor} COUNT 100")).text();
         let mut words = page.split_whitespace().map(str::to_owned);

@@ -23,7 +23,8 @@ fn write_keys(redis: &mut Resp) {
 
 /// Removes the two lost nodes, and answers what the command has said.
 fn rescue_upper_group(cluster: &Cluster, asked: usize, lost: &[usize]) -> String {
-    let (lost, mut said) = ([0, 1].map(|at| cluster[lost[at]].name.clone()), String::new());
+    let lost = [0, 1].map(|at| cluster[lost[at]].name.clone());
+    let mut said = String::new();
     let mut redis = cluster[asked].database(1);
     eventually("the upper group is rescued", 2 * SOON, || {
         torc_with(cluster, asked, &["cluster", "remove", &lost[0], &lost[1], "--yes"], b"");
@@ -92,7 +93,8 @@ fn keys_from_before_a_split_outlast_all_replicas_that_have_got_them() {
 fn a_rescued_group_gets_the_changes_of_libraries_that_it_has_lost() {
     let mut cluster = start(5, 2, "");
     run(&cluster, "cluster wait --timeout 60");
-    let (mut lower, mut upper) = (Vec::new(), Vec::new());
+    let mut lower = Vec::new();
+    let mut upper = Vec::new();
     eventually("both groups have their voters", SOON, || {
         let groups = cluster[0].groups();
         [lower, upper] = [0, 1].map(|at| groups.get(at).map(voters).unwrap_or_default());

@@ -19,7 +19,8 @@ fn ways(cursor: &str, count: usize) -> [Vec<String>; 4] {
 
 /// The keys of each page of a whole scan.
 fn pages(redis: &mut Resp, way: usize, count: usize) -> Vec<Vec<String>> {
-    let (mut pages, mut cursor) = (Vec::new(), "0".to_owned());
+    let mut pages = Vec::new();
+    let mut cursor = "0".to_owned();
     while pages.is_empty() || cursor != "0" {
         assert!(pages.len() < 100, "way {way} crawls");
         let mut page = String::new();

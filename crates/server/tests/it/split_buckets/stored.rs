@@ -98,7 +98,8 @@ fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
 #[test]
 #[ignore = "no test: writes the fixture of this release"]
 fn store_a_split_bucket() {
-    let (mut cluster, release) = (one_node(), env!("CARGO_PKG_VERSION"));
+    let mut cluster = one_node();
+    let release = env!("CARGO_PKG_VERSION");
     assert!(!archive_of(release).exists(), "a fixture is never changed");
     cluster.start_all();
     cluster.split_strong(2);

@@ -62,14 +62,13 @@ pub(super) fn put(node: &Node, batch: usize, note: usize) {
 }
 
 pub(super) fn count(node: &Node, table: &str, index: Option<&str>) -> u64 {
-    let (mut count, mut after) = (0, Value::Null);
+    let mut count = 0;
+    let mut after = Value::Null;
     loop {
         let scan = json!({ "TableName": table, "IndexName": index, "Select": "COUNT", "ExclusiveStartKey": after });
         let mut page = ask(node, "Scan", scan);
-        (count, after) = (
-            count + page["Count"].as_u64().expect("a count"),
-            page["LastEvaluatedKey"].take(),
-        );
+        count += page["Count"].as_u64().expect("a count");
+        after = page["LastEvaluatedKey"].take();
         if after.is_null() {
             return count;
         }
@@ -83,7 +82,8 @@ fn describe(node: &Node) -> Value {
 /// The keys of a shard's records, and whether the shard ends after them.
 fn read_shard(node: &Node, arn: &Value, shard: &Value) -> (Vec<String>, bool) {
     let start = json!({ "StreamArn": arn, "ShardId": shard["ShardId"], "ShardIteratorType": "TRIM_HORIZON" });
-    let (mut iterator, mut keys) = (ask(node, "GetShardIterator", start)["ShardIterator"].take(), Vec::new());
+    let mut iterator = ask(node, "GetShardIterator", start)["ShardIterator"].take();
+    let mut keys = Vec::new();
     loop {
         let mut page = ask(node, "GetRecords", json!({ "ShardIterator": iterator }));
         iterator = page["NextShardIterator"].take();
@@ -149,7 +149,8 @@ fn tables_split_by_their_size_with_their_indexes_and_streams() {
         top: "partitions = 32\ngroup_bytes_max = \"4MiB\"",
         ..Settings::default()
     });
-    let (node, items) = (&cluster[0], 25 * BATCHES as u64);
+    let node = &cluster[0];
+    let items = 25 * BATCHES as u64;
     let groups = || run(&cluster, "bucket show ddb.").matches("slots ").count();
     create(node);
     for batch in 0..BATCHES {

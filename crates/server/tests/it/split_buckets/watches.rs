@@ -144,10 +144,8 @@ fn torc_watch_says_when_its_node_is_gone_and_when_it_is_back() {
     let mut child = (command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()).expect("torc starts");
     let changes = BufReader::new(child.stdout.take().expect("a pipe"));
     let notes = BufReader::new(child.stderr.take().expect("a pipe"));
-    let (mut changes, mut notes) = (
-        changes.lines().map_while(Result::ok),
-        notes.lines().map_while(Result::ok),
-    );
+    let mut changes = changes.lines().map_while(Result::ok);
+    let mut notes = notes.lines().map_while(Result::ok);
     assert!(changes.any(|line| line.ends_with("before")));
     cluster[0].kill();
     assert!(notes.any(|line| line.contains("the watch is interrupted")));

@@ -37,7 +37,8 @@ pub(crate) fn check_rest(world: &World) -> Result<(), Violation> {
     for host in 0..world.hosts.len() {
         let access = world.cluster_at(host).and_then(|cluster| cluster.access());
         if access != Some(newest) {
-            let (has, newest) = (access.map(|access| access.revision()), newest.revision());
+            let has = access.map(|access| access.revision());
+            let newest = newest.revision();
             return Violation::new("users", format!("host {host} stays at revision {has:?}, not {newest}"));
         }
     }

@@ -108,7 +108,8 @@ impl Checker {
     }
 
     fn explain(&mut self, revision: i64, ended_leases: &[i64]) -> Result<(), Violation> {
-        let (events, before) = (self.history.events_at(revision), self.history.keys_at(revision - 1));
+        let events = self.history.events_at(revision);
+        let before = self.history.keys_at(revision - 1);
         let changed = Vec::from_iter(events.iter().filter_map(|event| event.kv.as_ref()));
         let keys = Vec::from_iter(changed.iter().map(|kv| kv.key.clone()));
         let is_explained = if events[0].kind == event_kind::PUT {
@@ -184,7 +185,8 @@ impl Checker {
     pub(super) fn on_reply(&mut self, call: usize, reply: &Reply) -> Result<(), Violation> {
         let revision = reply.revision;
         self.on_told(revision, self.sent[call].revision_min)?;
-        let (sent, history) = (&self.sent[call], &self.history);
+        let sent = &self.sent[call];
+        let history = &self.history;
         let is_right = match &sent.request {
             Request::Put {
                 keys,
@@ -213,7 +215,8 @@ impl Checker {
                 let mut kvs = history.range_at(if *named > 0 { *named } else { revision }, keys);
                 let count = kvs.len() as i64;
                 kvs.truncate(if *limit > 0 { *limit as usize } else { usize::MAX });
-                let (header, more) = (None, count > kvs.len() as i64);
+                let header = None;
+                let more = count > kvs.len() as i64;
                 decoded::<RangeResponse>(reply)
                     == RangeResponse {
                         header,

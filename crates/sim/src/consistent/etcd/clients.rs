@@ -63,7 +63,8 @@ pub(crate) struct EtcdClients {
 
 impl EtcdClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
-        let (count, mut rng) = (world.setup.load.clients, Rng::new(world.setup.seed, STREAM));
+        let count = world.setup.load.clients;
+        let mut rng = Rng::new(world.setup.seed, STREAM);
         let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
         (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
         world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(WATCHER, 0)));
@@ -110,7 +111,8 @@ impl EtcdClients {
     }
 
     fn draw_write(&mut self) -> Request {
-        let (rng, checker) = (&mut self.rng, &self.checker);
+        let rng = &mut self.rng;
+        let checker = &self.checker;
         let leases = checker.open_leases();
         let lease = if leases.is_empty() { 0 } else { rng.pick(&leases) };
         match rng.below(100) {

@@ -64,7 +64,9 @@ impl History {
     }
 
     pub(super) fn add(&mut self, committed: &Committed) -> Result<Added, Violation> {
-        let (mut changes, mut ended_leases, first) = (BTreeMap::new(), Vec::new(), self.revision() + 1);
+        let mut changes = BTreeMap::new();
+        let mut ended_leases = Vec::new();
+        let first = self.revision() + 1;
         if let Content::Data(data) = &committed.entry.content {
             let read = records::read_entry(data, |name, value| match value {
                 Some(value) if let Some(rest) = name.strip_prefix(VERSIONS) => {
@@ -119,7 +121,8 @@ impl History {
                     return Violation::new("revisions", format!("{kv:?} follows {old:?}"));
                 }
                 keys.insert(kv.key.clone(), kv.clone());
-                let (kind, kv) = (event_kind::PUT, Some(kv));
+                let kind = event_kind::PUT;
+                let kv = Some(kv);
                 Event { kind, kv, prev_kv }
             }
         };
@@ -132,7 +135,8 @@ impl History {
 fn version(name: &[u8], record: &Bytes) -> Option<((i64, u32), KeyValue)> {
     let (rest, index) = name.split_last_chunk()?;
     let (key, revision) = rest.split_last_chunk()?;
-    let (mut reader, mod_revision) = (Reader::new(record), i64::from_be_bytes(*revision));
+    let mut reader = Reader::new(record);
+    let mod_revision = i64::from_be_bytes(*revision);
     let kv = KeyValue {
         key: Bytes::copy_from_slice(key.strip_suffix(&[0])?),
         mod_revision,

@@ -101,7 +101,9 @@ impl Watcher {
             hub.notify_progress();
         }
         let created = self.watches.iter().find(|(_, watch)| watch.is_created);
-        if let Some((&id, _)) = created.filter(|_| rng.percent(5)) {
+        if let Some((&id, _)) = created
+            && rng.percent(5)
+        {
             hub.cancel(*stream, id);
         }
     }
@@ -116,7 +118,9 @@ impl Watcher {
         }
         let uncreated = self.watches.iter().find(|(_, watch)| !watch.is_created);
         let request = (uncreated.map(|(id, _)| Purpose::Create(*id))).or(asks_progress.then_some(Purpose::Progress));
-        if let Some(request) = request.filter(|_| !self.is_requesting) {
+        if let Some(request) = request
+            && !self.is_requesting
+        {
             self.is_requesting = true;
             return Some((request, Summary::job()));
         }
@@ -154,7 +158,8 @@ impl Watcher {
             Purpose::Progress => hub.ask_progress(*stream, &summary()),
             Purpose::Create(watch_id) => {
                 let watch = self.watches.get_mut(&watch_id).expect("only a created watch ends");
-                (watch.is_created, watch.floor) = (true, summary().floor);
+                watch.is_created = true;
+                watch.floor = summary().floor;
                 let request = WatchCreateRequest {
                     key: watch.keys.start.clone(),
                     range_end: watch.keys.end.clone(),
@@ -217,7 +222,11 @@ impl Expected {
         let own = all.filter(|event| event.kv.as_ref().is_some_and(|kv| self.keys.contains(&kv.key)));
         let is_above_floor = |event: &Event| event.kv.as_ref().is_some_and(|kv| kv.mod_revision > self.floor);
         let shown = own.map(|event| Event {
-            prev_kv: (event.prev_kv.clone()).filter(|_| self.wants_previous && is_above_floor(event)),
+            prev_kv: if self.wants_previous && is_above_floor(event) {
+                event.prev_kv.clone()
+            } else {
+                None
+            },
             ..event.clone()
         });
         shown.collect()

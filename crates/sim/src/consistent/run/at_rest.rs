@@ -49,7 +49,8 @@ impl<W: Workload> ConsistentRun<W> {
             return Violation::new("rest", why);
         }
         for host in world.standing(Standing::Wanted) {
-            let (disk, is_voter) = (&world.hosts[host].disk, raft.voters.contains(&world.hosts[host].id));
+            let disk = &world.hosts[host].disk;
+            let is_voter = raft.voters.contains(&world.hosts[host].id);
             let has_log = disk
                 .durable()
                 .logs

@@ -59,7 +59,8 @@ impl<W: Workload> ConsistentRun<W> {
     /// Takes one host away for longer than a split waits for it, or than it may serve stale reads. It is away from all
     /// groups, from one, or from the cluster's own group, so that it misses changes of which group serves which keys.
     fn begin_absence(&mut self) {
-        let (host, now_us) = (self.rng.index(self.world.hosts.len()), self.world.now_us);
+        let host = self.rng.index(self.world.hosts.len());
+        let now_us = self.world.now_us;
         let for_us = self.rng.between(7_000_000, 14_000_000);
         self.absence_until_us = now_us + for_us;
         let groups = Vec::from_iter(self.groups().map(RaftChecker::group));
@@ -86,7 +87,10 @@ impl<W: Workload> ConsistentRun<W> {
             .position(|is_triggered| is_triggered(before, after))
         {
             self.ambushes.swap_remove(at);
-            let victim = self.leader().filter(|_| self.rng.percent(30));
+            let victim = match self.leader() {
+                Some(leader) if self.rng.percent(30) => Some(leader),
+                _ => None,
+            };
             self.strike(victim.unwrap_or(host));
         }
     }
@@ -95,7 +99,8 @@ impl<W: Workload> ConsistentRun<W> {
     /// down it still talks to other groups and to coordinators, as it would in a cluster so large that they share no
     /// nodes.
     fn cut_off_in(&mut self, group: GroupId, host: usize) {
-        let (setup, now_us) = (&self.world.setup, self.world.now_us);
+        let setup = &self.world.setup;
+        let now_us = self.world.now_us;
         let per_mille = setup.group.as_ref().map_or(0, |plan| plan.group_cuts);
         if per_mille > 0 && now_us < setup.hostile_us && self.rng.below(1_000) < per_mille {
             let until_us = now_us + self.rng.between(500_000, 5_000_000);
@@ -108,7 +113,8 @@ impl<W: Workload> ConsistentRun<W> {
     /// Aims extra faults at a split, which is over too soon to meet many others. They hit a leader that has just logged
     /// a step of it, some other host, or the cluster group.
     fn strike_split(&mut self, group: GroupId, host: usize) {
-        let (setup, now_us) = (&self.world.setup, self.world.now_us);
+        let setup = &self.world.setup;
+        let now_us = self.world.now_us;
         let per_mille = setup.group.as_ref().map_or(0, |plan| plan.split_strikes);
         let is_its_split = |(parent, child, _)| parent == group || child == group;
         let is_aimed_at =
@@ -148,7 +154,8 @@ impl<W: Workload> ConsistentRun<W> {
 
     /// Sometimes crashes a host that is removing its replica: it has dropped its log and still has records.
     pub(super) fn interrupt_clearing(&mut self, host: usize) {
-        let (setup, disk) = (&self.world.setup, &self.world.hosts[host].disk);
+        let setup = &self.world.setup;
+        let disk = &self.world.hosts[host].disk;
         let is_clearing = disk
             .durable()
             .logs
@@ -179,10 +186,8 @@ impl<W: Workload> ConsistentRun<W> {
     }
 
     fn strike(&mut self, host: usize) {
-        let (kind, down_us) = (
-            self.rng.pick(&self.world.setup.faults),
-            self.rng.log_between(1_000, 6_000_000),
-        );
+        let kind = self.rng.pick(&self.world.setup.faults);
+        let down_us = self.rng.log_between(1_000, 6_000_000);
         let stages = self.stages_at(host, |_| self.world.setup.kind.is_split());
         match kind {
             FaultKind::Wipe | FaultKind::Restore | FaultKind::BitFlip if self.is_harmed() => {}
@@ -220,7 +225,8 @@ impl<W: Workload> ConsistentRun<W> {
     /// Copies a disk, or restores that copy. It is restored only once all peers remember a later boot, since nothing
     /// else can tell a node that its disk is old.
     fn restore(&mut self, down_us: u64) {
-        let (host, world) = (self.world.setup.restored, &mut self.world);
+        let host = self.world.setup.restored;
+        let world = &mut self.world;
         let Some(copy) = &world.hosts[host].copy else {
             world.hosts[host].copy = Some(world.hosts[host].disk.copy());
             return world.kill(host, Death::Process, 10_000);

@@ -57,9 +57,11 @@ pub(crate) type Judge<W> = fn(&mut ConsistentRun<W>, &[usize], &Remains) -> Resu
 impl<W: Workload> ConsistentRun<W> {
     pub(crate) fn play_rescue(&mut self, judge: Judge<W>) -> Result<(), Violation> {
         // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
-        let (hostile_us, count) = (self.world.setup.hostile_us, self.world.hosts.len());
+        let hostile_us = self.world.setup.hostile_us;
+        let count = self.world.hosts.len();
         let first = self.rng.index(count);
-        let (lost, survivor) = ([first, (first + 1) % count], (first + 2) % count);
+        let lost = [first, (first + 1) % count];
+        let survivor = (first + 2) % count;
         let soonest_us = self.rng.below(hostile_us / 2);
         self.run_for(soonest_us)?;
         // In some runs the survivor is paused: it misses whole splits, and comes back when the others have gone.
@@ -93,7 +95,8 @@ impl<W: Workload> ConsistentRun<W> {
         let Some((_, child, _)) = self.world.ring.cluster().splits().next() else {
             return Ok(());
         };
-        let (hostile_us, is_split) = (self.world.setup.hostile_us, |(_, other, _)| other == child);
+        let hostile_us = self.world.setup.hostile_us;
+        let is_split = |(_, other, _)| other == child;
         while self.world.ring.cluster().splits().any(is_split) && self.world.now_us < hostile_us {
             if self.world.ring.cluster().descriptor(child).is_some() {
                 self.world.network.group_cuts.insert((survivor, child), u64::MAX);
@@ -105,7 +108,8 @@ impl<W: Workload> ConsistentRun<W> {
 
     /// Destroys two hosts, and ends the faults and the calls. Returns what the other hosts have.
     fn lose(&mut self, lost: [usize; 2]) -> Remains {
-        (self.world.setup.hostile_us, self.checks_raft) = (self.world.now_us, false);
+        self.world.setup.hostile_us = self.world.now_us;
+        self.checks_raft = false;
         lost.into_iter().for_each(|host| self.world.destroy(host));
         self.world.split_meets(SplitEvent::Rescue);
         let surviving_hosts = Vec::from_iter(self.world.standing(Standing::Wanted));

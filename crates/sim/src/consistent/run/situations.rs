@@ -86,7 +86,8 @@ impl<W: Workload> ConsistentRun<W> {
     /// Notes if a watch is reading while a transaction is prepared, or if a transaction on a lease (a key with a ttl)
     /// stays prepared for longer than any lease lasts.
     fn note_prepared_situations(&mut self) {
-        let (shares, now_us) = (Vec::from_iter(self.prepared().cloned()), self.world.now_us);
+        let shares = Vec::from_iter(self.prepared().cloned());
+        let now_us = self.world.now_us;
         let coverage = &mut self.world.coverage;
         for share in shares {
             (coverage.met).extend(coverage.is_watching.then_some(Situation::WatchMeetsPrepared));
@@ -106,7 +107,8 @@ impl<W: Workload> ConsistentRun<W> {
             let (_, head) = heads.find(|(name, _)| name[8..] == *key.as_bytes())?;
             Some(Head::decode(head)?.expiry?.at_ms)
         };
-        let ([one, other], coverage) = (MOVING_LEASE_KEYS.map(end_ms), &mut self.world.coverage);
+        let [one, other] = MOVING_LEASE_KEYS.map(end_ms);
+        let coverage = &mut self.world.coverage;
         coverage.lease_ends_ms = [one.or(coverage.lease_ends_ms[0]), other.or(coverage.lease_ends_ms[1])];
         if matches!(coverage.lease_ends_ms, [Some(one), Some(other)] if one.abs_diff(other) > HOUR_US / 1_000) {
             coverage.met.insert(Situation::RenameAcrossHours);
@@ -114,7 +116,8 @@ impl<W: Workload> ConsistentRun<W> {
     }
 
     fn note_split_situations(&mut self) {
-        let (world, mut events) = (&self.world, Vec::new());
+        let world = &self.world;
+        let mut events = Vec::new();
         let serving = |cluster: &Cluster| cluster.slot_groups().filter(|(_, group)| group.is_serving).count();
         let cluster = world.ring.cluster();
         for (parent, child, _) in cluster.splits() {

@@ -106,17 +106,12 @@ impl ListClients {
         }
         let host = self.rng.index(world.hosts.len());
         let steps = self.draw(client, host, world.setup.load.keys as u8);
-        let request = match world
-            .setup
-            .group
-            .as_ref()
-            .filter(|_| world.setup.kind == RunKind::Flushes)
-        {
-            Some(plan) => {
+        let request = match world.setup.group.as_ref() {
+            Some(plan) if world.setup.kind == RunKind::Flushes => {
                 let (steps, is_stale) = self.vary(client, steps, plan, world.setup.load.keys as u8);
                 self.send_as(host, steps, is_stale, world)
             }
-            None => self.send(host, steps, world),
+            _ => self.send(host, steps, world),
         };
         self.closed_loop.note_sent(client, request, ());
         let give_up_after_us = match request {
@@ -146,7 +141,8 @@ impl ListClients {
                 ..Options::default()
             },
         };
-        let (began_us, request) = (world.now_us, world.request(host, Command::Call(call))?);
+        let began_us = world.now_us;
+        let request = world.request(host, Command::Call(call))?;
         let shape = if script.may_write() {
             Shape::Transaction(None)
         } else if is_stale {
@@ -180,14 +176,12 @@ impl ListClients {
             }
             _ => (CallFate::Unknown, !must_serve),
         };
-        (call.ended_us, call.fate) = (
-            if fate == CallFate::Unknown {
-                u64::MAX
-            } else {
-                world.now_us
-            },
-            fate,
-        );
+        call.ended_us = if fate == CallFate::Unknown {
+            u64::MAX
+        } else {
+            world.now_us
+        };
+        call.fate = fate;
         if !is_explained {
             return Violation::new("availability", format!("no fault explains {outcome:?}: {call}"));
         }
@@ -224,20 +218,25 @@ impl ListClients {
     }
 
     fn draw(&mut self, client: usize, host: usize, count: u8) -> Vec<Step> {
-        let (mut lists, rng) = (Vec::from_iter(0..count), &mut self.rng);
+        let mut lists = Vec::from_iter(0..count);
+        let rng = &mut self.rng;
         (1..lists.len()).for_each(|last| lists.swap(last, rng.index(last + 1)));
         lists.truncate(rng.pick(&[1, 1, 2, 2, 2, 3, 8]));
-        let (watch, client) = (self.clients[client].watch.take(), &mut self.clients[client]);
+        let watch = self.clients[client].watch.take();
+        let client = &mut self.clients[client];
         client.watched = None;
         if self.only_reads_at == Some(host) || rng.percent(self.reads) {
             return lists.into_iter().map(Step::Read).collect();
-        } else if let Some(LastRead { list, revision, length }) = watch.filter(|_| rng.percent(30)) {
+        } else if let Some(LastRead { list, revision, length }) = watch
+            && rng.percent(30)
+        {
             client.watched = Some(length);
             let other = (list + 1) % count;
             return vec![Step::Unchanged(list, revision), Step::Read(list), Step::Append(other)];
         }
         let leases = [0, if self.renames.is_calling { MOVING_LEASE } else { 1 }];
-        let (lease, ms) = (leases[rng.below(2) as usize], rng.log_between(20, LEASE_MS_MAX));
+        let lease = leases[rng.below(2) as usize];
+        let ms = rng.log_between(20, LEASE_MS_MAX);
         match rng.below(10) {
             0 | 1 => vec![Step::Chase(lists[0], count)],
             2 => vec![rng.pick(&[Step::Lease(lease, ms), Step::Extend(lease, ms)])],

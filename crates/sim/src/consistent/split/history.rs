@@ -67,7 +67,8 @@ pub(super) fn applied(calls: &[Call], jobs: &[Script], versions: &Versions) -> A
 }
 
 pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Result<(), Violation> {
-    let (mut appended, mut edges) = (BTreeMap::<usize, Vec<u64>>::new(), BTreeSet::new());
+    let mut appended = BTreeMap::<usize, Vec<u64>>::new();
+    let mut edges = BTreeSet::new();
     for entries in versions {
         for entry in entries {
             appended.entry(entry.call).or_default().push(entry.revision);
@@ -81,7 +82,8 @@ pub(super) fn check(calls: &[Call], jobs: &[Script], versions: &Versions) -> Res
     }
     for (call, job) in calls.iter().zip(jobs) {
         let is_append = |step: &&Step| matches!(step, Step::Append(_) | Step::Chase(..));
-        let (due, done) = (job.steps.iter().filter(is_append).count(), appended.get(&call.number));
+        let due = job.steps.iter().filter(is_append).count();
+        let done = appended.get(&call.number);
         let problem = match (&call.fate, done.map_or(0, Vec::len)) {
             (_, count) if count > due => Some(("once", "it ran twice")),
             (CallFate::NotApplied | CallFate::Nil, 1..) => Some(("outcomes", "it was refused, and ran")),
@@ -114,16 +116,18 @@ fn add_reads(
     };
     let is_of_list = |(step, _): &(&Step, _)| matches!(step, Step::Read(_) | Step::Append(_) | Step::Chase(..));
     for (_, answer) in job.steps.iter().zip(answers).filter(is_of_list) {
-        let (seen, all) = (entries_in(answer), &versions[answer[0] as usize]);
+        let seen = entries_in(answer);
+        let all = &versions[answer[0] as usize];
         if !all.starts_with(&seen) {
             return Violation::new(
                 "durable reads",
                 format!("it has seen what never was, or is lost: {call}"),
             );
         }
-        let (before, next) = (seen.last().filter(|last| last.call != call.number), all.get(seen.len()));
+        let before = seen.last().filter(|last| last.call != call.number);
+        let next = all.get(seen.len());
         edges.extend(before.map(|before| (before.call, call.number)));
-        let next = next.filter(|_| !matches!(call.shape, Shape::Stale));
+        let next = if matches!(call.shape, Shape::Stale) { None } else { next };
         edges.extend(next.map(|next| (call.number, next.call)));
         // The revisions must be a serial order too, since backups rely on that.
         let is_out_of_order =

@@ -18,7 +18,8 @@ pub(super) fn check(answer: &[i64], versions: &Versions, others: usize) -> Resul
     if tokens != expected {
         return Violation::new("keys", format!("the tokens are {tokens:?}, and should be {expected:?}"));
     }
-    let (count, due) = (answer[0] as usize, 2 * expected.len() + loose.len() + others);
+    let count = answer[0] as usize;
+    let due = 2 * expected.len() + loose.len() + others;
     if count != due {
         // The extra key may be a lease that has yet to expire. After a violation of `expiry` the run waits and checks
         // again.

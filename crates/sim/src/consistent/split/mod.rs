@@ -100,7 +100,8 @@ impl Workload for ListClients {
         run.check_groups(hosts)?;
         run.check_generations()?;
         let last = run.append_to_all(hosts)?;
-        let (calls, jobs) = (&run.clients.calls, &run.clients.jobs);
+        let calls = &run.clients.calls;
+        let jobs = &run.clients.jobs;
         let versions = history::versions_in(&calls[last]);
         history::check(calls, jobs, &versions)?;
         leases::check(calls, jobs, run.world.setup.is_calm())?;

@@ -102,11 +102,11 @@ impl Workload for Pipelines {
     fn begin(plan: &GroupPlan, world: &mut World) -> Self {
         (0..CLIENTS).for_each(|client| world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(client, 0))));
         let client = |client| Client {
-            keys: Vec::from_iter(
-                (0..KEYS_EACH)
-                    .filter(|_| client != OBSERVER)
-                    .map(|key| format!("{client}.{key}")),
-            ),
+            keys: if client == OBSERVER {
+                Vec::new()
+            } else {
+                Vec::from_iter((0..KEYS_EACH).map(|key| format!("{client}.{key}")))
+            },
             pipeline: None,
             served: 0,
         };
@@ -195,7 +195,8 @@ impl Pipelines {
             }
         }
         // What the keys will have, if all writes succeed.
-        let (mut planned, mut steps) = (self.values.clone(), Vec::new());
+        let mut planned = self.values.clone();
+        let mut steps = Vec::new();
         for _ in 0..self.rng.log_between(1, 16) {
             let keys = &self.clients[client].keys;
             let first = self.rng.index(KEYS_EACH);
@@ -314,15 +315,18 @@ impl Pipelines {
     /// all that its client has sent before.
     fn check_moments(&self) -> Result<(), Violation> {
         let numbers_in = |value: &str| BTreeSet::<u64>::from_iter(value.split(',').flat_map(str::parse));
-        for moment in self.moments.iter().filter(|_| !self.by_key) {
-            let last = moment.values().flat_map(|value| numbers_in(value)).max().unwrap_or(0);
-            let mut due = (self.appends.iter()).filter(|(key, number)| *number < last && !self.doubtful.contains(key));
-            let lacks = |key, number| moment.get(key).is_some_and(|value| !numbers_in(value).contains(number));
-            if let Some((key, number)) = due.find(|(key, number)| lacks(key, number)) {
-                return Violation::new(
-                    "pipeline",
-                    format!("{moment:?} has write {last}, but {key} lacks {number}"),
-                );
+        if !self.by_key {
+            for moment in self.moments.iter() {
+                let last = moment.values().flat_map(|value| numbers_in(value)).max().unwrap_or(0);
+                let mut due =
+                    (self.appends.iter()).filter(|(key, number)| *number < last && !self.doubtful.contains(key));
+                let lacks = |key, number| moment.get(key).is_some_and(|value| !numbers_in(value).contains(number));
+                if let Some((key, number)) = due.find(|(key, number)| lacks(key, number)) {
+                    return Violation::new(
+                        "pipeline",
+                        format!("{moment:?} has write {last}, but {key} lacks {number}"),
+                    );
+                }
             }
         }
         Ok(())
@@ -334,7 +338,8 @@ impl ConsistentRun<Pipelines> {
     fn read_own(&mut self, client: usize, host: usize) -> Result<(), Violation> {
         self.await_pipeline(client)?;
         let Client { keys, served, .. } = &self.clients.clients[client];
-        let (steps, served) = (keys.iter().cloned().map(Step::Get).collect(), *served);
+        let steps = keys.iter().cloned().map(Step::Get).collect();
+        let served = *served;
         self.clients.begin_pipeline(client, host, steps, &mut self.world);
         self.await_pipeline(client)?;
         if self.clients.clients[client].served < served + KEYS_EACH {

@@ -90,7 +90,8 @@ impl Queues {
         if self.open.values().any(|sent| matches!(sent.asked, Asked::Pop(_))) {
             world.split_meets(SplitEvent::Waiter);
         }
-        let (host, queue) = (self.rng.index(world.hosts.len()), self.rng.pick(&QUEUES));
+        let host = self.rng.index(world.hosts.len());
+        let queue = self.rng.pick(&QUEUES);
         let (command, wait_ms, asked) = if client == *QUEUE_CLIENTS.start() {
             let element = self.pushes.len();
             self.pushes.push(Push {
@@ -156,10 +157,8 @@ impl Queues {
 
     /// Judges all pushes and pops. `left` is what the queues have in the end.
     pub(super) fn check(&self, left: &[String], setup: &Setup) -> Result<(), Violation> {
-        let (left, mut seen) = (
-            Vec::from_iter(left.iter().map(|word| element_in(word))),
-            BTreeSet::new(),
-        );
+        let left = Vec::from_iter(left.iter().map(|word| element_in(word)));
+        let mut seen = BTreeSet::new();
         let taken = self.pops.iter().filter_map(|pop| pop.element.as_ref());
         if let Some(element) = taken.chain(&left).find(|element| !seen.insert(**element)) {
             return Violation::new("queues", format!("element {element} is there twice"));

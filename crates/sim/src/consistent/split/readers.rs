@@ -114,7 +114,9 @@ impl BackupCopy {
     }
 
     fn restored(&self, mark: Mark) -> Backup {
-        let (began_us, revision, mut loader) = (self.began_us, mark.revision, Loader::new(mark, None));
+        let began_us = self.began_us;
+        let revision = mark.revision;
+        let mut loader = Loader::new(mark, None);
         self.pages
             .iter()
             .for_each(|(name, value)| loader.push(name, Some(value)));
@@ -300,12 +302,14 @@ impl Readers {
         // The feed must have all that a watch from a fresh revision needs. With a short retention, it may just have
         // dropped that.
         let is_rewound = self.kept_ms == KEPT_MS && self.rng.percent(50);
-        let from = checkpoint
-            .start_for(revision)
-            .filter(|_| is_rewound)
-            .unwrap_or(revision);
+        let from = if is_rewound {
+            checkpoint.start_for(revision).unwrap_or(revision)
+        } else {
+            revision
+        };
         let has_expired = std::mem::take(&mut self.has_expired);
-        match self.watches.last_mut().filter(|_| !has_expired) {
+        let watch = if has_expired { None } else { self.watches.last_mut() };
+        match watch {
             Some(watch) => {
                 // The retention may have run out since its last renewal, which turns the feed off.
                 if is_beyond(self.kept_ms, now_us - watch.marked_us) {
@@ -435,10 +439,8 @@ impl Backup {
         }
         let mut due = BTreeMap::new();
         for (list, entries) in (0..).zip(versions) {
-            let (key, length) = (
-                list_key(list),
-                entries.partition_point(|entry| entry.revision <= self.revision),
-            );
+            let key = list_key(list);
+            let length = entries.partition_point(|entry| entry.revision <= self.revision);
             if entries[length..]
                 .iter()
                 .any(|entry| calls[entry.call].ended_us < self.began_us)

@@ -30,7 +30,8 @@ impl Renames {
     /// Schedules the client in some runs with faults. Each rename lets the lease end a little later, which a run
     /// without faults does not allow.
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
-        let (mut rng, setup) = (Rng::new(world.setup.seed, STREAM), &world.setup);
+        let mut rng = Rng::new(world.setup.seed, STREAM);
+        let setup = &world.setup;
         let keeps_leases = !setup.kind.has_rescue() && setup.kind != RunKind::Flushes;
         let is_calling = !setup.faults.is_empty() && keeps_leases && (plan.idle_us > 0 || rng.percent(25));
         if is_calling {
@@ -48,7 +49,8 @@ impl Renames {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
-        let (host, from) = (self.rng.index(world.hosts.len()), self.rng.index(2));
+        let host = self.rng.index(world.hosts.len());
+        let from = self.rng.index(2);
         let command = format!("RENAME {} {}", MOVING_LEASE_KEYS[from], MOVING_LEASE_KEYS[1 - from]);
         self.request = send(host, &command, 0, world);
         if self.request.is_none() {

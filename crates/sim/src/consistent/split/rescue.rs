@@ -47,7 +47,8 @@ impl ConsistentRun<ListClients> {
             return self.command(hosts[0], "FLUSHDB").map(drop);
         }
         let last = self.append_to_all(hosts)?;
-        let (calls, jobs) = (&self.clients.calls, &self.clients.jobs);
+        let calls = &self.clients.calls;
+        let jobs = &self.clients.jobs;
         let versions = history::versions_in(&calls[last]);
         if remains.loss() == RescueLoss::Nothing {
             history::check(calls, jobs, &versions)?;
@@ -66,7 +67,8 @@ impl ConsistentRun<ListClients> {
         let incomplete = remains.incomplete.iter().filter_map(|group| cluster.slot_group(*group));
         let incomplete = Vec::from_iter(incomplete.map(|group| group.slots.first));
         for list in 0..self.world.setup.load.keys as u8 {
-            let (slot, source) = (slot_of(list_key(list).as_bytes()), sources.get(&list));
+            let slot = slot_of(list_key(list).as_bytes());
+            let source = sources.get(&list);
             let on_its_way = source.map_or(0, |source| source.first)..=slot;
             if incomplete.iter().any(|first| on_its_way.contains(first)) {
                 continue;
@@ -95,9 +97,12 @@ impl ConsistentRun<ListClients> {
 
     /// For each list, the last group that has had its slot, going by the logs that have survived.
     fn sources(&mut self, remains: &Remains) -> BTreeMap<u8, Source> {
-        let (cluster, mut logs, mut is_forgotten) = (self.world.ring.cluster(), BTreeMap::new(), false);
+        let cluster = self.world.ring.cluster();
+        let mut logs = BTreeMap::new();
+        let mut is_forgotten = false;
         for raft in self.groups() {
-            let (group, committed) = (raft.group(), raft.log.iter().map(|it| &it.entry));
+            let group = raft.group();
+            let committed = raft.log.iter().map(|it| &it.entry);
             let era = cluster.descriptor(group).map(|descriptor| descriptor.era);
             let log = match remains.kept.get(&group) {
                 Some(kept) => Vec::from_iter(kept),
@@ -131,7 +136,8 @@ fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
     } else {
         SlotRange::default()
     };
-    let (mut widest, mut lengths) = (slots, BTreeMap::new());
+    let mut widest = slots;
+    let mut lengths = BTreeMap::new();
     for entry in log {
         let Content::Data(data) = &entry.content else { continue };
         _ = records::read_entry(data, |name, record| {
@@ -145,8 +151,10 @@ fn lists_in(first: u16, log: &[&Entry], lists: u8) -> Vec<(u8, Source)> {
         });
     }
     let source = |list| {
-        let (key, slot) = (list_key(list), slot_of(list_key(list).as_bytes()));
-        let (length, has_given) = (lengths.get(key.as_bytes()).copied().unwrap_or(0), !slots.contains(slot));
+        let key = list_key(list);
+        let slot = slot_of(list_key(list).as_bytes());
+        let length = lengths.get(key.as_bytes()).copied().unwrap_or(0);
+        let has_given = !slots.contains(slot);
         widest.contains(slot).then_some((
             list,
             Source {

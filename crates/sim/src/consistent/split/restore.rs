@@ -61,7 +61,8 @@ impl ConsistentRun<ListClients> {
     }
 
     fn load(&mut self, copy: &BackupCopy, mark: &Mark, bucket: BucketId, hosts: &[usize]) -> Result<(), Violation> {
-        let (mut loader, mut batches) = (Loader::new(mark.clone(), None), Vec::new());
+        let mut loader = Loader::new(mark.clone(), None);
+        let mut batches = Vec::new();
         loader.is_split = true;
         for page in copy.pages.chunks(copy.pages.len() / 3 + 1) {
             page.iter().for_each(|(name, value)| loader.push(name, Some(value)));
@@ -135,10 +136,8 @@ impl ConsistentRun<ListClients> {
             let request = self.world.request(self.rng.pick(hosts), Command::Call(call));
             self.clients.asked = request.map(|request| (request, None));
             if !self.world.setup.is_calm() && self.rng.percent(8) {
-                let (soon_us, down_us) = (
-                    self.rng.log_between(100, 100_000),
-                    self.rng.log_between(1_000, 1_000_000),
-                );
+                let soon_us = self.rng.log_between(100, 100_000);
+                let down_us = self.rng.log_between(1_000, 1_000_000);
                 self.run_for(soon_us)?;
                 self.world.kill(self.rng.pick(hosts), Death::Machine, down_us);
             }

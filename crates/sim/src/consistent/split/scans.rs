@@ -57,7 +57,8 @@ impl Scans {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
-        let (host, count) = (self.rng.index(world.hosts.len()), self.rng.pick(&[1, 3, 100]));
+        let host = self.rng.index(world.hosts.len());
+        let count = self.rng.pick(&[1, 3, 100]);
         let request = send(host, &format!("SCAN {} COUNT {count}", self.cursor), 0, world);
         self.request = request.map(|request| (request, host));
         if request.is_none() {

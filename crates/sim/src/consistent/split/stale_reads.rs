@@ -37,7 +37,8 @@ pub(super) fn check(
         };
         let shown = Vec::from_iter(answers.iter().flat_map(|answer| entries_in(answer)));
         for answer in answers {
-            let (list, length) = (answer[0] as usize, entries_in(answer).len());
+            let list = answer[0] as usize;
+            let length = entries_in(answer).len();
             if let Some(ListEntry { call: torn, .. }) =
                 versions[list][length..].iter().find(|missed| shown.contains(missed))
             {

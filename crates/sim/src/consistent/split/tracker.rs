@@ -136,7 +136,8 @@ impl Tracker {
                 let Some(last) = answers.iter().position(|answer| answer.sent_us > applied_us) else {
                     break;
                 };
-                let (call, is_flush) = (&calls[entry.call], flushes.has_deleted(entry.call));
+                let call = &calls[entry.call];
+                let is_flush = flushes.has_deleted(entry.call);
                 let tells =
                     |answer: &&Answer| (answer.keys.as_ref()).is_none_or(|keys| !is_flush && keys.contains(&key));
                 let mut timely = answers[..=last]

@@ -19,7 +19,8 @@ impl ConsistentRun<SplitTableClients> {
         let Some(first) = self.clients.first_mark else {
             return Ok(());
         };
-        let (mut copier, mut loader) = (Copier::after(first, KEPT_MS), Loader::new(Mark::default(), None));
+        let mut copier = Copier::after(first, KEPT_MS);
+        let mut loader = Loader::new(Mark::default(), None);
         loop {
             let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
             // After a rescue (the re-founding of groups that lost their majority), a group that was refilled may have

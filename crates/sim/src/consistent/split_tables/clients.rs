@@ -177,7 +177,8 @@ impl SplitTableClients {
             return Ok(());
         }
         let (number, attempts) = self.current.remove(&client).expect("it has a request");
-        let (is_done, (request, known)) = (answer.get("__type").is_none(), &mut self.requests[number]);
+        let is_done = answer.get("__type").is_none();
+        let (request, known) = &mut self.requests[number];
         // A failed retry proves nothing: an attempt that finds no table is remembered in another record than one that
         // does.
         *known = (is_done || attempts == 1 || matches!(request, Request::Create)).then_some(is_done);
@@ -189,7 +190,9 @@ impl SplitTableClients {
                 let is_whole = answer["UnprocessedItems"]
                     .as_object()
                     .is_some_and(|left| left.is_empty());
-                older.extend((*first..*first + FILLED).filter(|_| is_whole));
+                if is_whole {
+                    older.extend(*first..*first + FILLED);
+                }
             }
             Request::DropOther if is_done => world.split_meets(SplitEvent::DroppedTable),
             // A paused node may answer only after a rescue, which founds groups again from their surviving members and

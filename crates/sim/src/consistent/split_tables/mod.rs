@@ -156,7 +156,8 @@ impl ConsistentRun<SplitTableClients> {
     }
 
     fn scan(&mut self, host: usize, index: Option<&str>) -> Result<Items, Violation> {
-        let (mut items, mut after) = (Items::new(), Value::Null);
+        let mut items = Items::new();
+        let mut after = Value::Null;
         loop {
             let scan = json!({"TableName": TABLE, "IndexName": index, "Limit": 25, "ExclusiveStartKey": after});
             let mut page = self.ask(host, "Scan", scan)?;

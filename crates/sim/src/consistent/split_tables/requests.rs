@@ -124,12 +124,14 @@ impl Request {
                 ("Query", query)
             }
             Self::Create => {
-                (table["TableName"], table["AttributeDefinitions"]) = (TABLE.into(), definitions);
+                table["TableName"] = TABLE.into();
+                table["AttributeDefinitions"] = definitions;
                 table["StreamSpecification"] = json!({"StreamEnabled": true, "StreamViewType": "NEW_AND_OLD_IMAGES"});
                 ("CreateTable", table)
             }
             Self::CreateOther => {
-                (table["TableName"], table["AttributeDefinitions"]) = (OTHER.into(), keys(&["g", "p"]).1);
+                table["TableName"] = OTHER.into();
+                table["AttributeDefinitions"] = keys(&["g", "p"]).1;
                 table["GlobalSecondaryIndexes"] = json!([index()]);
                 ("CreateTable", table)
             }

@@ -17,7 +17,9 @@ impl ConsistentRun<SplitTableClients> {
         let shards = described["StreamDescription"]["Shards"]
             .as_array()
             .expect("it has shards");
-        let (mut replayed, mut ended, mut numbers) = (Items::new(), BTreeSet::new(), BTreeMap::new());
+        let mut replayed = Items::new();
+        let mut ended = BTreeSet::new();
+        let mut numbers = BTreeMap::new();
         for shard in shards {
             if shard["ParentShardId"]
                 .as_str()
@@ -42,7 +44,8 @@ impl ConsistentRun<SplitTableClients> {
                     .iter()
                     .map(|it| &it["dynamodb"])
                 {
-                    let (key, number) = (key_of(&change["Keys"]), change["SequenceNumber"].to_string());
+                    let key = key_of(&change["Keys"]);
+                    let number = change["SequenceNumber"].to_string();
                     let is_later = numbers.insert(key, number.clone()).is_none_or(|last| last < number);
                     if replayed.remove(&key).as_ref() != change.get("OldImage") || !is_later {
                         return Violation::new("stream", format!("{change} does not follow its item's last record"));
@@ -55,7 +58,9 @@ impl ConsistentRun<SplitTableClients> {
                     break;
                 }
             }
-            ended.extend(shard["ShardId"].as_str().filter(|_| iterator.is_null()));
+            if iterator.is_null() {
+                ended.extend(shard["ShardId"].as_str());
+            }
         }
         if replayed != *items {
             return Violation::new("stream", format!("it gives {replayed:?} for {items:?}"));

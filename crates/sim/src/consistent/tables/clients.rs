@@ -76,7 +76,8 @@ pub(crate) struct TableClients {
 
 impl TableClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
-        let (count, mut rng) = (world.setup.load.clients, Rng::new(world.setup.seed, STREAM));
+        let count = world.setup.load.clients;
+        let mut rng = Rng::new(world.setup.seed, STREAM);
         let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
         (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
         Self {
@@ -102,7 +103,8 @@ impl TableClients {
             return;
         }
         if !self.late.is_empty() && self.rng.percent(10) {
-            let (attempt, host) = (self.late.remove(0), self.rng.index(world.hosts.len()));
+            let attempt = self.late.remove(0);
+            let host = self.rng.index(world.hosts.len());
             self.send(host, attempt, world);
         }
         let host = self.rng.index(world.hosts.len());
@@ -150,7 +152,8 @@ impl TableClients {
 
     /// Sends an attempt; `None` if nobody listens at that host.
     pub(super) fn send(&mut self, host: usize, attempt: Attempt, world: &mut World) -> Option<RequestId> {
-        let (number, invocation) = (self.calls.len(), &self.invocations[attempt.invocation]);
+        let number = self.calls.len();
+        let invocation = &self.invocations[attempt.invocation];
         let planned = invocation.plan(&attempt);
         let command = Command::Call(command::Call {
             bucket: TABLES_BUCKET_ID,
@@ -207,7 +210,9 @@ impl TableClients {
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
         if let Some(client) = self.closed_loop.client_of(request) {
             let Attempt { invocation, answer, .. } = &self.attempts[number];
-            if let Some(answer) = answer.as_ref().filter(|_| !self.rng.percent(self.mishaps)) {
+            if let Some(answer) = answer.as_ref()
+                && !self.rng.percent(self.mishaps)
+            {
                 self.clients[client].attempt = None;
                 self.clients[client].sequel = self.draw.sequel(&self.invocations[*invocation].request, answer);
             }
@@ -236,7 +241,8 @@ impl Invocation {
     /// Turns an attempt into a call to the bucket, as the server's DynamoDB port does.
     fn plan(&self, attempt: &Attempt) -> torc_dynamodb::Call {
         let (name, json) = self.request.json();
-        let (body, id) = (json.to_string().into_bytes(), attempt.invocation.to_be_bytes());
+        let body = json.to_string().into_bytes();
+        let id = attempt.invocation.to_be_bytes();
         let of_sdk = || torc_dynamodb::Attempt::new(ACCESS_KEY, &id, &name, &body, attempt.number);
         let caller = Caller {
             access_key: ACCESS_KEY,

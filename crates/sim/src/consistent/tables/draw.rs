@@ -88,7 +88,9 @@ impl Draw {
     }
 
     pub(super) fn read(&mut self) -> Request {
-        let (table, index, is_consistent) = (self.rng.pick(&TABLES), self.rng.pick(&Index::ALL), self.rng.percent(60));
+        let table = self.rng.pick(&TABLES);
+        let index = self.rng.pick(&Index::ALL);
+        let is_consistent = self.rng.percent(60);
         let source = Source {
             table,
             index,

@@ -51,7 +51,8 @@ impl Workload for TableClients {
         world: &mut World,
     ) -> Result<(), Violation> {
         let number = self.end(request, outcome, world)?;
-        let (call, length) = (&self.calls[number], journal::length(&raft.records.records));
+        let call = &self.calls[number];
+        let length = journal::length(&raft.records.records);
         dirty_reads::check_majority(call, raft, &world.setup)?;
         if matches!(call.fate, CallFate::Ran(position, _) if position > length) {
             return Violation::new("durable reads", format!("only {length} writes are committed: {call}"));
@@ -101,7 +102,9 @@ impl Workload for TableClients {
                 return Violation::new("rest", format!("{source:?} is not served"));
             }
             for (partition, is_forwards) in (0..draw::PARTITIONS).flat_map(|at| [(at, true), (at, false)]) {
-                let (source, limit, after) = (source.clone(), 100, None);
+                let source = source.clone();
+                let limit = 100;
+                let after = None;
                 run.ask(
                     hosts[0],
                     Request::Query(Query {
@@ -114,7 +117,8 @@ impl Workload for TableClients {
                 )?;
             }
         }
-        let (clients, mut journal) = (&mut run.clients, Vec::new());
+        let clients = &mut run.clients;
+        let mut journal = Vec::new();
         for (number, response) in journal::entries(&run.first_group.records.records) {
             clients.note(number, &response);
             journal.push(number as i64);
@@ -130,7 +134,8 @@ impl Workload for TableClients {
 impl ConsistentRun<TableClients> {
     /// Sends a request, and waits for its answer.
     fn ask(&mut self, host: usize, request: Request) -> Result<Answer, Violation> {
-        let (number, attempt) = (self.clients.calls.len(), self.clients.invoke(request, false));
+        let number = self.clients.calls.len();
+        let attempt = self.clients.invoke(request, false);
         let request = self.clients.send(host, attempt, &mut self.world);
         while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
             self.run_for(10_000)?;

@@ -75,10 +75,16 @@ impl Model {
                 .extend(self.tables.remove(table).ok_or(NOT_FOUND)?.items.into_values()),
             Request::AddIndex(table) => match self.table(table)? {
                 table if table.has_index => return Err(INVALID),
-                table => (table.has_index, table.may_be_backfilling) = (true, true),
+                table => {
+                    table.has_index = true;
+                    table.may_be_backfilling = true;
+                }
             },
             Request::DropIndex(table) => match self.table(table)? {
-                table if table.has_index => (table.has_index, table.may_be_backfilling) = (false, false),
+                table if table.has_index => {
+                    table.has_index = false;
+                    table.may_be_backfilling = false;
+                }
                 _ => return Err(NOT_FOUND),
             },
         }

@@ -86,7 +86,8 @@ pub(super) fn check(turns: &[Turn], attempts: &[Attempt], invocations: &[Invocat
 }
 
 fn compare(call: &Call, request: &Request, answer: &Answer, model: &mut Model) -> Result<(), Violation> {
-    let (expected, mut answer) = (model.run(request), answer.clone());
+    let expected = model.run(request);
+    let mut answer = answer.clone();
     if let Request::Scan(_) = request {
         answer.items.sort();
     }

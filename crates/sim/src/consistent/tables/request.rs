@@ -161,7 +161,8 @@ impl Source {
 impl Write {
     /// The write as JSON, with the name that its action has in a transaction.
     fn json(self) -> (&'static str, Value) {
-        let (mut json, mut values) = (self.key.json(), Item::new());
+        let mut json = self.key.json();
+        let mut values = Item::new();
         let verb = match self.action {
             Action::Put { v, g } => {
                 json = json!({"TableName": self.key.table, "Item": to_json(&self.key.with(v, g))});

@@ -77,10 +77,9 @@ impl WholeBucketClients {
         if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
             return;
         }
-        if let Some(request) = self
-            .closed_loop
-            .request_of(client)
-            .filter(|_| !world.setup.is_calm() && self.rng.percent(50))
+        if let Some(request) = self.closed_loop.request_of(client)
+            && !world.setup.is_calm()
+            && self.rng.percent(50)
             && let Some(number) = self.open.get(&request)
         {
             world.step(self.calls[*number].host, Input::Abandon(request));
@@ -101,7 +100,8 @@ impl WholeBucketClients {
         commands: Vec<KeyCommand>,
         world: &mut World,
     ) -> Option<RequestId> {
-        let (number, wait_ms) = (self.calls.len(), wait_ms(&shape));
+        let number = self.calls.len();
+        let wait_ms = wait_ms(&shape);
         let call = Call {
             commands,
             ..Call::new(number, host, shape, world.now_us)

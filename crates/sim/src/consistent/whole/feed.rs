@@ -189,7 +189,8 @@ impl Watch {
         if rng.percent(30) {
             self.seen.truncate(self.seen.len().saturating_sub(rng.index(3)));
             self.watcher = Watcher::after(self.seen.last().map_or(self.from, |commit| commit.revision));
-            (self.checked_entries, self.checked_revision) = (0, 0);
+            self.checked_entries = 0;
+            self.checked_revision = 0;
         }
         self.watcher.job()
     }
@@ -211,7 +212,8 @@ impl Watch {
             return Violation::new("feed", format!("a watcher is ahead of the committed revision {last:?}"));
         }
         for (revision, writes) in entries(raft, self.checked_entries) {
-            let (before, after) = (self.checked_revision, revision.unwrap_or(self.checked_revision));
+            let before = self.checked_revision;
+            let after = revision.unwrap_or(self.checked_revision);
             if after > self.watcher.revision() {
                 break;
             }
@@ -265,7 +267,8 @@ impl Backup {
 /// Compares a restored backup with the log. The log shows the bucket's state only between entries, so a mark within an
 /// entry is not judged.
 fn check_restored((mark, restored): &(u64, BTreeMap<Name, Bytes>), raft: &RaftChecker) -> Result<(), Violation> {
-    let (mut original, mut reached) = (BTreeMap::new(), 0);
+    let mut original = BTreeMap::new();
+    let mut reached = 0;
     for (revision, writes) in entries(raft, 0).take_while(|(revision, _)| *revision <= Some(*mark)) {
         reached = revision.unwrap_or(reached);
         original.extend(writes);

@@ -97,7 +97,8 @@ impl Workload for WholeBucketClients {
 impl ConsistentRun<WholeBucketClients> {
     /// Makes a call, and waits for its answers.
     fn ask(&mut self, host: usize, shape: Shape, commands: Vec<KeyCommand>) -> Result<Vec<Vec<i64>>, Violation> {
-        let (number, count) = (self.clients.calls.len(), commands.len());
+        let number = self.clients.calls.len();
+        let count = commands.len();
         let request = self.clients.send(host, shape, commands, &mut self.world);
         while request.is_some_and(|request| self.clients.open.contains_key(&request)) {
             self.run_for(10_000)?;

@@ -60,10 +60,8 @@ impl Tracker {
         if world.now_us >= world.setup.hostile_us {
             return;
         }
-        let (mut job, cursor) = (
-            JobBuilder::transaction(&[]),
-            self.last.as_ref().map(|last| last.next).unwrap_or_default(),
-        );
+        let mut job = JobBuilder::transaction(&[]);
+        let cursor = self.last.as_ref().map(|last| last.next).unwrap_or_default();
         self.keys.iter().for_each(|key| job.push([&b"TORC.REVISION"[..], key]));
         job.push([
             "TORC.CHANGED",

@@ -18,7 +18,8 @@ impl MergingHistory {
     /// Notes how a call has ended.
     pub(crate) fn end(&mut self, key: usize, id: CallId, fate: WriteFate, history: &History, world: &World) {
         let call = &mut self.calls[id];
-        (call.fate, call.ended_us) = (fate, world.now_us);
+        call.fate = fate;
+        call.ended_us = world.now_us;
         if self.keys[key].lost_at_us >= Some(call.sent_us) {
             self.review(key, history, world);
         }

@@ -113,7 +113,8 @@ impl MergingHistory {
     /// Adds a key. Its records enter `history` too, so that faults strike them and all checkers of stores see them.
     pub(crate) fn add_key(&mut self, kind: KeyKind, fields: &[&'static str], history: &mut History, world: &World) {
         let bucket = world.catalog.bucket(world.setup.buckets[1].id).expect("it was founded");
-        let (key, name) = (self.keys.len(), format!("m{}", self.keys.len()));
+        let key = self.keys.len();
+        let name = format!("m{}", self.keys.len());
         let head = history.add_key(bucket, &name, "", world);
         self.by_name.insert(history.keys[head].name.clone(), (key, None));
         let mut cells = Vec::new();
@@ -154,7 +155,9 @@ impl MergingHistory {
             Act::Flush => self.keys.iter_mut().for_each(|key| key.calls.push(id)),
             _ => self.keys[key].calls.push(id),
         }
-        if let Some(cell) = call.cell.filter(|_| call.act.adds()) {
+        if let Some(cell) = call.cell
+            && call.act.adds()
+        {
             self.keys[key].cells[cell].additions.push(Addition {
                 call: id,
                 stamped: None,
@@ -174,7 +177,10 @@ impl MergingHistory {
         for &id in &this.calls {
             let call = &self.calls[id];
             let [sent, ended] = [call.sent_us, call.ended_us].map(|us| us as f64 / 1e6);
-            let (act, cell, dc, fate) = (call.act, call.cell, call.dc, call.fate);
+            let act = call.act;
+            let cell = call.cell;
+            let dc = call.dc;
+            let fate = call.fate;
             trace.push_str(&format!(
                 "\n  {sent:.6}–{ended:.6} call {id} {act:?} of cell {cell:?} in dc {dc} {fate:?}"
             ));

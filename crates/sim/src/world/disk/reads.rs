@@ -63,10 +63,8 @@ impl Disk {
         let mut last: Option<&RecordKey> = None;
         for (key, record) in direction.over(self.records(class).iter()) {
             let name = key.as_bytes();
-            let (is_below, is_above) = (
-                name < &range.start[..],
-                range.end.as_ref().is_some_and(|end| name >= &end[..]),
-            );
+            let is_below = name < &range.start[..];
+            let is_above = range.end.as_ref().is_some_and(|end| name >= &end[..]);
             let (is_past, border) = match direction {
                 Direction::Forwards => (is_above, Some(key)),
                 Direction::Backwards => (is_below, last),

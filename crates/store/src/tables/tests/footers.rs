@@ -14,7 +14,8 @@ const FILES: [&str; 2] = ["tables/1", "blobs/1"];
 
 /// Closed tables, and their records. [`FILES`] have several blocks, a tombstone and two long values.
 fn filled() -> (TempDir, String) {
-    let (short, long) = ("2".repeat(3_000), "3".repeat(5_000));
+    let short = "2".repeat(3_000);
+    let long = "3".repeat(5_000);
     let records = format!("a {short}, b {short}, c {long}, d {short}, e {long}");
     let (dir, _) = new(&["a 1, z 1", &format!("{records}, z")]);
     (dir, records)
@@ -29,7 +30,8 @@ fn a_bad_bit_in_a_footer_loses_no_record_and_counts_as_damage() -> io::Result<()
         let intact = std::fs::read(&path)?;
         let sections = sections_of(&path)?;
         let metadata = sections.toc().section(b"meta").expect("listed");
-        let (start, end) = (metadata.pos() as usize, (metadata.pos() + metadata.len()) as usize);
+        let start = metadata.pos() as usize;
+        let end = (metadata.pos() + metadata.len()) as usize;
         let mut places = vec![start, end - 1];
         for name in ["tli", "linked_blob_files"] {
             let section = sections.toc().section(name.as_bytes());

@@ -26,7 +26,8 @@ fn long() -> String {
 
 /// Two tables that point into value file 0: one has the names `a` to `e`, and the other has `z`.
 fn two_tables() -> (TempDir, Tables) {
-    let (long, short) = (long(), "2".repeat(3_000));
+    let long = long();
+    let short = "2".repeat(3_000);
     let (dir, tables) = new(&[&format!("a {long}, b {long}, c {long}, d {short}, e {short}, z {long}")]);
     merge_by(&tables.records, |tree| tree.major_compact(1, NEWEST)).expect("merged");
     assert_eq!(tables.records.read().tables().count(), 2);
@@ -124,7 +125,9 @@ fn the_list_of_a_lost_table_frees_no_value_of_another() -> io::Result<()> {
 #[test]
 fn intact_lists_balance_while_values_are_overwritten_removed_and_moved() -> io::Result<()> {
     let (_dir, tables) = new(&[]);
-    let (tree, long, short) = (&tables.records, long(), "2".repeat(3_000));
+    let tree = &tables.records;
+    let long = long();
+    let short = "2".repeat(3_000);
     for round in 0..8 {
         flush(
             &tables,

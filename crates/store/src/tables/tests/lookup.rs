@@ -84,7 +84,8 @@ fn a_resident_filter_knows_every_name_and_needs_no_block_cache_until_its_memory_
         };
         names.filter(passes).count() as u32
     };
-    let (cached, pinned) = (cached_bytes(&tables), tables.pinned_bytes());
+    let cached = cached_bytes(&tables);
+    let pinned = tables.pinned_bytes();
     assert_eq!(passing(0), NAMES);
     assert!(passing(1) < NAMES / 50);
     assert_eq!(cached_bytes(&tables), cached);

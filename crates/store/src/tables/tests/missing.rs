@@ -30,7 +30,8 @@ fn a_file_beyond_the_bound_of_handles_is_missed_too_and_left_to_repair() -> io::
     paths.iter().try_for_each(std::fs::remove_file)?;
     assert_eq!(tables.missing().len(), 3);
     tables.save()?;
-    let (path, prospect) = (paths[2].clone(), Prospect::Repairable);
+    let path = paths[2].clone();
+    let prospect = Prospect::Repairable;
     assert_eq!(tables.missing(), [Missing { path, prospect }]);
     Ok(())
 }
@@ -55,7 +56,8 @@ fn a_merge_writes_no_manifest_before_the_folder_of_values_is_synced() -> io::Res
 fn an_intact_copy_takes_the_place_of_a_table_that_is_corrupt_or_cut() -> io::Result<()> {
     for is_cut in [false, true] {
         let (dir, tables) = new(&["a 1"]);
-        let (table, copy) = (&tables.files()[&0].path, dir.path().join("copy"));
+        let table = &tables.files()[&0].path;
+        let copy = dir.path().join("copy");
         std::fs::copy(table, &copy)?;
         if is_cut {
             std::fs::write(table, "")?;

@@ -123,7 +123,9 @@ fn documents(round: u32, length: usize) -> impl Iterator<Item = Item> {
         let mut text = format!("{{\"id\":{number},\"round\":{round},\"lines\":[");
         while text.len() <= length {
             let noise = noise(number ^ round << 16 ^ (text.len() as u32) << 19);
-            let (article, amount, price) = (noise >> 16, noise % 9, noise % 1_000);
+            let article = noise >> 16;
+            let amount = noise % 9;
+            let price = noise % 1_000;
             text += &format!(r#"{{"article":"{article:04x}","amount":{amount},"price":{price}.99}},"#);
         }
         Ok((Bytes::from(number.to_be_bytes().to_vec()), Some(Bytes::from(text))))
@@ -142,7 +144,8 @@ fn what_is_written_again_and_again_takes_little_space_on_the_disk_and_what_it_re
             while tables.merge().expect("merged") {}
             assert_eq!(tables.unfinished_bytes(), 0, "replaced files are left");
             let files = tables.files().into_values().flat_map(|file| file.path.metadata());
-            let (told, real) = (tables.disk_bytes(), files.map(|file| file.len()).sum::<u64>());
+            let told = tables.disk_bytes();
+            let real = files.map(|file| file.len()).sum::<u64>();
             assert!(real < told + told / 20 + (16 << 10), "{real} bytes, {told} known of");
             let percent = real * 100 / (1_000 * length as u64);
             assert!(percent <= percent_max, "{length} bytes, round {round}: {percent} %");
@@ -174,7 +177,8 @@ fn garbage_never_raises_the_reserve_and_merges_move_values_only_into_spare_space
 fn all_tables_are_merged_into_one_level_only_if_the_rest_fits_and_not_again_and_again() {
     let (_dir, tables) = new(&[]);
     (0..2).for_each(|_| tables.flush(documents(0, 1_000)).expect("flushed"));
-    let (names, space) = (documents(0, 1_000).count(), tables.disk_bytes() / 4);
+    let names = documents(0, 1_000).count();
+    let space = tables.disk_bytes() / 4;
     for (removed, left) in [(0, 2 * names), (names - 1, 1)] {
         let removals = documents(0, 1_000).take(removed).map(|item| Ok((item?.0, None)));
         tables.flush(removals).expect("flushed");
@@ -208,10 +212,12 @@ fn what_was_written_and_removed_a_hundred_times_leaves_little() {
     for come_back in [true, false] {
         let (_dir, tables) = new(&[]);
         for round in 0..100_u8 {
-            let (is_there, age) = (round % 2 == 0, if come_back { 0 } else { round / 2 });
+            let is_there = round % 2 == 0;
+            let age = if come_back { 0 } else { round / 2 };
             let items = documents(1, 100).map(|item| {
                 let (name, stored) = item?;
-                Ok((Bytes::from([&[age], &name[..]].concat()), stored.filter(|_| is_there)))
+                let stored = if is_there { stored } else { None };
+                Ok((Bytes::from([&[age], &name[..]].concat()), stored))
             });
             tables.flush(items).expect("flushed");
             while tables.merge().expect("merged") {}
@@ -481,7 +487,8 @@ fn a_file_whose_io_errors_last_is_damaged_and_given_up_whoever_meets_them() {
             }
             _ => assert_eq!(corrupt(), []),
         }
-        let (control, now) = (tables.records.control_file(), Instant::now());
+        let control = tables.records.control_file();
+        let now = Instant::now();
         let probes = [0, 1, 2].map(|times| tables.read_errors.probe(&control, now + times * PERSISTENT_AFTER));
         assert_eq!(probes, [vec![], vec![], vec![file]], "{who} in {folder}");
         assert_eq!(tables.get(b"b", Wait::Always), Err(StoreError::Damaged));

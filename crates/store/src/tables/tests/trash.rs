@@ -28,7 +28,8 @@ fn replaced_files() -> (TempDir, Tables, Vec<File>, impl Iterator<Item = bool>) 
     let first = (0..2_000).map(|number| Ok((name(number), noise([3_000, 5_000][number as usize % 2]))));
     tables.flush(first).expect("flushed");
     let files = tables.files().into_values().flat_map(|file| File::open(file.path));
-    let (files, scan) = (files.collect(), records(&tables).map(|record| record.is_ok()));
+    let files = files.collect();
+    let scan = records(&tables).map(|record| record.is_ok());
     let second = (0..2_000).map(|number| Ok((name(number), noise(1))));
     tables.flush(second).expect("flushed");
     (dir, tables, files, scan)

@@ -62,7 +62,8 @@ impl Fetcher {
             return Ok(record.clone());
         }
         let index = locks.source_of(&name);
-        let (group, held) = (locks.group(index), locks.handle(index));
+        let group = locks.group(index);
+        let held = locks.handle(index);
         let number = (self.link).send(group, &Request::Get(held, name.clone()), 0, LOCK_EXPIRY_MS / 2);
         match self.link.answer(number).await {
             Some(Reply::Record(record)) => Ok(record.map(|record| locks.translated(index, &name, record))),
@@ -71,7 +72,8 @@ impl Fetcher {
     }
 
     pub(crate) async fn scan(&mut self, locks: &HeldLocks, range: Range) -> Result<Page, Failure> {
-        let (index, group_end) = (locks.source_of(&range.start), self.group_end.take());
+        let index = locks.source_of(&range.start);
+        let group_end = self.group_end.take();
         let is_wanted = |(asked, page): &(Range, Page)| {
             (&asked.start, &asked.end, asked.direction) == (&range.start, &range.end, range.direction)
                 && page.fits(&range)
@@ -103,7 +105,8 @@ impl Fetcher {
         let next = (index + 1..index + self.groups).map_while(|index| range_of_group(locks, index, range));
         let ranges = Vec::from_iter([range.clone()].into_iter().chain(next));
         let send = |(index, range): (usize, &Range)| {
-            let (group, held) = (locks.group(index), locks.handle(index));
+            let group = locks.group(index);
+            let held = locks.handle(index);
             (self.link).send(group, &Request::Scan(held, range.clone()), 0, LOCK_EXPIRY_MS / 2)
         };
         let replies = self.link.answers((index..).zip(&ranges).map(send).collect()).await;

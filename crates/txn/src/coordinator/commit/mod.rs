@@ -99,7 +99,8 @@ impl Coordinator {
             return None;
         }
         let mut parts = self.map().share_out(slots);
-        let (turn, began_ms) = (self.turn.take(), link.now_ms());
+        let turn = self.turn.take();
+        let began_ms = link.now_ms();
         let (txn, mut round) = (turn.as_ref()).map_or_else(|| (link.random(), 0), |turn| (turn.txn, turn.round));
         let mut locks = HeldLocks {
             txn,
@@ -120,7 +121,8 @@ impl Coordinator {
         // The timeout grows with each refusal, so that a slow link does not fail for ever.
         let timeout_ms = (LOCK_TIMEOUT_MS << self.refusals.min(2)).min(LOCK_EXPIRY_MS / 2);
         // If all groups have just answered, a busy one is not stuck behind a dead one, so it is worth asking again.
-        let (mut refusal, mut repeats) = (None, if asks_first { REPEATS_MAX } else { 0 });
+        let mut refusal = None;
+        let mut repeats = if asks_first { REPEATS_MAX } else { 0 };
         while let Some(asked) = parts.chunks(at_once).next() {
             let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
             // Waiting can't deadlock for the lowest missing lock, nor for passing locks: those are for reads that need
@@ -143,7 +145,8 @@ impl Coordinator {
                 link.send(*group, &request, wait_ms, timeout_ms)
             };
             let replies = link.answers(asked.iter().map(send).collect()).await;
-            let (mut has_gap, mut moved) = (false, Vec::new());
+            let mut has_gap = false;
+            let mut moved = Vec::new();
             for ((group, slots), reply) in asked.iter().zip(replies) {
                 match reply {
                     Some(Reply::Granted(_)) if has_gap && active(Mutant::WaitsInAnyOrder) => {}
@@ -161,7 +164,8 @@ impl Coordinator {
                     }
                     Some(Reply::Busy) if !may_wait => has_gap = true,
                     Some(Reply::Busy) if repeats > 0 => {
-                        (repeats, has_gap) = (repeats - 1, true);
+                        repeats -= 1;
+                        has_gap = true;
                         self.wait_longer();
                     }
                     Some(Reply::Moved(end)) => {
@@ -175,7 +179,8 @@ impl Coordinator {
                             let is_committed = false;
                             link.tell(*group, &Request::End { txn, is_committed });
                         }
-                        (refusal, has_gap) = (Some((*group, other)), true);
+                        refusal = Some((*group, other));
+                        has_gap = true;
                     }
                 }
             }
@@ -198,7 +203,11 @@ impl Coordinator {
         if parts.is_empty() {
             let context = link.state().context;
             let dates = locks.grants.iter().map(|granted| granted.grant.wall_ms);
-            let latest = dates.max().filter(|_| !active(Mutant::OwnDateOnly)).unwrap_or(0);
+            let latest = if active(Mutant::OwnDateOnly) {
+                0
+            } else {
+                dates.max().unwrap_or(0)
+            };
             locks.wall_ms = Feed {
                 wall_ms: latest,
                 ..Feed::default()
@@ -242,7 +251,8 @@ impl Coordinator {
             };
             self.turn = Some(position.queue(&self.link, group, wanted).await);
             // With its old age, the transaction would overtake those clients in the other groups' lock queues.
-            (self.refusals, self.since_ms) = (0, None);
+            self.refusals = 0;
+            self.since_ms = None;
         }
     }
 
@@ -273,7 +283,8 @@ impl Coordinator {
 
     /// Releases the locks of a transaction that is sure not to commit.
     pub(crate) fn release(&self, locks: &HeldLocks) {
-        let (txn, is_committed) = (locks.txn, false);
+        let txn = locks.txn;
+        let is_committed = false;
         locks
             .groups()
             .for_each(|group| self.link.tell(group, &Request::End { txn, is_committed }));
@@ -294,11 +305,13 @@ impl Coordinator {
     /// each grant.
     pub(crate) async fn commit(&mut self, locks: &HeldLocks, effects: Vec<Effects>) -> CommitOutcome {
         let is_long = effects.iter().map(Effects::bytes).sum::<usize>() > PIPELINE_BYTES;
-        let (primary, held) = (locks.primary(), locks.handle(0));
+        let primary = locks.primary();
+        let held = locks.handle(0);
         let mut effects = effects.into_iter();
         let own = effects.next().expect("a transaction has a primary participant");
         let prepare = |(index, effects)| {
-            let (group, held) = (locks.group(index), locks.handle(index));
+            let group = locks.group(index);
+            let held = locks.handle(index);
             (self.link).send(group, &Request::Prepare { held, primary, effects }, 0, TIMEOUT_MS)
         };
         let numbers = Vec::from_iter((1..).zip(effects).map(prepare));
@@ -316,7 +329,8 @@ impl Coordinator {
             self.link.tell(primary, &Request::Renew(locks.txn));
         }
         self.link.report(Report::InDoubt(true));
-        let (others, effects) = (others_of(locks), own);
+        let others = others_of(locks);
+        let effects = own;
         match self
             .link
             .call(primary, &Request::Decide { held, others, effects })

@@ -18,7 +18,9 @@ const SCAN_GROUPS_MAX: usize = 32;
 /// For a [scan](ListedPage::Scan), locks the groups from its slot on, up to the first that does not answer. For any
 /// other page, locks all that answer. `None` if no lock was granted; the caller may try again.
 pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
-    let (txn, mode, began_ms) = (link.random(), LockMode::Passing, link.now_ms());
+    let txn = link.random();
+    let mode = LockMode::Passing;
+    let began_ms = link.now_ms();
     let (is_scan, first) = match page {
         ListedPage::Scan(first) => (true, first),
         _ => (false, 0),
@@ -36,7 +38,8 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
             round: 0,
         };
         // The other groups' locks must outlast the wait for this one.
-        let (wait_ms, timeout_ms) = (LOCK_TIMEOUT_MS_MAX / 2, LOCK_EXPIRY_MS / 2);
+        let wait_ms = LOCK_TIMEOUT_MS_MAX / 2;
+        let timeout_ms = LOCK_EXPIRY_MS / 2;
         let request = Request::Lock(wanted, Reads::default());
         if is_scan && slots.bounds().first == first {
             link.send(*group, &request, wait_ms, timeout_ms)
@@ -45,7 +48,9 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
         }
     };
     let replies = link.answers(parts.iter().map(send).collect()).await;
-    let (mut grants, mut has_gap, mut has_moved) = (Vec::new(), false, false);
+    let mut grants = Vec::new();
+    let mut has_gap = false;
+    let mut has_moved = false;
     for ((group, slots), reply) in parts.into_iter().zip(replies) {
         match reply {
             Some(Reply::Granted(grant)) if grant.is_valid() && grant.slots == slots => {
@@ -60,10 +65,14 @@ pub(crate) async fn lock(link: &Link, page: ListedPage) -> Option<HeldLocks> {
             _ => has_gap = true,
         }
     }
-    let (mut kept, mut end) = (0, first);
-    for GroupGrant { grant, .. } in grants.iter().filter(|_| !has_moved) {
-        if !is_scan || grant.slots.bounds().first == end {
-            (kept, end) = (kept + 1, grant.slots.bounds().end);
+    let mut kept = 0;
+    let mut end = first;
+    if !has_moved {
+        for GroupGrant { grant, .. } in grants.iter() {
+            if !is_scan || grant.slots.bounds().first == end {
+                kept += 1;
+                end = grant.slots.bounds().end;
+            }
         }
     }
     for GroupGrant { group, grant } in grants.drain(kept..) {

@@ -37,7 +37,8 @@ pub(crate) async fn fetch(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> 
 }
 
 async fn fetch_some(link: &Link, primary: GroupNumber, shas: &[Bytes]) -> Option<()> {
-    let (mut unheard, mut missing) = (Vec::from_iter(link.map().ranges()), BTreeSet::from_iter(shas));
+    let mut unheard = Vec::from_iter(link.map().ranges());
+    let mut missing = BTreeSet::from_iter(shas);
     let request = Request::HasScripts(shas.to_vec());
     for timeout_ms in SEARCH_MS {
         if missing.is_empty() || link.is_cancelled() {

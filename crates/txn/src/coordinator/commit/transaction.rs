@@ -54,7 +54,7 @@ impl CoordinatorTask {
                 });
             }
             let page = (languages.find(job.language())).and_then(|language| language.listed_page(&job));
-            let page = page.filter(|_| context.has_split_recovery);
+            let page = if context.has_split_recovery { page } else { None };
             if page.is_some() {
                 needs = Needs::default();
                 needs.add(Need::AllGroups);
@@ -67,7 +67,7 @@ impl CoordinatorTask {
             let takes_turns = wait_ms > 0 && job.may_write() && context.has_split_recovery;
             let position = takes_turns.then(|| QueuePosition::new(&link, since_ms));
             // The time that a client has spent blocked on empty keys must not move it ahead in the lock queues.
-            let since_ms = since_ms.filter(|_| wait_ms == 0);
+            let since_ms = if wait_ms == 0 { since_ms } else { None };
             let mut transaction = Transaction {
                 page,
                 missed: Vec::new(),
@@ -137,7 +137,8 @@ impl Transaction {
             self.coordinator.release(&locks);
             return false;
         }
-        let (link, ran) = (self.coordinator.link.clone(), self.run(&mut locks).await);
+        let link = self.coordinator.link.clone();
+        let ran = self.run(&mut locks).await;
         if ran.is_some() && !self.missed.is_empty() {
             self.coordinator.release(&locks);
             self.seek_scripts(locks.primary()).await;
@@ -148,9 +149,11 @@ impl Transaction {
                 Ending::Answered(replies) | Ending::TimedOut(replies) => (done, root, replies),
                 Ending::Waits(signals) => {
                     link.state().held_bytes = 0;
-                    let (mut position, until_ms) = (self.coordinator.position.take(), self.waits_until_ms);
+                    let mut position = self.coordinator.position.take();
+                    let until_ms = self.waits_until_ms;
                     let groups = turns::await_elements(&link, &locks, signals, position.as_mut(), until_ms).await;
-                    let (txn, round) = (locks.txn, self.coordinator.next_round);
+                    let txn = locks.txn;
+                    let round = self.coordinator.next_round;
                     let turn = groups.map(|groups| Turn {
                         txn,
                         round,
@@ -215,7 +218,8 @@ impl Transaction {
     }
 
     async fn seek_scripts(&mut self, primary: GroupNumber) {
-        let (link, missed) = (&self.coordinator.link, std::mem::take(&mut self.missed));
+        let link = &self.coordinator.link;
+        let missed = std::mem::take(&mut self.missed);
         match script_copies::fetch(link, primary, &missed).await {
             Some(()) => self.sought.extend(missed.into_iter().map(|sha| (primary, sha))),
             None => link.sleep(1 + link.random() % 20).await,
@@ -224,7 +228,8 @@ impl Transaction {
 
     /// Plans the job, and fetches the shared records that the plan needs. `None` if a group has not answered.
     async fn plan(&self) -> Option<AccessPlan> {
-        let (link, map) = (&self.coordinator.link, self.coordinator.link.map());
+        let link = &self.coordinator.link;
+        let map = self.coordinator.link.map();
         let Some(language) = self.languages.find(self.job.language()).filter(|it| it.plans()) else {
             return Some(AccessPlan::default());
         };
@@ -237,7 +242,8 @@ impl Transaction {
                     is_fresh = true;
                 }
                 Err(name) => {
-                    let (group, peek) = (map.group_of(link.random() as u16 % SLOTS), Request::Peek(name.clone()));
+                    let group = map.group_of(link.random() as u16 % SLOTS);
+                    let peek = Request::Peek(name.clone());
                     let Some(Reply::Record(record)) = link.answer(link.send(group, &peek, 0, LOCK_EXPIRY_MS / 2)).await
                     else {
                         link.sleep(1 + link.random() % 20).await;
@@ -277,14 +283,17 @@ impl Transaction {
         }
         let mut database = Database::new(self.languages.clone());
         {
-            let (state, root) = (&mut *database.tx.state(), locks.root(context.split?.salt));
-            (state.root, state.stored_root) = (root, Some(root));
+            let state = &mut *database.tx.state();
+            let root = locks.root(context.split?.salt);
+            state.root = root;
+            state.stored_root = Some(root);
             state.scope = Scope::Transaction(Box::new(locks.clone()));
         }
         database.begin(CallId::default(), &self.job, context);
         database.tx.state().write_set.is_new = true;
         database.tx.state().write_set.room.is_exhausted = locks.is_out_of_room();
-        let (mut given, mut stop_ms) = (Given::Nothing, link.now_ms() + self.job_ms_max);
+        let mut given = Given::Nothing;
+        let mut stop_ms = link.now_ms() + self.job_ms_max;
         while !link.is_cancelled() {
             self.coordinator.renew(locks);
             link.state().held_bytes = {
@@ -292,7 +301,8 @@ impl Transaction {
                 fetcher.held_bytes() + write_set.held_bytes + write_set.written_bytes() + write_set.replies.len()
             };
             if link.now_ms() >= stop_ms {
-                (given, stop_ms) = (Given::Nothing, u64::MAX);
+                given = Given::Nothing;
+                stop_ms = u64::MAX;
                 let after_ms = self.job_ms_max;
                 database.abort(Error::Stopped { after_ms });
             }
@@ -304,7 +314,8 @@ impl Transaction {
                     continue;
                 }
                 Step::Done(done) => {
-                    let (primary, missed) = (locks.primary(), database.tx.memo::<Misses>().0.take());
+                    let primary = locks.primary();
+                    let missed = database.tx.memo::<Misses>().0.take();
                     let is_unsought = |sha: &Bytes| !self.sought.contains(&(primary, sha.clone()));
                     self.missed = missed.into_iter().filter(is_unsought).collect();
                     return Some((done, database.tx.state().root));

@@ -53,7 +53,9 @@ impl QueuePosition {
 
     /// Waits in a group until the earlier clients there have been served. The job must hold no lock.
     pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: LockRequest) -> Turn {
-        let (txn, rank, signals) = (wanted.txn, self.rank, Vec::new());
+        let txn = wanted.txn;
+        let rank = self.rank;
+        let signals = Vec::new();
         let request = Request::LockInTurn {
             wanted,
             reads: Reads::default(),
@@ -81,7 +83,8 @@ impl QueuePosition {
 impl Turn {
     /// Releases the locks, because no attempt will inherit them.
     pub(crate) fn give_up(self, link: &Link) {
-        let (txn, is_committed) = (self.txn, false);
+        let txn = self.txn;
+        let is_committed = false;
         link.tell_all(self.groups, &Request::End { txn, is_committed });
     }
 }
@@ -104,9 +107,11 @@ pub(crate) async fn await_elements(
     }
     let rank = position.map(|position| position.rank);
     let wait_ms = until_ms.saturating_sub(link.now_ms()).clamp(1, AWAIT_MS_MAX);
-    let (mut numbers, mut groups) = (Vec::new(), Vec::new());
+    let mut numbers = Vec::new();
+    let mut groups = Vec::new();
     for (at, signals) in by_grant.into_iter().enumerate() {
-        let (group, held) = (locks.group(at), locks.handle(at));
+        let group = locks.group(at);
+        let held = locks.handle(at);
         if signals.is_empty() {
             link.tell(group, &Request::Confirm(held));
             continue;

@@ -46,7 +46,8 @@ impl Directory {
     pub(crate) fn plan(&self, language: &Rc<dyn DynLanguage>, job: &Job) -> Result<AccessPlan, Name> {
         self.tx.state().write_set = Default::default();
         let mut planning = language.clone().plan(self.tx.clone(), job.clone());
-        let (mut used, mut pauses) = (Vec::new(), 0);
+        let mut used = Vec::new();
+        let mut pauses = 0;
         loop {
             if let Poll::Ready(mut plan) = planning.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
                 plan.names.append(&mut used);

@@ -110,10 +110,15 @@ impl Map {
     /// or may use keys that it does not name. No two parts share a slot, so they may run side by side even if the map
     /// is out of date. They share the pipeline's limit on replies.
     pub fn divide(&self, languages: &Languages, job: &Job) -> Vec<GroupJob> {
-        let Some(language) = languages.find(job.language()).filter(|_| !job.is_transaction()) else {
+        let Some(language) = languages.find(job.language()) else {
             return Vec::new();
         };
-        let (mut numbers, mut parts, mut count) = (BTreeMap::new(), Vec::<(GroupNumber, Vec<usize>)>::new(), 0);
+        if job.is_transaction() {
+            return Vec::new();
+        }
+        let mut numbers = BTreeMap::new();
+        let mut parts = Vec::<(GroupNumber, Vec<usize>)>::new();
+        let mut count = 0;
         let jobs = language.divide(job, &mut |keys| {
             let mut groups = keys.iter().map(|key| self.group_of(slot_of(key)));
             let group = groups.next()?;
@@ -159,7 +164,8 @@ impl Map {
                 let group = chosen.or(groups.peek().copied());
                 let fits = !is_spread && groups.all(|other| Some(other) == group);
                 if std::mem::take(&mut is_first) {
-                    (chosen, is_spread) = (group, !fits);
+                    chosen = group;
+                    is_spread = !fits;
                     return true;
                 }
                 chosen = if fits { group } else { chosen };
@@ -186,7 +192,10 @@ impl Needs {
             Need::Range(range) if self.ranges.len() < MISSES_MAX => self.ranges.push(range),
             Need::Slot(_) | Need::Range(_) | Need::Bucket => self.of_bucket = Some(Need::Bucket),
             Need::AllGroups => self.of_bucket = self.of_bucket.or(Some(need)),
-            Need::Alignment => (self.of_bucket, self.writes) = (Some(Need::Bucket), true),
+            Need::Alignment => {
+                self.of_bucket = Some(Need::Bucket);
+                self.writes = true;
+            }
         }
         true
     }

@@ -146,7 +146,8 @@ impl SplitCopier<'_> {
     /// failure.
     async fn next_piece(&mut self) -> Option<Option<u64>> {
         self.pieces += 1;
-        let (attempt, number) = (self.attempt, self.pieces);
+        let attempt = self.attempt;
+        let number = self.pieces;
         let Reply::Piece(piece) = self.link.call(self.parent, &Request::Piece { attempt, number }).await? else {
             return None;
         };

@@ -22,7 +22,8 @@ impl CoordinatorTask {
     /// a call fails or the group has been emptied.
     pub fn measure(map: Rc<Map>, context: JobContext, group: GroupNumber) -> Self {
         Self::new(map, context, async move |link| {
-            let (mut sizes, mut next) = (BTreeMap::<u16, u64>::new(), Some(Name::new()));
+            let mut sizes = BTreeMap::<u16, u64>::new();
+            let mut next = Some(Name::new());
             while let Some(from) = next {
                 let Some(Reply::Sizes(page, rest)) = link.call(group, &Request::Measure(from)).await else {
                     return;
@@ -56,10 +57,8 @@ impl CoordinatorTask {
 /// False if one half would have a far larger share of the bytes than of the slots. The size limit is divided by slots,
 /// so that half would evict keys that the bucket has room for.
 fn is_even(sizes: &BTreeMap<u16, u64>, slots: SlotRange, first: u16) -> bool {
-    let (all, below) = (
-        sizes.values().sum::<u64>(),
-        sizes.range(..first).map(|(_, bytes)| bytes).sum(),
-    );
+    let all = sizes.values().sum::<u64>();
+    let below = sizes.range(..first).map(|(_, bytes)| bytes).sum();
     let lower = first.saturating_sub(slots.first);
     let fits = |(bytes, own): (u64, u16)| {
         100 * u128::from(bytes) * u128::from(slots.len())
@@ -70,7 +69,8 @@ fn is_even(sizes: &BTreeMap<u16, u64>, slots: SlotRange, first: u16) -> bool {
 
 /// The slot that divides the bytes most evenly. `None` if even then one half would be too small.
 fn median(sizes: &BTreeMap<u16, u64>) -> Option<u16> {
-    let (total, mut below) = (sizes.values().sum::<u64>(), 0);
+    let total = sizes.values().sum::<u64>();
+    let mut below = 0;
     let smaller_half = |(&slot, &bytes): (&u16, &u64)| {
         below += bytes;
         ((below - bytes).min(total - (below - bytes)), slot)

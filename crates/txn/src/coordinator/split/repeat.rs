@@ -13,7 +13,8 @@ use crate::protocol::split::Offer;
 /// If none does, the child continues with the records that it has. A group that lacks its own slots answers `Busy`, so
 /// the lowest goes first. `None` if this attempt has failed.
 pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option<()> {
-    let (map, has_split_recovery) = (link.map(), link.state().context.has_split_recovery);
+    let map = link.map();
+    let has_split_recovery = link.state().context.has_split_recovery;
     let end = map.ranges().find(|(_, slots)| slots.contains(first))?.1.end;
     let below = Vec::from_iter(map.ranges().filter(|(_, slots)| slots.first < first));
     let mut nearest = None;
@@ -42,11 +43,13 @@ pub(crate) async fn claim(link: &Link, child: GroupNumber, first: u16) -> Option
 }
 
 async fn take_offer(link: &Link, parent: GroupNumber, child: GroupNumber, offer: Box<Offer>) -> Option<()> {
-    let (slots, attempt) = (offer.inheritance.slots, offer.inheritance.attempt);
+    let slots = offer.inheritance.slots;
+    let attempt = offer.inheritance.attempt;
     if clear(link, child, attempt).await? == Child::Serves {
         return Some(());
     }
-    let (flushes, mut next) = (offer.inheritance.root().flushes, Some(Name::new()));
+    let flushes = offer.inheritance.root().flushes;
+    let mut next = Some(Name::new());
     while let Some(from) = next {
         let piece;
         (piece, next) = match link.call(parent, &Request::Reread { slots, from }).await? {

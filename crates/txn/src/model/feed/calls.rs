@@ -293,7 +293,8 @@ impl Opening {
 impl Records {
     pub(crate) fn of(replies: &Replies) -> Result<Self, Refusal> {
         answer(replies, |reader| {
-            let (next, is_last) = (take_position(reader)?, reader.byte()? != 0);
+            let next = take_position(reader)?;
+            let is_last = reader.byte()? != 0;
             let stored = writes_in(&reader.rest())?.into_iter();
             let records = stored.map(|(name, value)| Record::from_stored(&name, &value?));
             Some(Self {

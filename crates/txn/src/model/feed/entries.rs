@@ -34,9 +34,11 @@ pub(crate) struct Payload {
 
 impl Payload {
     pub(crate) fn decode(payload: &Bytes) -> Option<Self> {
-        let (mut reader, mut entries) = (Reader::new(payload), Vec::new());
+        let mut reader = Reader::new(payload);
+        let mut entries = Vec::new();
         while let revision @ 1.. = reader.counter()? {
-            let (generation, mut writes) = (reader.number()?.try_into().ok()?, Vec::new());
+            let generation = reader.number()?.try_into().ok()?;
+            let mut writes = Vec::new();
             while *reader.left().first()? != 0 {
                 writes.push(take_write(&mut reader)?);
             }

@@ -89,7 +89,8 @@ impl Backlog {
     /// Records whether notes or flushed generations are left after a piece of the sweep.
     pub(crate) fn on_orphans(&mut self, has_notes: bool, has_flushes: bool) {
         if !has_notes {
-            (self.notes, self.trimmed_elements) = (0, 0);
+            self.notes = 0;
+            self.trimmed_elements = 0;
         }
         if !has_flushes {
             self.flushed_keys = 0;

@@ -113,7 +113,9 @@ impl LockTable {
     /// Returns a slot that the request must wait for, or `None` if it can be granted. A request that waits keeps its
     /// position in the queue until it is granted or withdrawn.
     pub(crate) fn request(&mut self, wanted: &LockRequest, node: u32, now_ms: u64) -> Option<u16> {
-        let (txn, mode, slots) = (wanted.txn, wanted.mode, &wanted.slots);
+        let txn = wanted.txn;
+        let mode = wanted.mode;
+        let slots = &wanted.slots;
         let index = self.waiting.iter().position(|waiting| waiting.txn == txn);
         let began_ms = i128::from(now_ms) - i128::from(wanted.age_ms);
         let began_ms = index.map_or(began_ms, |index| self.waiting[index].began_ms);
@@ -217,9 +219,11 @@ impl LockTable {
     }
 
     fn count(&mut self, lock: &Lock, change: impl Fn(u16) -> u16) {
-        for range in lock.slots.ranges().iter().filter(|_| lock.mode != LockMode::Passing) {
-            let holders = &mut self.holders[range.indexes()];
-            holders.iter_mut().for_each(|holders| *holders = change(*holders));
+        if lock.mode != LockMode::Passing {
+            for range in lock.slots.ranges().iter() {
+                let holders = &mut self.holders[range.indexes()];
+                holders.iter_mut().for_each(|holders| *holders = change(*holders));
+            }
         }
     }
 
@@ -278,7 +282,8 @@ mod tests {
             node: 1,
         };
         locks.grant(1, lock);
-        let (young, old) = (wanted(2, 0), wanted(3, 600));
+        let young = wanted(2, 0);
+        let old = wanted(3, 600);
         assert_eq!(locks.request(&young, 1, 1_000), Some(7));
         assert_eq!(locks.request(&old, 1, 1_100), Some(7));
         locks.release(1, &mut Vec::new());

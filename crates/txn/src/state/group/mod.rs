@@ -59,14 +59,16 @@ impl Group {
 
     /// Gives up the slots from `end` on, and retains no copy of them.
     pub(crate) fn narrow(&mut self, end: u16) {
-        (self.stored.slots.end, self.copy) = (end, None);
+        self.stored.slots.end = end;
+        self.copy = None;
         self.begin_deleting(None);
     }
 
     /// Has the sweep scan all records, and delete those of slots that the group neither owns nor retains.
     pub(crate) fn begin_deleting(&mut self, orphaned_range: Option<OrphanedRange>) {
         self.orphaned_range = orphaned_range;
-        (self.stored.has_orphaned_range, self.orphaned_from) = (true, Name::new());
+        self.stored.has_orphaned_range = true;
+        self.orphaned_from = Name::new();
     }
 
     /// True if this is its bucket's only group, and no transaction or split has a lock here.

@@ -117,7 +117,8 @@ mod tests {
             keys: 11,
             bytes: 12,
         };
-        (stored.recovery.retained, stored.recovery.cleared_min) = (vec![retained], 13);
+        stored.recovery.retained = vec![retained];
+        stored.recovery.cleared_min = 13;
         let bytes = [2, 1, 2, 3, 0, 0, 4, 5, 6, 1, 2, 7, 1, 2, 8, 9, 10, 11, 12, 13];
         assert_eq!(stored.encode(), bytes[..]);
         assert_eq!(GroupRecord::decode(&bytes).unwrap().encode(), bytes[..]);

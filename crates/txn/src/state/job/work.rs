@@ -29,7 +29,8 @@ impl Work {
 
     /// Takes the work so far off the job's account.
     pub(crate) fn forgive(&mut self) {
-        (self.done, self.at_pause) = (0, 0);
+        self.done = 0;
+        self.at_pause = 0;
     }
 }
 

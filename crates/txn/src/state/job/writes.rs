@@ -161,7 +161,8 @@ impl Writes {
     }
 
     pub(crate) fn undo(&mut self, mark: Mark) {
-        (self.open, self.bytes) = (mark.outer, mark.bytes);
+        self.open = mark.outer;
+        self.bytes = mark.bytes;
         if mark.bytes == 0 {
             // Clear all at once: a long job that is stopped must not need seconds more to roll back.
             self.records.clear();
@@ -171,7 +172,10 @@ impl Writes {
             && let Some(Replaced { position, old }) = self.replaced.pop()
         {
             match old {
-                Some(old) => (self.records[position].1, self.written_under[position]) = (old.value, old.written_under),
+                Some(old) => {
+                    self.records[position].1 = old.value;
+                    self.written_under[position] = old.written_under;
+                }
                 None => self.remove_last(position),
             }
         }
@@ -179,7 +183,8 @@ impl Writes {
 
     /// Ends the job, and returns all its writes.
     pub(crate) fn finish(&mut self) -> Vec<Write> {
-        (self.open, self.bytes) = (0, 0);
+        self.open = 0;
+        self.bytes = 0;
         if !self.records.is_empty() {
             self.last_count = self.records.len();
             self.clear_indexes();
@@ -231,7 +236,8 @@ mod tests {
     fn a_script_that_writes_one_name_again_and_again_keeps_one_old_value() {
         let mut writes = Writes::default();
         writes.put("name".into(), Some("first".into()));
-        let (bytes, script) = (writes.bytes(), writes.mark());
+        let bytes = writes.bytes();
+        let script = writes.mark();
         for _ in 0..10 {
             let command = writes.mark();
             writes.put("name".into(), None);
@@ -245,7 +251,9 @@ mod tests {
     proptest! {
         #[test]
         fn nested_marks_roll_back_as_copies_of_a_map_would(actions in vec((0..6_u8, 0..8_u8), 0..120)) {
-            let (mut writes, mut model, mut marks) = (Writes::default(), BTreeMap::new(), Vec::new());
+            let mut writes = Writes::default();
+            let mut model = BTreeMap::new();
+            let mut marks = Vec::new();
             for (step, (action, number)) in actions.into_iter().enumerate() {
                 let name = Name::copy_from_slice(&[number]);
                 match action {

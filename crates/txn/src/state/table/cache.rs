@@ -203,7 +203,8 @@ impl Slots {
     }
 
     fn insert(&mut self, hash: u64, slot: Slot) {
-        let (seed, bytes) = (self.seed, slot.bytes());
+        let seed = self.seed;
+        let bytes = slot.bytes();
         self.records_bytes += bytes;
         (self.slots).insert(hash, slot, |slot| hash_of(seed, slot.owner, slot.name()));
         self.make_room_for(bytes);

@@ -61,7 +61,8 @@ impl OpenEntry {
         if let Some(offset) = last.checked_sub(self.start) {
             let mut rest = &self.data[offset as usize..];
             let (_, old) = take_change(&mut rest).expect("a change begins there");
-            let (old_bytes, end) = (old.map(<[u8]>::len), self.data.len() - rest.len());
+            let old_bytes = old.map(<[u8]>::len);
+            let end = self.data.len() - rest.len();
             if old_bytes == value.map(<[u8]>::len) {
                 let value = value.unwrap_or_default();
                 self.data[end - value.len()..end].copy_from_slice(value);
@@ -78,7 +79,8 @@ impl OpenEntry {
 
     /// Returns the data, with one change for each record, and begins the next entry.
     pub(super) fn close(&mut self) -> Bytes {
-        let (data, mut replaced) = (std::mem::take(&mut self.data), std::mem::take(&mut self.replaced));
+        let data = std::mem::take(&mut self.data);
+        let mut replaced = std::mem::take(&mut self.replaced);
         self.last_bytes = data.len();
         self.start += data.len() as u64;
         // The log counts an entry by its length, so it may have little spare memory.

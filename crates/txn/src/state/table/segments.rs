@@ -131,9 +131,11 @@ impl<T> Segments<T> {
     /// Changes a segment, and keeps the table's length and memory up to date.
     fn change<R>(&mut self, segment: usize, change: impl FnOnce(&mut HashTable<T>) -> R) -> R {
         let segment = &mut self.segments[segment];
-        let (len, bytes) = (self.len - segment.len(), self.bytes - segment.allocation_size());
+        let len = self.len - segment.len();
+        let bytes = self.bytes - segment.allocation_size();
         let result = change(segment);
-        (self.len, self.bytes) = (len + segment.len(), bytes + segment.allocation_size());
+        self.len = len + segment.len();
+        self.bytes = bytes + segment.allocation_size();
         result
     }
 }
@@ -162,7 +164,8 @@ mod tests {
     #[test]
     fn the_hand_comes_to_every_item_and_frees_the_buckets_of_those_that_went() {
         let mut table = filled();
-        let (bytes, buckets) = (table.bytes(), table.segments.iter().map(HashTable::num_buckets));
+        let bytes = table.bytes();
+        let buckets = table.segments.iter().map(HashTable::num_buckets);
         for _ in 0..buckets.sum::<usize>() + table.segments.len() {
             table.visit_next(|item| *item % 100 != 0, |item| mixed(*item));
         }

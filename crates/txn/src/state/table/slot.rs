@@ -196,7 +196,8 @@ mod tests {
     #[test]
     fn a_written_value_is_kept_without_a_copy_unless_that_would_keep_a_larger_buffer() {
         let is_adopted = |value: Bytes| {
-            let (at, expected) = (value.as_ptr(), value.to_vec());
+            let at = value.as_ptr();
+            let expected = value.to_vec();
             let slot = Slot::written(Owner(1), 0, b"name", Some(value), 1);
             assert_eq!(slot.value(), Some(&expected[..]));
             slot.value().is_some_and(|kept| kept.as_ptr() == at)
@@ -204,7 +205,8 @@ mod tests {
         let buffer = || Bytes::from_iter((0..8_192).map(|at| at as u8));
         assert!(is_adopted(buffer()) && !is_adopted(vec![1; ADOPTED_BYTES_MIN - 1].into()));
         for part in [0..300, 4_000..4_300, 7_892..8_192] {
-            let (only_part, whole) = (buffer().slice(part.clone()), buffer());
+            let only_part = buffer().slice(part.clone());
+            let whole = buffer();
             assert!(!is_adopted(only_part) && !is_adopted(whole.slice(part)));
         }
     }

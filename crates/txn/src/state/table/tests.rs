@@ -56,8 +56,10 @@ proptest! {
         bytes_max in prop_oneof![Just(0_u64), 200..20_000_u64],
     ) {
         let mut table = Table::new(&limited(bytes_max), 7);
-        let (mut latest, mut store) = (BTreeMap::new(), BTreeMap::new());
-        let (mut log, mut stored) = (Vec::<Vec<Write>>::new(), 0);
+        let mut latest = BTreeMap::new();
+        let mut store = BTreeMap::new();
+        let mut log = Vec::<Vec<Write>>::new();
+        let mut stored = 0;
         for (step, action) in actions.into_iter().enumerate() {
             match action {
                 Action::Read(number) => {
@@ -130,7 +132,8 @@ fn the_records_of_an_ended_term_go_although_the_limit_is_not_reached() {
         table.log(|_| 1);
         table.on_stored(1);
     }
-    let ([ended, serving], full) = (tables, cache.usage());
+    let [ended, serving] = tables;
+    let full = cache.usage();
     drop(ended);
     (0..100).for_each(|_| cache.limit(1 << 30));
     assert_eq!(cache.usage().records, 10);
@@ -164,7 +167,8 @@ fn the_limit_holds_for_short_and_long_values_and_for_values_that_grow() {
 #[test]
 fn records_that_are_read_again_outlast_a_stream_of_others() {
     let cache = limited(1 << 20);
-    let (table, mut misses) = (Table::new(&cache, 1), 0);
+    let table = Table::new(&cache, 1);
+    let mut misses = 0;
     for step in 0..100_000 {
         table.fill(&name(1_000 + step), Some(&[1; 100]));
         if get(&table, step % 500).is_none() {

@@ -112,7 +112,8 @@ impl Callgrind {
     }
 
     fn await_states(&self, is_wanted: fn(char) -> bool) -> anyhow::Result<()> {
-        let (started, mut pause) = (Instant::now(), POLL_EVERY / 8);
+        let started = Instant::now();
+        let mut pause = POLL_EVERY / 8;
         while !self.states()?.into_iter().all(is_wanted) {
             ensure!(started.elapsed() < WAIT_TIME_MAX, "the server stays busy");
             std::thread::sleep(pause);

@@ -169,7 +169,10 @@ mod tests {
 
     #[test]
     fn recorded_counts_pass_and_other_cases_keep_their_ceilings() -> anyhow::Result<()> {
-        let get = set_with(|counts| (counts.allocations, counts.logged_bytes) = (0.0, 0.0));
+        let get = set_with(|counts| {
+            counts.allocations = 0.0;
+            counts.logged_bytes = 0.0;
+        });
         let mut ceilings = Ceilings::parse("hset 1 2 3 4\nset 1 1 1 1")?;
         ceilings.record(Case::Get, &get)?;
         ceilings.record(Case::Set, &SET)?;

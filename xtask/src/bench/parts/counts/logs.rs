@@ -49,7 +49,8 @@ impl LogEnd {
 }
 
 fn end_of_batches(segment: &File) -> anyhow::Result<u64> {
-    let (mut offset, mut first_position) = (0, None);
+    let mut offset = 0;
+    let mut first_position = None;
     loop {
         let mut head = [0; 16];
         match segment.read_exact_at(&mut head, offset) {
@@ -94,7 +95,8 @@ mod tests {
 
     #[test]
     fn a_segment_ends_at_zeros_at_old_batches_or_with_its_file() -> anyhow::Result<()> {
-        let (data, old) = (tempfile::tempdir()?, segment(3, &[24, 104, 48, 800]));
+        let data = tempfile::tempdir()?;
+        let old = segment(3, &[24, 104, 48, 800]);
         for rest in [&[0; 4_096][..], &old[176..], &[]] {
             let content = [&segment(7, &[24, 104, 48]), rest].concat();
             assert_eq!(end_after(data.path(), "00000007.log", &content)?.offset, 176);

@@ -99,7 +99,8 @@ pub fn measure(bench: &Bench, result: &mut Option<Counts>) -> anyhow::Result<()>
 impl Counts {
     /// Counts cases that have the same setup.
     fn add(&mut self, bench: &Bench, cases: &[Case], with_valkey: bool) -> anyhow::Result<()> {
-        let (setup, first_row) = (Setup::of(cases[0]), self.rows.len());
+        let setup = Setup::of(cases[0]);
+        let first_row = self.rows.len();
         let mut torc = Subject::torc(bench, setup)?;
         for &case in cases {
             let nodes = count(&mut torc, case, "Torc")?;

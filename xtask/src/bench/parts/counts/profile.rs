@@ -21,7 +21,8 @@ impl Profile {
             let rest = text.lines().find_map(|line| line.strip_prefix(name));
             rest.with_context(|| format!("no line `{name}`"))
         };
-        let (mut instructions, mut data_misses) = (0, 0);
+        let mut instructions = 0;
+        let mut data_misses = 0;
         // Callgrind leaves out the zeros at the end of a line.
         for (event, total) in field("events:")?
             .split_whitespace()
@@ -42,7 +43,9 @@ impl Profile {
 }
 
 fn allocations(text: &str) -> anyhow::Result<u64> {
-    let (mut caller, mut callee, mut count) = ("", "", 0);
+    let mut caller = "";
+    let mut callee = "";
+    let mut count = 0;
     for line in text.lines() {
         match line.split_once('=') {
             Some(("fn", name)) => caller = name,

@@ -123,7 +123,8 @@ impl<'a> Subject<'a> {
             retry_for(WAIT_TIME_MAX, || client.json("GET", &format!("{url}/readyz"), None))?;
             // These walk through all records, partly on the node's own thread.
             for work in ["anti_entropy", "scrub", "reaping"] {
-                let (url, order) = (format!("{url}/v1/admin/{work}"), json!({"paused": true}));
+                let url = format!("{url}/v1/admin/{work}");
+                let order = json!({"paused": true});
                 retry_for(WAIT_TIME_MAX, || client.json("POST", &url, Some(&order)))?;
             }
         }
@@ -212,7 +213,9 @@ impl<'a> Subject<'a> {
 
     fn figures(&self, node: &Node, case: Case, operations: usize, logged_bytes: u64) -> anyhow::Result<Figures> {
         let options = &self.bench.options.counts;
-        let (mut instructions, mut data_misses, mut allocations) = (0, 0, 0);
+        let mut instructions = 0;
+        let mut data_misses = 0;
+        let mut allocations = 0;
         for dump in node.process.dump()? {
             instructions += dump.profile.instructions;
             data_misses += dump.profile.data_misses;
@@ -338,7 +341,8 @@ impl Node {
     }
 
     fn valkey(bench: &Bench, parent: &Path) -> anyhow::Result<Self> {
-        let (name, base_port) = ("valkey".to_owned(), server::free_base_port()?);
+        let name = "valkey".to_owned();
+        let base_port = server::free_base_port()?;
         let folder = server::emptied(parent.join(&name))?;
         let data = server::emptied(folder.join(&name))?;
         let program = Rival::Valkey.program(&bench.root)?;
@@ -365,7 +369,8 @@ impl Node {
     }
 
     fn await_answer(&mut self, database: u8) -> anyhow::Result<()> {
-        let (address, started) = (self.address(RESP_PORT), Instant::now());
+        let address = self.address(RESP_PORT);
+        let started = Instant::now();
         while let Err(error) = Connection::open(&address, database).and_then(|mut open| open.ask(&["EXISTS", "key"])) {
             ensure!(!self.process.has_ended(), "{} has ended", self.name);
             ensure!(started.elapsed() < WAIT_TIME_MAX, "{}: {error:#}", self.name);

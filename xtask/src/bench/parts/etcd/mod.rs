@@ -54,7 +54,8 @@ pub struct AgainstEtcd {
 }
 
 pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<AgainstEtcd>) -> anyhow::Result<()> {
-    let (pace, keys) = (bench.options.pace(PACE), bench.options.scaled(KEYS));
+    let pace = bench.options.pace(PACE);
+    let keys = bench.options.scaled(KEYS);
     let built = build(&bench.root)?;
     let version = children::said(Command::new(built.join("etcd")).arg("--version"))?;
     disks.push(bench.disk()?);
@@ -84,7 +85,8 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Against
     ];
     let output = bench.data.join("load.txt");
     let load = |at: usize, words: &str| {
-        let ((_, store, addresses), seconds) = (&sides[at], pace.seconds);
+        let (_, store, addresses) = &sides[at];
+        let seconds = pace.seconds;
         let words = format!(
             "-store {store} -addresses {} -keys {keys} -value-bytes {VALUE_BYTES} -seconds {seconds} {words}",
             addresses.join(",")

@@ -32,14 +32,14 @@ pub struct Watches {
 }
 
 pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Watches>) -> anyhow::Result<()> {
-    let (pace, built) = (bench.options.pace(PACE), build(&bench.root)?);
+    let pace = bench.options.pace(PACE);
+    let built = build(&bench.root)?;
     disks.push(bench.disk()?);
     let start = |kind, program, name| Server::start(kind, program, &bench.fresh(name)?, Durability::Always);
-    let (program, output) = (built.join("etcd"), bench.data.join("load.txt"));
-    let (etcd, torc) = (
-        start(Kind::ThreeEtcd, &program, "etcd")?,
-        start(Kind::TorcDevAsRedis, &bench.program, "watches")?,
-    );
+    let program = built.join("etcd");
+    let output = bench.data.join("load.txt");
+    let etcd = start(Kind::ThreeEtcd, &program, "etcd")?;
+    let torc = start(Kind::TorcDevAsRedis, &bench.program, "watches")?;
     let run = |server: &Server, words: String| {
         let words = format!(
             "{words} -addresses {} -seconds {}",
@@ -58,7 +58,8 @@ pub fn measure(bench: &Bench, disks: &mut Vec<Disk>, result: &mut Option<Watches
     };
     let deliveries = pace.alternate(&["etcd", "Torc"], |at| {
         let (server, store, nodes) = [(&etcd, "etcd", &etcd.addresses), (&torc, "torc", &torc.http)][at];
-        let (rate, nodes) = (bench.options.rate.unwrap_or(CHANGES_PER_SECOND), nodes.join(","));
+        let rate = bench.options.rate.unwrap_or(CHANGES_PER_SECOND);
+        let nodes = nodes.join(",");
         run(
             server,
             format!(
@@ -99,11 +100,9 @@ impl Watches {
         let watchers = format!("events at {WATCHERS} watchers");
         for (case, sides) in [(&*watchers, &self.deliveries), ("writes of 64 clients", &self.writes)] {
             for Runs { server, median, .. } in sides {
-                let (rate, p50, p99) = (
-                    grouped(median.operations_per_second),
-                    median.p50_us / 1e3,
-                    median.p99_us / 1e3,
-                );
+                let rate = grouped(median.operations_per_second);
+                let p50 = median.p50_us / 1e3;
+                let p99 = median.p99_us / 1e3;
                 let _ = writeln!(
                     text,
                     "| {case} | {server} | {rate} | {p50:.1} | {p99:.1} | {:.1} |",

@@ -96,7 +96,8 @@ pub fn measure(root: &Path, bench: &Bench, before: Option<&Path>) -> anyhow::Res
 }
 
 fn compare(bench: &Bench, settings: &[Setting], operation: &'static str, pipeline: u64) -> anyhow::Result<Vec<Row>> {
-    let (mut trips, mut connecting_ns) = (Vec::new(), Vec::new());
+    let mut trips = Vec::new();
+    let mut connecting_ns = Vec::new();
     for setting in settings {
         let (per_second, _) = setting.load(operation, pipeline, TRIAL_TRIPS)?;
         let operations = (per_second * bench.generator.seconds) as u64;
@@ -142,7 +143,8 @@ impl Setting<'_> {
     /// Runs `trips` round trips on each connection. Returns the operations a second, and the server's CPU time in
     /// nanoseconds.
     fn load(&self, operation: &str, pipeline: u64, trips: u64) -> anyhow::Result<(f64, u64)> {
-        let (mut command, mut port) = (Command::new("redis-benchmark"), self.subject.port);
+        let mut command = Command::new("redis-benchmark");
+        let mut port = self.subject.port;
         if let Some(security) = &self.subject.security {
             command.args(["--user", USER, "-a", &security.key]);
             if self.is_tls {
@@ -181,7 +183,8 @@ impl Row {
             let (lowest, middle, highest) = range(&self.added_percent);
             format!("{against} | **{middle:+.1} %** | {lowest:+.0} to {highest:+.0} %")
         });
-        let (operation, spread) = (self.operation.to_uppercase(), (highest - lowest) / middle * 100.0);
+        let operation = self.operation.to_uppercase();
+        let spread = (highest - lowest) / middle * 100.0;
         format!(
             "| {operation} | {} | {} | {middle:.2} | {spread:.0} % | {added} |",
             self.pipeline, self.setting

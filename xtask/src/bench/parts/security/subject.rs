@@ -35,7 +35,9 @@ pub struct Security {
 
 impl Subject {
     pub fn torc(program: &Path, folder: &Path, is_secured: bool) -> anyhow::Result<Self> {
-        let (base, dir, config) = (server::free_base_port()?, folder.join("n1"), folder.join("torc.toml"));
+        let base = server::free_base_port()?;
+        let dir = folder.join("n1");
+        let config = folder.join("torc.toml");
         let mut more = String::new();
         if is_secured {
             let token = folder.join("token");
@@ -44,7 +46,8 @@ impl Subject {
         }
         std::fs::write(&config, server::torc_config(&dir, base, &more))?;
         let mut subject = Self::start(&mut server::serve(program, &config)?, base + 3)?;
-        let (mut client, url) = (Client::new(), |path| format!("http://127.0.0.1:{}{path}", base + 2));
+        let mut client = Client::new();
+        let url = |path| format!("http://127.0.0.1:{}{path}", base + 2);
         retry_for(READY_TIME_MAX, || client.json("GET", &url("/readyz"), None))?;
         if is_secured {
             let run = |words: &str| retry_for(READY_TIME_MAX, || server::at_socket(program, &dir, words));
@@ -58,10 +61,8 @@ impl Subject {
             subject.security = Some(security);
         }
         // A bucket's durability can't change.
-        let (bucket, settings) = (
-            url("/v1/buckets/redis"),
-            json!({"conflict": "lww", "durability": "buffered"}),
-        );
+        let bucket = url("/v1/buckets/redis");
+        let settings = json!({"conflict": "lww", "durability": "buffered"});
         client.json("DELETE", &bucket, None)?;
         client.json("PUT", &bucket, Some(&settings))?;
         subject.filled()
@@ -79,7 +80,9 @@ impl Subject {
                 "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -keyout key.pem \
                  -out ca.pem",
             )?;
-            let (key, tls_port, ca_file) = (openssl("rand -hex 32")?, port + 1, folder.join("ca.pem"));
+            let key = openssl("rand -hex 32")?;
+            let tls_port = port + 1;
+            let ca_file = folder.join("ca.pem");
             config += &format!(
                 "tls-port {tls_port}\ntls-cert-file ca.pem\ntls-key-file key.pem\ntls-auth-clients no\n\
                  user default off\nuser {USER} on >{key} ~* +@read +@write +@connection\n"
@@ -110,7 +113,8 @@ impl Subject {
     fn filled(self) -> anyhow::Result<Self> {
         let mut stream = retry_for(READY_TIME_MAX, || Ok(TcpStream::connect(("127.0.0.1", self.port))?))?;
         stream.set_read_timeout(Some(READY_TIME_MAX))?;
-        let (mut answers, value) = (BufReader::new(stream.try_clone()?).lines(), "x".repeat(VALUE_BYTES));
+        let mut answers = BufReader::new(stream.try_clone()?).lines();
+        let value = "x".repeat(VALUE_BYTES);
         let login = self
             .security
             .iter()

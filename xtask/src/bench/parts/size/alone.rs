@@ -90,7 +90,8 @@ fn grow(node: &mut Node, written: u64, count: u64, read_time: Duration) -> anyho
 impl Cost {
     /// `work` returns how many records it went through.
     fn of(node: &Node, work: impl FnOnce() -> anyhow::Result<u64>) -> anyhow::Result<Self> {
-        let (before, begun) = (node.used()?, Instant::now());
+        let before = node.used()?;
+        let begun = Instant::now();
         let records = work()?.max(1) as f64;
         let us = begun.elapsed().as_micros() as f64 / records;
         node.await_rest()?;

@@ -52,7 +52,8 @@ pub fn measure(bench: &Bench, count: u64, lives: &mut Vec<Life>) -> anyhow::Resu
 }
 
 fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()> {
-    let (folder, base_port) = (bench.fresh("size")?, server::free_base_port()?);
+    let folder = bench.fresh("size")?;
+    let base_port = server::free_base_port()?;
     let backups = server::emptied(folder.join("backups"))?;
     let port = |index: usize| base_port + 10 * index as u16;
     let join = Vec::from_iter((0..FOUNDERS).map(|index| format!("127.0.0.1:{}", port(index) + 1)));
@@ -65,7 +66,8 @@ fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()
     let addresses = Vec::from_iter(nodes.iter().map(Node::address));
 
     let mut time = |name, nodes: &mut Vec<Node>, work: &dyn Fn(&mut Vec<Node>) -> anyhow::Result<()>| {
-        let (begun, cpu_us_before) = (Instant::now(), cpu_us(nodes)?);
+        let begun = Instant::now();
+        let cpu_us_before = cpu_us(nodes)?;
         work(nodes).and_then(|()| settle(nodes)).context(name)?;
         let peaks = nodes.iter().map(Node::peak_memory_bytes);
         let event = Event {
@@ -172,10 +174,12 @@ pub fn append(text: &mut String, lives: &[Life]) {
     );
     for (few, many) in tenth.events.iter().zip(&all.events) {
         let of_a_key = |us: fn(&Event) -> f64| {
-            let (before, after) = (us(few) / tenth.keys as f64, us(many) / all.keys as f64);
+            let before = us(few) / tenth.keys as f64;
+            let after = us(many) / all.keys as f64;
             format!("{before:.1}; {after:.1} | {:.2}", after / before)
         };
-        let (time, cpu) = (of_a_key(|event| event.seconds * 1e6), of_a_key(|event| event.cpu_us));
+        let time = of_a_key(|event| event.seconds * 1e6);
+        let cpu = of_a_key(|event| event.cpu_us);
         let bytes = [many.table_bytes, many.backup_bytes, many.peak_memory_bytes];
         let [tables, backups, memory] = bytes.map(|bytes| grouped((bytes >> 20) as f64));
         let _ = writeln!(

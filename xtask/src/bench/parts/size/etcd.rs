@@ -41,8 +41,10 @@ pub struct Stage {
 }
 
 pub fn measure(bench: &Bench, megabytes: u64, stages: &mut Vec<Stage>) -> anyhow::Result<()> {
-    let (load, keys) = (build(&bench.root)?.join("load"), megabytes * 1_000_000 / VALUE_BYTES);
-    let (folder, base_port) = (bench.fresh("size")?, server::free_base_port()?);
+    let load = build(&bench.root)?.join("load");
+    let keys = megabytes * 1_000_000 / VALUE_BYTES;
+    let folder = bench.fresh("size")?;
+    let base_port = server::free_base_port()?;
     let port = |index: u16| base_port + 10 * index;
     let addresses = |offset| Vec::from_iter((0..NODES).map(|index| format!("127.0.0.1:{}", port(index) + offset)));
     let node = |index: u16| {
@@ -65,7 +67,8 @@ pub fn measure(bench: &Bench, megabytes: u64, stages: &mut Vec<Stage>) -> anyhow
             "-store etcd -addresses {} -keys {keys} -value-bytes {VALUE_BYTES} -distinct -operation {operation}",
             addresses(6).join(",")
         );
-        let (begun, cpu_us_before) = (Instant::now(), cpu_us(&nodes)?);
+        let begun = Instant::now();
+        let cpu_us_before = cpu_us(&nodes)?;
         children::run_aside(Command::new(&load).args(words.split(' ')), &output, WAIT_MAX).context(name)?;
         let seconds = begun.elapsed().as_secs_f64();
         nodes.iter().try_for_each(Node::await_rest)?;

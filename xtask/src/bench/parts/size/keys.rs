@@ -24,10 +24,8 @@ const POOL_BYTES: usize = 1 << 20;
 
 /// Values are slices of these random letters, so compression gains little.
 static POOL: LazyLock<String> = LazyLock::new(|| {
-    let (mut draw, letters) = (
-        Draw::new(0, 0),
-        Vec::from_iter(('0'..='z').filter(char::is_ascii_alphanumeric)),
-    );
+    let mut draw = Draw::new(0, 0);
+    let letters = Vec::from_iter(('0'..='z').filter(char::is_ascii_alphanumeric));
     String::from_iter((0..POOL_BYTES + VALUE_BYTES).map(|_| draw.one_of(&letters)))
 });
 
@@ -56,7 +54,8 @@ pub fn write(addresses: &[String], numbers: Range<u64>, version: Version) -> any
 
 /// Reads and checks random ones of `count` keys for `time`. Returns how many.
 pub fn read_at_random(addresses: &[String], count: u64, seed: u64, time: Duration) -> anyhow::Result<u64> {
-    let (until, reads) = (Instant::now() + time, AtomicU64::new(0));
+    let until = Instant::now() + time;
+    let reads = AtomicU64::new(0);
     on_connections(addresses, |client, index| {
         let mut draw = Draw::new(seed, (index as u64) << 40);
         while Instant::now() < until {
@@ -70,7 +69,9 @@ pub fn read_at_random(addresses: &[String], count: u64, seed: u64, time: Duratio
 
 /// Lists all keys with `SCAN`. Returns how many there were.
 pub fn scan(address: &str) -> anyhow::Result<u64> {
-    let (mut client, mut cursor, mut listed) = (Client::open(address)?, "0".to_owned(), 0);
+    let mut client = Client::open(address)?;
+    let mut cursor = "0".to_owned();
+    let mut listed = 0;
     loop {
         let replies = client.ask(&format!("SCAN {cursor} COUNT 1000\r\n"), 1)?;
         listed += replies.len() as u64 - 1;

@@ -66,7 +66,9 @@ impl Node {
     /// Waits until the node is ready. Then pauses its scrub, whose reads would count as the cost of whatever is
     /// measured.
     pub fn await_ready(&mut self) -> anyhow::Result<()> {
-        let (client, begun, log) = (Client::new(), Instant::now(), self.dir.with_extension("log"));
+        let client = Client::new();
+        let begun = Instant::now();
+        let log = self.dir.with_extension("log");
         while !client
             .get(&self.url("/readyz"))
             .is_ok_and(|answer| answer.status == 200)

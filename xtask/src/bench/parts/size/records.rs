@@ -25,8 +25,10 @@ struct Item {
 
 /// A key that is missing, is listed twice or has another value is an error.
 pub fn check_all(node: &Node, count: u64) -> anyhow::Result<()> {
-    let (client, first) = (Client::new(), node.url("/v1/records/redis?limit=1000&r=all"));
-    let (mut is_seen, mut next) = (vec![false; count as usize], Some(first.clone()));
+    let client = Client::new();
+    let first = node.url("/v1/records/redis?limit=1000&r=all");
+    let mut is_seen = vec![false; count as usize];
+    let mut next = Some(first.clone());
     while let Some(url) = next {
         let page: Page = retry_for(RETRY_TIME_MAX, || {
             let answer = client.get(&url).map_err(anyhow::Error::msg)?;
@@ -45,7 +47,8 @@ fn check(Item { key, record }: &Item, is_seen: &mut [bool]) -> anyhow::Result<()
     let number = number.filter(|number| *number < is_seen.len());
     let number: usize = number.with_context(|| format!("{key} was never written"))?;
     ensure!(!std::mem::replace(&mut is_seen[number], true), "{key} is listed twice");
-    let (stored, written) = (STANDARD.decode(record)?, value(number as u64, Version::First));
+    let stored = STANDARD.decode(record)?;
+    let written = value(number as u64, Version::First);
     let has_value = stored.windows(VALUE_BYTES).any(|part| part == written.as_bytes());
     ensure!(has_value, "the record of {key}, {record}, lacks {written}");
     Ok(())

@@ -34,7 +34,8 @@ fn count(cluster: &Loaded) -> anyhow::Result<u64> {
 
 fn list(cluster: &Loaded) -> anyhow::Result<u64> {
     let first = format!("http://{}/v1/keys/redis?limit=1000", cluster.server.http[1]);
-    let (mut keys, mut next) = (0, Some(first.clone()));
+    let mut keys = 0;
+    let mut next = Some(first.clone());
     while let Some(url) = next {
         let answer = cluster.client.get(&url).map_err(anyhow::Error::msg)?;
         let page: Page = serde_json::from_str(&answer.body).with_context(|| answer.error())?;

@@ -124,7 +124,8 @@ impl Loaded {
             keys: bench.options.scaled(KEYS),
             ..bench.generator.clone()
         };
-        let (started, cpu_us_before) = (Instant::now(), children::cpu_us(&server.pids)?);
+        let started = Instant::now();
+        let cpu_us_before = children::cpu_us(&server.pids)?;
         generator.write_beside(&server.addresses, "key:", generator.keys)?;
         let written_per_second = generator.keys as f64 / started.elapsed().as_secs_f64();
         let write_cpu_us = (children::cpu_us(&server.pids)? - cpu_us_before) / generator.keys as f64;
@@ -151,7 +152,8 @@ impl Loaded {
         aim: f64,
         run: impl FnOnce(&mut Self) -> anyhow::Result<u64>,
     ) -> anyhow::Result<Row> {
-        let (address, started) = (self.server.addresses[0].clone(), Instant::now());
+        let address = self.server.addresses[0].clone();
+        let started = Instant::now();
         let cpu_us_before = children::cpu_us(&self.server.pids)?;
         let (records, p99_us) = if self.is_alone {
             (run(self)?, None)
@@ -204,12 +206,14 @@ fn start(bench: &Bench, kind: Kind) -> anyhow::Result<Server> {
 fn beside_light_load<T>(address: &str, work: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<(T, f64)> {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let (is_over, started) = (&is_over, Instant::now());
+        let is_over = &is_over;
+        let started = Instant::now();
         let spawn = |number| scope.spawn(move || light_client(address, number, started, is_over));
         let clients = Vec::from_iter((0..LIGHT_CLIENTS).map(spawn));
         let result = work();
         is_over.store(true, Ordering::Relaxed);
-        let (result, mut latencies) = (result?, Vec::new());
+        let result = result?;
+        let mut latencies = Vec::new();
         for client in clients {
             latencies.extend(client.join().map_err(|_| anyhow!("a light client panicked"))??);
         }
@@ -220,7 +224,8 @@ fn beside_light_load<T>(address: &str, work: impl FnOnce() -> anyhow::Result<T>)
 
 fn light_client(address: &str, number: u32, started: Instant, is_over: &AtomicBool) -> anyhow::Result<Vec<Duration>> {
     let mut connection = Connection::open(address, 0)?;
-    let (mut latencies, mut due) = (Vec::new(), started + REQUEST_EVERY * number);
+    let mut latencies = Vec::new();
+    let mut due = started + REQUEST_EVERY * number;
     while latencies.is_empty() || !is_over.load(Ordering::Relaxed) {
         // A request that had to wait for the one before it counts from when it was due.
         let wait = due.saturating_duration_since(Instant::now());

@@ -44,7 +44,8 @@ fn catch_up(
     meanwhile: impl FnOnce(&mut Loaded) -> anyhow::Result<()>,
 ) -> anyhow::Result<Row> {
     set_faults(cluster, &json!({"cut": ["n1", "n2"]}))?;
-    let (generator, cut_at) = (&cluster.generator, Instant::now());
+    let generator = &cluster.generator;
+    let cut_at = Instant::now();
     generator.write_beside(&cluster.server.addresses[1..BEHIND], prefix, keys)?;
     // Two replicas take writes faster than three. At a ratio of 1, the node needs as long as it was away.
     cluster.written_per_second = keys as f64 / cut_at.elapsed().as_secs_f64();

@@ -23,7 +23,8 @@ pub(super) fn of_consistent(bench: &Bench) -> anyhow::Result<Vec<Row>> {
 
 /// `settings` are those of the bucket that is imported into.
 fn measure(bench: &Bench, kind: Kind, mode: &str, settings: &Value) -> anyhow::Result<Vec<Row>> {
-    let (copies, cluster) = (bench.fresh("copies")?, Loaded::new(bench, kind)?);
+    let copies = bench.fresh("copies")?;
+    let cluster = Loaded::new(bench, kind)?;
     let keys = cluster.generator.keys;
     cluster.server.order("export redis --output ../copies/export.jsonl")?;
     cluster.server.order("backup now --rate 0")?;

@@ -141,9 +141,11 @@ impl<'a> Bank<'a> {
     }
 
     fn transfer(&self, client: u64, seed: u64, is_over: &AtomicBool) {
-        let (mut draw, mut kept) = (Draw::new(seed, u64::MAX / 2 - client), None);
+        let mut draw = Draw::new(seed, u64::MAX / 2 - client);
+        let mut kept = None;
         // The client's count of transfers must lie between `least` and `most`.
-        let (mut least, mut most) = (0, 0);
+        let mut least = 0;
+        let mut most = 0;
         while !is_over.load(Relaxed) {
             std::thread::sleep(PAUSE);
             let open = || Connection::open_in(draw.one_of(&self.cluster.members()), BUCKET).ok();
@@ -161,7 +163,8 @@ impl<'a> Bank<'a> {
                 self.lock(&mut connection, draw.below(LOCKS as u64) as usize, draw.below(u64::MAX))
             } else {
                 let [from, to] = [(); 2].map(|()| format!("account-{}", draw.below(ACCOUNTS)));
-                let (counter, amount) = (format!("count-{client}"), draw.below(100).to_string());
+                let counter = format!("count-{client}");
+                let amount = draw.below(100).to_string();
                 let answer = ask(&mut connection, &["EVAL", TRANSFER, "3", &from, &to, &counter, &amount]);
                 let is_refusal = |error: &String| REFUSALS.iter().any(|kind| error.starts_with(kind));
                 most += i64::from(!answer.as_ref().is_err_and(is_refusal));
@@ -198,7 +201,8 @@ impl<'a> Bank<'a> {
     }
 
     fn lock(&self, connection: &mut Connection, lock: usize, owner: u64) -> Result<(), String> {
-        let (name, earlier) = (format!("lock-{lock}"), self.tokens[lock].load(Relaxed));
+        let name = format!("lock-{lock}");
+        let earlier = self.tokens[lock].load(Relaxed);
         if let Some(token) = ask(connection, &["TORC.LOCK", &name, "200", &owner.to_string()])?.as_u64() {
             self.tokens[lock].fetch_max(token, Relaxed);
             if token <= earlier {

@@ -119,7 +119,8 @@ impl Pipeline {
         for (at, &number) in numbers.iter().enumerate() {
             let is_sent = self.commands.get(number).is_some_and(|it| it.written().contains(&key));
             ensure!(is_sent, "key {key} has {number}, which was not sent to it");
-            let (earlier, outcome) = (&numbers[..at], &self.outcomes[number]);
+            let earlier = &numbers[..at];
+            let outcome = &self.outcomes[number];
             ensure!(!earlier.contains(&number), "command {number} ran twice: {value}");
             ensure!(
                 !matches!(outcome, Outcome::Refused),
@@ -172,7 +173,8 @@ mod tests {
     const LAST: [&str; 4] = ["000,004,", "001,", "003,", "003,"];
 
     fn valid(order: Order) -> Pipeline {
-        let (length, saw) = (Outcome::Length, Outcome::Saw);
+        let length = Outcome::Length;
+        let saw = Outcome::Saw;
         Pipeline {
             order,
             commands: vec![Append(0), Append(1), Get(0), Mset([2, 3]), Append(0)],
@@ -203,9 +205,11 @@ mod tests {
         assert_finds(&pipeline, overtaken, "overtaken");
         pipeline.outcomes[0] = Outcome::Refused;
         assert_finds(&pipeline, LAST, "refused");
-        (pipeline.outcomes[0], pipeline.outcomes[2]) = (Outcome::Unknown, Outcome::Unknown);
+        pipeline.outcomes[0] = Outcome::Unknown;
+        pipeline.outcomes[2] = Outcome::Unknown;
         assert_finds(&pipeline, overtaken, "has the reply of");
-        (pipeline.outcomes[4], pipeline.views) = (Outcome::Length(4), Vec::new());
+        pipeline.outcomes[4] = Outcome::Length(4);
+        pipeline.views = Vec::new();
         pipeline.check(&view(overtaken)).expect("it may run late");
     }
 

@@ -117,7 +117,8 @@ fn with_keys(words: &[&str], keys: &[String]) -> Vec<String> {
 
 /// What is sent for a command.
 fn requests(number: usize, command: Command, keys: &[String]) -> Vec<Vec<String>> {
-    let (entry, plain) = (entry(number), |words: &[&str]| with_keys(words, &[]));
+    let entry = entry(number);
+    let plain = |words: &[&str]| with_keys(words, &[]);
     match command {
         Command::Append(key) => vec![plain(&["APPEND", &keys[key], &entry])],
         Command::Get(key) => vec![plain(&["GET", &keys[key]])],

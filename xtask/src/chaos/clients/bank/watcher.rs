@@ -24,7 +24,8 @@ struct Seen {
 
 impl Bank<'_> {
     pub(super) fn watch(&self, seed: u64, is_over: &AtomicBool) {
-        let (mut draw, mut seen) = (Draw::new(seed, u64::MAX / 3), Seen::default());
+        let mut draw = Draw::new(seed, u64::MAX / 3);
+        let mut seen = Seen::default();
         while !is_over.load(Relaxed) {
             drop(self.follow(draw.one_of(&self.cluster.members()), &mut seen, is_over));
             std::thread::sleep(PAUSE);
@@ -48,7 +49,9 @@ impl Bank<'_> {
                 *seen = Seen::default();
             } else if let Some(text) = line.strip_prefix("id: ") {
                 id = text.into();
-            } else if let Some(data) = line.strip_prefix("data: ").filter(|_| !id.is_empty()) {
+            } else if let Some(data) = line.strip_prefix("data: ")
+                && !id.is_empty()
+            {
                 let event: Value = serde_json::from_str(data)?;
                 for change in event["changes"].as_array().into_iter().flatten() {
                     self.on_count(change, seen)?;

@@ -76,7 +76,8 @@ impl Strong<'_> {
     fn probe(&self, client: u64, mut connection: Connection, is_over: &AtomicBool) -> Duration {
         let mut slowest = Duration::ZERO;
         loop {
-            let (began, is_last) = (Instant::now(), is_over.load(Ordering::Relaxed));
+            let began = Instant::now();
+            let is_last = is_over.load(Ordering::Relaxed);
             let error = self.write(client, &mut connection).err();
             slowest = slowest.max(began.elapsed());
             if is_last || error.is_some() {
@@ -115,7 +116,8 @@ impl Strong<'_> {
 
     /// A read and a write, both while the leader still believes that it leads.
     fn ask_minority(&self, leader: &Node) -> anyhow::Result<()> {
-        let (mut reader, mut writer) = (Connection::open(leader)?, Connection::open(leader)?);
+        let mut reader = Connection::open(leader)?;
+        let mut writer = Connection::open(leader)?;
         let answers = std::thread::scope(|scope| {
             let read = scope.spawn(|| self.call(CLIENTS + 1, &mut reader, &self.key("drill"), "GET", &[]));
             [self.write(CLIENTS, &mut writer), read.join().expect("no reader panics")]
@@ -163,7 +165,8 @@ impl Results {
 }
 
 fn spread(times_ms: &[u128]) -> String {
-    let (mut sorted, count) = (times_ms.to_vec(), times_ms.len());
+    let mut sorted = times_ms.to_vec();
+    let count = times_ms.len();
     sorted.sort_unstable();
     match sorted.last() {
         Some(longest) => format!("median {} ms, longest {longest} ms of {count}", sorted[count / 2]),

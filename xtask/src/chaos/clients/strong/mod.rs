@@ -55,14 +55,17 @@ impl<'a> Strong<'a> {
     /// One client. It goes to another node after an error, and now and then without one.
     pub fn work(&self, client: u64, seed: u64, is_over: &AtomicBool) {
         let mut draw = Draw::new(seed, u64::MAX - client);
-        let (mut kept, mut seen, mut token) = (None, 0, None);
+        let mut kept = None;
+        let mut seen = 0;
+        let mut token = None;
         while !is_over.load(Ordering::Relaxed) {
             std::thread::sleep(Duration::from_micros(BEAT_US - self.cluster.now_us() % BEAT_US));
             let open = || Connection::open(draw.one_of(&self.cluster.members())).ok();
             let Some(mut connection) = kept.take().or_else(open) else {
                 continue;
             };
-            let (fresh, small) = (draw.below(1_000_000) as i64, 1 + draw.below(9) as i64);
+            let fresh = draw.below(1_000_000) as i64;
+            let small = 1 + draw.below(9) as i64;
             let (kind, verb, numbers) = match draw.below(14) {
                 0 | 1 => ("register", "GET", vec![]),
                 2 => ("register", "SET", vec![fresh]),

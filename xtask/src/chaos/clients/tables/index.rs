@@ -114,7 +114,8 @@ fn change(sdk: &mut Sdk, update: &Value, from: Option<&str>, to: Option<&str>) -
 
 fn compare(sdk: &mut Sdk) -> anyhow::Result<()> {
     let filtered = json!({"ConsistentRead": true, "FilterExpression": "attribute_exists(g)"});
-    let (in_table, in_index) = (scan(sdk, filtered)?, scan(sdk, json!({"IndexName": INDEX}))?);
+    let in_table = scan(sdk, filtered)?;
+    let in_index = scan(sdk, json!({"IndexName": INDEX}))?;
     ensure!(!in_table.is_empty(), "the table has lost its items");
     let lacking = in_table.difference(&in_index).next();
     ensure!(lacking.is_none(), "the index lacks {lacking:?}");
@@ -124,7 +125,8 @@ fn compare(sdk: &mut Sdk) -> anyhow::Result<()> {
 }
 
 fn scan(sdk: &mut Sdk, request: Value) -> anyhow::Result<BTreeSet<String>> {
-    let (mut request, mut items) = (with(request, json!({"TableName": TABLE})), BTreeSet::new());
+    let mut request = with(request, json!({"TableName": TABLE}));
+    let mut items = BTreeSet::new();
     loop {
         let mut page = sdk.ask("Scan", &request)?;
         for item in page["Items"].as_array().context("a page has items")? {

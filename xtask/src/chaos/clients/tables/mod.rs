@@ -93,10 +93,8 @@ impl<'a> Tables<'a> {
 
     /// Reads every item, so that the judge also sees what was lost long after it was written.
     pub fn read_everything(&self) -> anyhow::Result<()> {
-        let (mut sdk, last) = (
-            sdk(self.cluster, self.seed, CLIENTS + 2),
-            self.notes().history.generation(),
-        );
+        let mut sdk = sdk(self.cluster, self.seed, CLIENTS + 2);
+        let last = self.notes().history.generation();
         for generation in 0..=last {
             for (kind, verb) in [("item", "GET"), ("count", "GET"), ("pair", "get-both")] {
                 let key = format!("{kind}-{generation}");
@@ -116,7 +114,8 @@ impl<'a> Tables<'a> {
 
     fn client(&self, client: u64, is_over: &AtomicBool) {
         let mut sdk = sdk(self.cluster, self.seed, client);
-        let (mut item_seen, mut pair_seen) = (0, 0);
+        let mut item_seen = 0;
+        let mut pair_seen = 0;
         while !is_over.load(Ordering::Relaxed) {
             if let Err(error) = self.indexed.write(&mut sdk) {
                 return self.note_index_error(&error);

@@ -45,7 +45,8 @@ impl<'a> Sdk<'a> {
     pub fn call(&mut self, operation: &str, request: &Value) -> Result<Value, Failure> {
         static CALLS: AtomicU64 = AtomicU64::new(0);
         let id = format!("{:032x}", CALLS.fetch_add(1, Ordering::Relaxed));
-        let (mut attempt, mut may_be_applied) = (1, false);
+        let mut attempt = 1;
+        let mut may_be_applied = false;
         loop {
             let answer = self.attempt(operation, request, &id, attempt);
             let is_last = attempt == ATTEMPTS;

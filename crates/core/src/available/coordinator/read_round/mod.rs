@@ -124,7 +124,9 @@ impl ReadRound {
     ) -> Self {
         let long_answers = LongAnswers::expected(&mut want, replicas.len(), site);
         let partitions = site.routing.partitions();
-        let (op, number, epoch) = (meta.id, 0, Epoch::default());
+        let op = meta.id;
+        let number = 0;
+        let epoch = Epoch::default();
         let mut round = Self {
             meta,
             attempt: Attempt { op, number, epoch },

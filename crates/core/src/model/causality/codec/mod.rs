@@ -143,7 +143,8 @@ pub fn decode_kept(bytes: &[u8]) -> Option<Record> {
 pub(crate) fn lend_kept(bytes: &[u8]) -> Option<(LwwRecord, &[u8])> {
     let (body, _) = bytes.split_last_chunk::<CHECKSUM_BYTES>()?;
     let mut cursor = Cursor::new(body);
-    let (version, form) = (cursor.u8().ok()?, cursor.u8().ok()?);
+    let version = cursor.u8().ok()?;
+    let form = cursor.u8().ok()?;
     if version != VERSION || form & v1::LWW == 0 {
         return None;
     }
@@ -523,7 +524,8 @@ mod tests {
             let stored = Bytes::from(encode(&record));
             prop_assert_eq!(decode_kept(&stored), Some(record.clone()));
             prop_assert_eq!(read_copying(&stored), read(&stored).ok());
-            let expected = record.as_lww().filter(|_| stored[0] == VERSION).map(|record| match &record.payload {
+            let plain = if stored[0] == VERSION { record.as_lww() } else { None };
+            let expected = plain.map(|record| match &record.payload {
                 Payload::Value(value) => {
                     let payload = Payload::Value(Value::plain(Bytes::new()));
                     (LwwRecord { payload, ..record.clone() }, &value.data[..])

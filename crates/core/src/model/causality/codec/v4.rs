@@ -70,8 +70,10 @@ fn read_shares(cursor: &mut Cursor<'_>) -> Result<Shares, Malformed> {
     let count = cursor.count(SHARE_BYTES_MIN)?;
     let mut shares = Vec::with_capacity(count);
     for _ in 0..count {
-        let (began, steps) = (v1::read_timestamp(cursor)?, cursor.varint()?);
-        let (low, high) = (cursor.varint()?, cursor.varint()?);
+        let began = v1::read_timestamp(cursor)?;
+        let steps = cursor.varint()?;
+        let low = cursor.varint()?;
+        let high = cursor.varint()?;
         let zigzag = u128::from(high) << 64 | u128::from(low);
         let sum = (zigzag >> 1).cast_signed() ^ -i128::from(low & 1);
         shares.push(Share { began, steps, sum });

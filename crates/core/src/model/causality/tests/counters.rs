@@ -95,7 +95,8 @@ fn an_expiry_takes_the_shares_that_began_before_it() {
         },
         ..counter("41", shares)
     };
-    let (early, late) = (share(Hlc::at(Wall(999)), 1, 1), share(Hlc::at(Wall(1_001)), 1, 100));
+    let early = share(Hlc::at(Wall(999)), 1, 1);
+    let late = share(Hlc::at(Wall(1_001)), 1, 100);
     assert_eq!(shown(&expiring(vec![early]), Wall(999), Hlc::ZERO), Some("42".into()));
     assert_eq!(shown(&expiring(vec![early]), Wall(1_000), Hlc::ZERO), None);
     let outlived = expiring(vec![early, late]);
@@ -120,7 +121,8 @@ proptest! {
         sums in prop::collection::vec((1_u64..9, any::<i64>(), any::<bool>()), 5..12),
         open in 1_usize..4,
     ) {
-        let (mut all, mut stale) = (Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut stale = Vec::new();
         for (at, &(steps, sum, is_known)) in (0x20..).zip(&sums) {
             all.push(share(Hlc(at), steps, sum.into()));
             stale.extend(is_known.then(|| share(Hlc(at), steps - 1, 7)));
@@ -136,7 +138,9 @@ proptest! {
 
     #[test]
     fn an_export_shows_the_same_without_the_clear(record in lww_record(), cleared_at in 0_u64..6, wall in 0_u64..9) {
-        let (record, cleared_at, wall) = (record.healed(), Hlc(cleared_at), Wall(wall));
+        let record = record.healed();
+        let cleared_at = Hlc(cleared_at);
+        let wall = Wall(wall);
         if !record.shares.is_empty() {
             let exported = record.without_hidden(cleared_at);
             prop_assert_eq!(shown(&exported, wall, Hlc::ZERO), shown(&record, wall, cleared_at));

@@ -139,7 +139,8 @@ impl LocalReplica {
             let again = second_read(update, &gathered, self.wall, Conflict::Merge);
             assert_eq!(again, None, "a second look is enough, and for all");
         }
-        let (floor, wall) = (gathered.highest(), self.wall);
+        let floor = gathered.highest();
+        let wall = self.wall;
         let head = head_key();
         let mut chain = Chain {
             head: &head,
@@ -281,7 +282,8 @@ proptest! {
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
     fn a_key_on_one_replica_is_what_redis_would_have(steps in steps()) {
-        let (mut replica, mut model) = (LocalReplica::new(1), RedisKey::default());
+        let mut replica = LocalReplica::new(1);
+        let mut model = RedisKey::default();
         for step in steps {
             match step {
                 Step::PassTime(ms) => {
@@ -313,7 +315,8 @@ proptest! {
     ) {
         // Two nodes update the key, seeing one another's writes only now and then.
         let mut nodes = [LocalReplica::new(1), LocalReplica::new(2)];
-        let (mut all, mut seen) = (Vec::new(), [0, 0]);
+        let mut all = Vec::new();
+        let mut seen = [0, 0];
         for (at, (which, meets, updates)) in steps.into_iter().enumerate() {
             let which = usize::from(which);
             nodes[which].wall = Wall(1_000 + 7 * at as u64);
@@ -334,7 +337,8 @@ proptest! {
         for at in (1..shuffled.len()).rev() {
             shuffled.swap(at, random.below(at as u64 + 1) as usize);
         }
-        let (mut third, mut fourth) = (LocalReplica::new(3), LocalReplica::new(4));
+        let mut third = LocalReplica::new(3);
+        let mut fourth = LocalReplica::new(4);
         for (key, record) in &all {
             third.merge(key, record);
         }

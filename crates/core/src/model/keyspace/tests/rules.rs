@@ -454,7 +454,8 @@ fn a_field_name_beyond_the_limit_is_refused_when_written_and_not_asked_for_when_
     let long = Bytes::from(vec![b'f'; SORT_KEY_BYTES_MAX + 1]);
     let hset = |field: &Bytes| run(&Update::HashSet(vec![(field.clone(), bytes("v"))]), &key(&[], None));
     assert!(hset(&fits).is_ok());
-    let (limit, actual) = (SORT_KEY_BYTES_MAX as u64, SORT_KEY_BYTES_MAX as u64 + 1);
+    let limit = SORT_KEY_BYTES_MAX as u64;
+    let actual = SORT_KEY_BYTES_MAX as u64 + 1;
     assert_eq!(hset(&long), Err(Cause::KeyTooLarge { limit, actual }));
     assert!(
         run(&Update::HashDel(vec![long.clone()]), &key(&[hash_head(5)], None))

@@ -99,7 +99,8 @@ impl BucketChange {
     /// # Errors
     /// What is wrong with the request. The cluster group validates the bucket itself.
     pub fn command(&self, cluster: &Cluster) -> Result<Command, Problem> {
-        let (name, settings) = (&self.name, &self.settings);
+        let name = &self.name;
+        let settings = &self.settings;
         // An older leader would drop the command without an answer.
         if (settings.bytes_max > Some(0) || settings.eviction.is_some()) && !cluster.has_feature(features::KEYSPACE) {
             return Err(Problem::bad_request(Flaw::KeyspaceNotUpgraded.to_string()));
@@ -261,7 +262,8 @@ fn choice<W: PartialEq + Display, T: Copy, const N: usize>(
     let found = choices.iter().find(|(name, _)| name == given).map(|(_, value)| *value);
     found.ok_or_else(|| {
         let names = choices.map(|(name, _)| name.to_string());
-        let (others, last) = (names[..N - 1].join(", "), &names[N - 1]);
+        let others = names[..N - 1].join(", ");
+        let last = &names[N - 1];
         Problem::bad_request(format!("'{field}' can be {others} or {last}"))
     })
 }

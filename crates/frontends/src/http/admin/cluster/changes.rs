@@ -85,9 +85,13 @@ fn warnings(preview: &Preview, cluster: &Cluster, liveness: &LivenessView) -> Ve
             .buckets()
             .filter_map(|(bucket, _)| lost_majority(bucket, cluster, &preview.removed)),
     );
-    let (after, awaited, waiting) = (&preview.after, preview.awaited, preview.waiting);
+    let after = &preview.after;
+    let awaited = preview.awaited;
+    let waiting = preview.waiting;
     for (bucket, _) in after.buckets() {
-        let (name, wanted, copies) = (&bucket.name, bucket.n, after.copies_possible(bucket.id));
+        let name = &bucket.name;
+        let wanted = bucket.n;
+        let copies = after.copies_possible(bucket.id);
         if copies < wanted {
             warnings.push(format!(
                 "Bucket '{name}' wants {wanted} copies, and will have {copies} until more nodes join."
@@ -178,7 +182,8 @@ fn losses_beside_rebuilds(cluster: &Cluster, removed: &[NodeId], liveness: &Live
         .iter()
         .filter(|(node, usage)| !usage.is_ready && !liveness.away.contains(node));
     let unready = Vec::from_iter(unready.map(|(node, _)| *node).filter(|node| !removed.contains(node)));
-    let (certain, possible) = (cluster.losses(removed, &[]), cluster.losses(removed, &unready));
+    let certain = cluster.losses(removed, &[]);
+    let possible = cluster.losses(removed, &unready);
     let worse = possible.iter().filter(|loss| !certain.contains(loss));
     let buckets = Vec::from_iter(worse.map(|loss| format!("'{}' (w = {} or less)", loss.bucket, loss.copies_max)));
     (!buckets.is_empty()).then(|| {
@@ -280,7 +285,8 @@ impl RescueView {
                 ));
             }
         }
-        let (slots, loss) = (group.slots, loss_in(group, rescue));
+        let slots = group.slots;
+        let loss = loss_in(group, rescue);
         self.warnings.push(format!(
             "Slots {slots} of bucket '{bucket}': their group goes on with {from}. {loss}"
         ));

@@ -18,9 +18,15 @@ impl BucketGroupView {
         let groups = node.groups();
         let seconds_left = seconds_left_of_splits(&groups, node);
         let view = |group: GroupView| {
-            let seconds = seconds_left.get(&group.id).filter(|_| group.leader.is_some());
+            let seconds = if group.leader.is_some() {
+                seconds_left.get(&group.id)
+            } else {
+                None
+            };
             let mut view = Self::of(group, node)?;
-            if let Some(seconds) = seconds.filter(|_| view.state == GroupState::Changing) {
+            if let Some(seconds) = seconds
+                && view.state == GroupState::Changing
+            {
                 view.message += &format!("; about {} min left", seconds.div_ceil(60));
             }
             Some(view)
@@ -116,7 +122,8 @@ fn state_of(group: &GroupView, missing: &[NodeId], own: NodeId, cluster: &Cluste
         );
     }
     let has_majority = missing.len() * 2 < group.electorate().len();
-    let Some(leader) = group.leader.filter(|_| has_majority) else {
+    let leader = if has_majority { group.leader } else { None };
+    let Some(leader) = leader else {
         let words = if away.is_empty() {
             "it has no leader. If that lasts, look for nodes that are slow or not ready. Only if most voters are \
              removed, or have lost their disks: torc cluster rescue"
@@ -169,7 +176,8 @@ mod tests {
     #[test]
     fn a_group_says_that_a_removed_replica_has_no_successor_yet() {
         let members = ["n1", "n2", "n3"].map(Member::named);
-        let (mut change_request, mut liveness) = (ChangeRequest::default(), LivenessView::default());
+        let mut change_request = ChangeRequest::default();
+        let mut liveness = LivenessView::default();
         change_request.remove.push("n3".into());
         liveness.away.insert(NodeId(3));
         liveness.dead.insert(NodeId(3));

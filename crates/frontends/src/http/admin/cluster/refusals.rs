@@ -139,7 +139,9 @@ pub(super) fn obstacle_words(cluster: &Cluster, obstacle: Obstacle) -> Blocked {
             )
         }
         Obstacle::Full { node, bytes, free } => {
-            let (name, bytes, free) = (name_of(cluster, node), bytes.div_ceil(1 << 20), free >> 20);
+            let name = name_of(cluster, node);
+            let bytes = bytes.div_ceil(1 << 20);
+            let free = free >> 20;
             blocked(
                 format!("{name} would have to take about {bytes} MiB, and its disk has room for {free} MiB"),
                 format!("free space on {name}, add nodes, or shift the shares with `torc cluster set-capacity`"),
@@ -198,7 +200,9 @@ pub fn machine_may_stop(node: &Node) -> HttpReply {
 
 /// Answers whether these nodes may stop at once. `name` is what a refusal calls them.
 fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply {
-    let (liveness, ring, groups) = (node.liveness_view(), node.ring(), node.groups());
+    let liveness = node.liveness_view();
+    let ring = node.ring();
+    let groups = node.groups();
     let needed = |liveness: &LivenessView| {
         let verdict = liveness.may_stop(stopping, ring);
         verdict
@@ -207,7 +211,11 @@ fn may_stop_together(node: &Node, stopping: &[NodeId], name: &str) -> HttpReply 
     };
     let cluster = ring.cluster();
     // Waiting does not help if the nodes are needed even with all members ready, and no replica is on its way.
-    let lasting = needed(&all_ready(cluster)).filter(|_| will_stay(cluster, &groups));
+    let lasting = if will_stay(cluster, &groups) {
+        needed(&all_ready(cluster))
+    } else {
+        None
+    };
     let is_lasting = lasting.is_some();
     let Some(Needed { bucket, unfit }) = lasting.or_else(|| needed(&liveness)) else {
         return HttpReply::json(StatusCode::OK, "{\"status\":\"may_stop\"}".into());

@@ -20,8 +20,10 @@ impl ClusterView {
     /// The cluster of this name, as this node sees it.
     #[must_use]
     pub fn of(name: &str, node: &Node) -> Self {
-        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
-        let (shares, partition_bytes) = (cluster.shares(), liveness.partition_bytes(cluster));
+        let cluster = node.ring().cluster();
+        let liveness = node.liveness_view();
+        let shares = cluster.shares();
+        let partition_bytes = liveness.partition_bytes(cluster);
         let counts = virtual_nodes(node.ring());
         let rows = cluster.members().map(|(id, member)| {
             let moves = MovesView::new(id, shares[&id], partition_bytes, &liveness);
@@ -63,7 +65,8 @@ impl Blocked {
     /// What holds a change of the members up; nothing if none is under way.
     #[must_use]
     pub fn of_change(node: &Node) -> Vec<Self> {
-        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+        let cluster = node.ring().cluster();
+        let liveness = node.liveness_view();
         let is_blocked = !cluster.waits(&liveness).is_empty() || matches!(cluster.phase(), Phase::Blocked(_));
         if is_blocked {
             blocked(cluster, &liveness)
@@ -120,7 +123,8 @@ impl NodeRow {
         node: &Node,
         liveness: &LivenessView,
     ) -> Self {
-        let (ring, usage) = (node.ring(), liveness.usage.get(&id));
+        let ring = node.ring();
+        let usage = liveness.usage.get(&id);
         let (host, base_port) = split_address(&member.address).unwrap_or_default();
         let machine = (ring.cluster().has_feature(features::UPKEEP)).then(|| member.machine());
         let state = if member.is_gone {
@@ -160,14 +164,15 @@ impl NodeRow {
 impl MovesView {
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+        let cluster = node.ring().cluster();
+        let liveness = node.liveness_view();
         let share = cluster.shares().remove(&node.id()).unwrap_or_default();
         Self::new(node.id(), share, liveness.partition_bytes(cluster), &liveness)
     }
 
     fn new(id: NodeId, share: CopyCounts, partition_bytes: u64, liveness: &LivenessView) -> Self {
         let is_copying = share.to_take > 0 && !liveness.away.contains(&id);
-        let usage = liveness.usage.get(&id).filter(|_| is_copying);
+        let usage = if is_copying { liveness.usage.get(&id) } else { None };
         let bytes_per_second = usage.map_or(0, |usage| usage.copied_bytes_per_second);
         // A fallback estimate: a node reports no time while it learns its backlog, nor during an upgrade from 0.3.0.
         let by_bytes = (partition_bytes.saturating_mul(share.to_take.into())).checked_div(bytes_per_second);
@@ -185,7 +190,8 @@ impl MovesView {
 impl GroupView {
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let (cluster, liveness) = (node.ring().cluster(), node.liveness_view());
+        let cluster = node.ring().cluster();
+        let liveness = node.liveness_view();
         Self {
             ring_epoch: cluster.epoch(),
             leader: node.group().leader().map(|leader| name_of(cluster, leader)),

@@ -43,12 +43,14 @@ pub(super) fn plan(
     Ok(Some(match endpoint {
         Endpoint::GetValue => {
             let key = Access::new(bucket, key.clone(), &query.sort, false)?.key;
-            let (wants_json, conditions) = (wants_json(request.headers), Conditions::of(request.headers)?);
+            let wants_json = wants_json(request.headers);
+            let conditions = Conditions::of(request.headers)?;
             (Page::job_for_key(&key), Awaited::Value { wants_json, conditions })
         }
         Endpoint::ListKeys => {
             let seal = request.seals.of_bucket(&bucket.sealed_name()).over(KEYS_CURSOR);
-            let (start, limit) = (cursor(&seal, query)?.unwrap_or_default(), Search::limit(query));
+            let start = cursor(&seal, query)?.unwrap_or_default();
+            let limit = Search::limit(query);
             (
                 Page::job_for_keys(start, limit),
                 Awaited::Keys(limit, seal, Search::of(query)),
@@ -92,7 +94,8 @@ impl Awaited {
             }
             Self::Keys(limit, seal, search) => {
                 let Page { kvs, next, revision } = Page::of(replies, *limit).map_err(problem)?;
-                let (items, revision) = (kvs.into_iter().map(|kv| kv.key).collect(), revision as u64);
+                let items = kvs.into_iter().map(|kv| kv.key).collect();
+                let revision = revision as u64;
                 (
                     keys_page(Listing { items, next }, revision, seal, search.as_ref())?,
                     revision,

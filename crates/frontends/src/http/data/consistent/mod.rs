@@ -43,7 +43,8 @@ pub(crate) struct Access<'a> {
 
 impl<'a> Access<'a> {
     pub(crate) fn new(bucket: &'a Bucket, key: Bytes, sort: &[u8], has_context: bool) -> Result<Self, Problem> {
-        let (limit, actual) = (PARTITION_KEY_BYTES_MAX as u64, key.len() as u64);
+        let limit = PARTITION_KEY_BYTES_MAX as u64;
+        let actual = key.len() as u64;
         if actual > limit {
             Err(Failure::refused(Cause::KeyTooLarge { limit, actual }).into())
         } else if key.is_empty() {
@@ -74,7 +75,8 @@ impl<'a> Access<'a> {
     }
 
     pub(crate) fn put(self, value: &Value, ttl_seconds: Option<u64>) -> Result<(Job, Awaited), Problem> {
-        let (limit, actual) = (self.bucket.value_bytes_max.into(), value.data.len() as u64);
+        let limit = self.bucket.value_bytes_max.into();
+        let actual = value.data.len() as u64;
         if actual > limit {
             return Err(value_too_large(limit, Some(actual)));
         }
@@ -134,7 +136,8 @@ pub(crate) fn plan(
         }
         Endpoint::GetValue => access()?.get(wants_json(request.headers)),
         Endpoint::PutValue => {
-            let (data, content_type) = (request.body.clone(), content_type(request.headers)?);
+            let data = request.body.clone();
+            let content_type = content_type(request.headers)?;
             access()?.put(&Value { data, content_type }, query.ttl_seconds)?
         }
         Endpoint::DeleteValue => access()?.delete(),
@@ -188,7 +191,10 @@ fn lock(endpoint: Endpoint, access: &Access<'_>, query: &Query) -> Result<(Job, 
             "a lock takes no Torc-Request-Id and no conditions: its owner and its token make it safe to ask again",
         ));
     }
-    let (name, owner, ttl_ms, token) = (&access.key[..], &query.owner[..], query.ttl_ms, query.token);
+    let name = &access.key[..];
+    let owner = &query.owner[..];
+    let ttl_ms = query.ttl_ms;
+    let token = query.token;
     Ok(match endpoint {
         Endpoint::AcquireLock => (Operation::Lock { name, owner, ttl_ms }.job(), Awaited::Token),
         Endpoint::RenewLock => (Operation::Renew { name, token, ttl_ms }.job(), Awaited::Holder),

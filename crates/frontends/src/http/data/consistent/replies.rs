@@ -142,7 +142,9 @@ pub(crate) fn push_result(awaited: &Awaited, outcome: Outcome, bytes_max: usize,
     if let [b'{', fields @ .., b'}'] = &reply.body[..] {
         out.extend([",", &String::from_utf8_lossy(fields)]);
     }
-    if let Some(etag) = reply.header("etag").filter(|_| reply.status != StatusCode::OK) {
+    if let Some(etag) = reply.header("etag")
+        && reply.status != StatusCode::OK
+    {
         out.extend([",\"revision\":", &String::from_utf8_lossy(etag.as_bytes())]);
     }
     batch::push_answered(answered, out);
@@ -159,7 +161,8 @@ pub(super) fn value(
         return Problem::new(Code::NotFound, "the key does not exist").reply();
     };
     let revision = found.revision;
-    let (if_match, if_none_match) = (conditions.if_match(), conditions.if_none_match());
+    let if_match = conditions.if_match();
+    let if_none_match = conditions.if_none_match();
     if !if_match.is_empty() && !if_match.contains(revision) {
         return unmet(revision);
     }

@@ -75,7 +75,8 @@ fn client(rights: Rights) -> Client {
 
 /// Gives the input, and parses all output. Panics unless that consists of whole responses.
 fn exchange(client: &mut Client, input: &[u8]) -> Vec<Response> {
-    let (mut output, mut responses) = (BytesMut::new(), Vec::new());
+    let mut output = BytesMut::new();
+    let mut responses = Vec::new();
     client.give(input);
     loop {
         client.settle();
@@ -87,10 +88,14 @@ fn exchange(client: &mut Client, input: &[u8]) -> Vec<Response> {
     }
     while !output.is_empty() {
         assert_eq!(output.get_u8(), 0x81);
-        let (opcode, key_bytes, extras_bytes) = (output.get_u8(), output.get_u16(), output.get_u8());
+        let opcode = output.get_u8();
+        let key_bytes = output.get_u16();
+        let extras_bytes = output.get_u8();
         assert_eq!(output.get_u8(), 0);
-        let (status, body_bytes) = (output.get_u16(), output.get_u32());
-        let (opaque, cas) = (output.get_u32(), output.get_u64());
+        let status = output.get_u16();
+        let body_bytes = output.get_u32();
+        let opaque = output.get_u32();
+        let cas = output.get_u64();
         let mut value = output.split_to(body_bytes as usize);
         let parts = [
             value.split_to(extras_bytes.into()),
@@ -161,12 +166,14 @@ fn a_pipeline_is_answered_in_order_wherever_it_is_cut() {
 #[test]
 fn a_write_tells_the_cas_value_that_the_next_must_have() {
     let mut client = client(Rights::Open);
-    let (set, delete) = (request(SET, STORED, b"k", b"v"), request(DELETE, b"", b"k", b""));
+    let set = request(SET, STORED, b"k", b"v");
+    let delete = request(DELETE, b"", b"k", b"");
     let first = exchange(
         &mut client,
         &pipeline(&[set.clone(), set.clone(), request(GET, b"", b"k", b"")]),
     );
-    let (old, new) = (first[0].cas, first[1].cas);
+    let old = first[0].cas;
+    let new = first[1].cas;
     assert!(old != 0 && old != new && new == first[2].cas, "{first:?}");
     let requests = [(&set, old), (&delete, old), (&delete, new), (&set, new)];
     assert_eq!(
@@ -239,7 +246,8 @@ fn responses_keep_their_requests_across_pauses() {
 #[test]
 fn sasl_gives_a_client_the_grants_of_its_key() {
     let plain = |key: &str| request(AUTH, b"", b"PLAIN", format!("\0ann\0{key}").as_bytes());
-    let (get, set) = (request(GETKQ, b"", b"k", b""), request(SETQ, STORED, b"k", b"v"));
+    let get = request(GETKQ, b"", b"k", b"");
+    let set = request(SETQ, STORED, b"k", b"v");
     let mut secured = client(Rights::Unauthenticated);
     let requests = [
         get.clone(),
@@ -327,7 +335,7 @@ proptest! {
         let mut client = client(if is_secured { Rights::Unauthenticated } else { Rights::Open });
         for (mut input, at, byte) in inputs {
             // The magic byte and the body's length stay, so that each input is one request.
-            if let Some(changed) = input.get_mut(usize::from(at)).filter(|_| !matches!(at, 0 | 8..12)) {
+            if let Some(changed) = input.get_mut(usize::from(at)) && !matches!(at, 0 | 8..12) {
                 *changed = byte;
             }
             let responses = exchange(&mut client, &input);

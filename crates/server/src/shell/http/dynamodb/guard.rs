@@ -63,7 +63,8 @@ pub(super) fn verify(
     body: &[u8],
 ) -> Result<Identity> {
     let hash = |bytes: &[u8]| hex(digest(&SHA256, bytes).as_ref());
-    let (body_hash, keyring) = (hash(body), security.keyring());
+    let body_hash = hash(body);
+    let keyring = security.keyring();
     let signers = keyring.signers(signature.access_key);
     let mut requests = signature.canonical_requests(head.uri.query().unwrap_or_default(), &head.headers, &body_hash);
     let signer = requests.find_map(|request| {

@@ -54,7 +54,8 @@ pub(super) async fn answer(
     head: &mut Parts,
     body: Incoming,
 ) -> http::Response<Full<Bytes>> {
-    let (shared, headers) = (&shard.shared, &head.headers);
+    let shared = &shard.shared;
+    let headers = &head.headers;
     // A browser adds no signature by itself. So if every request needs one, any origin is allowed: a page can do only
     // what its own key may.
     let needs_key = shared.security.keyless.rights == Rights::Unauthenticated;
@@ -140,7 +141,8 @@ fn probe(response: Response, rest: Incoming, is_unauthenticated: bool) -> Answer
 }
 
 async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incoming) -> Answer {
-    let (shared, target) = (&shard.shared, frontend::target(&head.headers));
+    let shared = &shard.shared;
+    let target = frontend::target(&head.headers);
     let refused = |error: Error| {
         let response = Response::from(error);
         operations::count_refusal(shard, target, &response);
@@ -170,7 +172,8 @@ async fn operation(shard: &Shard, client: &Rc<Client>, head: &Parts, body: Incom
     let verified = match verified.transpose() {
         Ok(verified) => verified,
         Err(error) => {
-            let (response, ending) = (refused(error), Some(Ending::Read));
+            let response = refused(error);
+            let ending = Some(Ending::Read);
             return Answer { response, ending };
         }
     };

@@ -75,7 +75,8 @@ pub async fn of_route(
 }
 
 pub(super) async fn run(shard: &Shard, client: &Rc<Client>, request: &Request<'_>, body: Bytes) -> Response {
-    let (measures, began) = (&shard.shared.dynamodb, shard.begin_turn().time);
+    let measures = &shard.shared.dynamodb;
+    let began = shard.begin_turn().time;
     let operation = match Operation::of_target(request.target) {
         Ok(operation) => operation,
         Err(error) => {
@@ -109,7 +110,8 @@ async fn plan(
     body: Bytes,
 ) -> Result<RequestPlan> {
     let body = unpack(shard, client, request.headers, body).await?;
-    let (settings, Claim { access_key, region }) = (&shard.shared.config.dynamodb, request.claim);
+    let settings = &shard.shared.config.dynamodb;
+    let Claim { access_key, region } = request.claim;
     let needs_attempt = settings.retry_once && !operation.only_reads_items();
     let attempt = needs_attempt.then(|| Try::of(request.headers)).flatten().map(|it| {
         let number = it.distinct_number(|| shard.random());
@@ -130,7 +132,8 @@ async fn plan(
         RequestPlan::Answer(_) => &[],
     };
     if let Err(denied) = frontend::permit(&request.who.rights, needs) {
-        let (audit, action) = (&shard.shared.security.audit, frontend::action(operation.name, needs));
+        let audit = &shard.shared.security.audit;
+        let action = frontend::action(operation.name, needs);
         let why = denied.to_string();
         audit.refused(Refusal::of(&denied), request.who, client.address(), &action, &why);
         return Err(frontend::forbidden(&request.who.user, operation.name, &denied));

@@ -8,7 +8,8 @@ use crate::harness::{Browser, Cluster, Reply, Settings, eventually};
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_user_is_created_gets_and_loses_grants_and_keys_and_is_dropped() {
-    let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
+    let cluster = Cluster::secured(&small(1));
+    let browser = Browser::start();
     let gateway = Gateway::of_user(&cluster, &cluster.create_user("ana", &["admin"]));
     let status = |key: &str, method: &str| cluster[0].ask_as(key, method, "/v1/kv/redis/k", b"").status;
     browser.open(&gateway.url.0);
@@ -52,7 +53,8 @@ fn a_user_is_created_gets_and_loses_grants_and_keys_and_is_dropped() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_reader_sees_collections_and_items_and_is_told_which_grant_a_change_needs() {
-    let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
+    let cluster = Cluster::secured(&small(1));
+    let browser = Browser::start();
     let mut redis = cluster[0].database(1);
     redis.call("HSET user name Ana");
     create_orders(&cluster[0], "total");
@@ -83,7 +85,8 @@ fn a_bucket_is_backed_up_verified_and_restored_beside_itself_and_a_job_is_cancel
     let target = tempfile::tempdir().expect("a directory");
     let top = format!("partitions = 16\nbackup.to = {:?}", target.path());
     let settings = Settings { top: &top, ..small(1) };
-    let (cluster, browser) = (Cluster::start(&settings), Browser::start());
+    let cluster = Cluster::start(&settings);
+    let browser = Browser::start();
     let node = &cluster[0];
     put(node, "strong/k", "text/plain", b"then");
     create_orders(node, "total");

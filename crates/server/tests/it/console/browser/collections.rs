@@ -37,7 +37,8 @@ pub(super) fn delete(browser: &Browser, element: &str) {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     for (database, bucket) in [(0, "redis"), (1, "strong")] {
         let mut redis = cluster[0].database(database);
         redis.call(r#"HSET user name Ana cart {"tea":2}"#);
@@ -102,7 +103,8 @@ fn a_field_is_changed_only_if_it_is_as_it_was_read_in_both_kinds_of_bucket() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn lists_sets_sorted_sets_and_streams_are_paged_created_changed_and_deleted() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = cluster[0].database(1);
     let open = |key: &str| browser.open(&at(&cluster[0], &format!("keys?bucket=strong&key={key}")));
 
@@ -161,7 +163,8 @@ fn lists_sets_sorted_sets_and_streams_are_paged_created_changed_and_deleted() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_keyboard_changes_a_field_which_keeps_its_expiry_and_enter_alone_deletes_nothing() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = cluster[0].database(1);
     redis.call("HSETEX user EX 600 FIELDS 1 name Ana");
     browser.open(&at(&cluster[0], "keys?bucket=strong&key=user"));
@@ -193,7 +196,8 @@ fn the_keyboard_changes_a_field_which_keeps_its_expiry_and_enter_alone_deletes_n
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn elements_of_a_megabyte_in_a_split_bucket_come_in_shorter_pages_and_are_deleted() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     done(&torc(
         &cluster,
         &["bucket", "create", "split", "--mode", "consistent", "--groups", "2"],

@@ -8,8 +8,10 @@ use crate::harness::{Browser, Cluster, Reply};
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn commands_run_with_help_and_a_history_without_secrets_and_destroy_only_when_confirmed() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
     browser.open(&at(node, "commands?bucket=strong"));
     browser.fill("Command", "hincr");
     browser.sees(".help", "HINCRBYFLOAT");
@@ -46,7 +48,8 @@ fn commands_run_with_help_and_a_history_without_secrets_and_destroy_only_when_co
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn scripts_pops_and_commands_that_replace_a_key_ask_first_and_a_question_goes_with_its_input() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = cluster[0].database(1);
     redis.call("RPUSH list 1");
     browser.open(&at(&cluster[0], "commands?bucket=strong"));

@@ -22,8 +22,10 @@ fn save(browser: &Browser) {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_value_that_is_too_long_to_edit_stays_unless_another_is_entered() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, long) = (&cluster[0], b"line\r\n".repeat(12_000));
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let long = b"line\r\n".repeat(12_000);
     for bucket in ["strong", "redis", "default"] {
         put(node, &format!("{bucket}/page"), "text/html", &long);
         open(&browser, node, bucket, "page");
@@ -46,8 +48,10 @@ fn a_value_that_is_too_long_to_edit_stays_unless_another_is_entered() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_new_value_keeps_the_type_and_the_exact_expiry_even_beyond_ten_years_or_against_the_buckets() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, mut redis) = (&cluster[0], cluster[0].resp());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let mut redis = cluster[0].resp();
     cluster.make_bucket("brief", r#"{"mode":"consistent","ttl":3600}"#);
     for bucket in ["strong", "redis", "brief"] {
         redis.call(&format!("TORC.USE {bucket}"));
@@ -75,7 +79,8 @@ fn a_new_value_keeps_the_type_and_the_exact_expiry_even_beyond_ten_years_or_agai
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_unchanged_draft_writes_nothing_even_over_a_newer_value() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = cluster[0].database(1);
     redis.insist(&[b"SET", b"job", b"ana", b"EX", b"600"]);
     open(&browser, &cluster[0], "strong", "job");
@@ -91,8 +96,10 @@ fn an_unchanged_draft_writes_nothing_even_over_a_newer_value() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_typed_backslash_is_stored_or_refused() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, typed) = (&cluster[0], r#"say \"hi\" in C:\\new"#);
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let typed = r#"say \"hi\" in C:\\new"#;
     for (key, old, told, stored) in [
         ("emoji", "👩\u{200d}💻", "Saved.", typed),
         ("lines", "a\r\n", "is no escape", "a\r\n"),

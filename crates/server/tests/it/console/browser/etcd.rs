@@ -7,7 +7,8 @@ use crate::harness::Browser;
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn keys_lie_in_folders_by_their_slashes_and_have_no_editor() {
-    let (cluster, browser) = (of_nodes(1), Browser::start());
+    let cluster = of_nodes(1);
+    let browser = Browser::start();
     let mut client = Gateway::at(&cluster[0], "k8s");
     for key in ["pods/default/web", "pods/default/db", "secrets/token"] {
         client.put(&format!("/registry/{key}"), &format!("{key} {MARKUP}"));

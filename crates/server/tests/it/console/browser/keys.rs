@@ -8,7 +8,8 @@ use crate::harness::{Browser, Cluster, Reply, percent};
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
-    let (cluster, browser) = (Cluster::start(&small(3)), Browser::start());
+    let cluster = Cluster::start(&small(3));
+    let browser = Browser::start();
     put(&cluster[0], "default/cart?ttl=3600", "text/plain", b"tea");
     put(&cluster[1], "default/cart?ttl=3600", "text/plain", b"jam");
     browser.open(&at(&cluster[2], "keys"));
@@ -69,8 +70,10 @@ fn siblings_are_merged_and_a_write_never_replaces_what_was_not_seen() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_edit_by_keyboard_keeps_the_expiry_whatever_the_browsers_clock_says() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, mut redis) = (&cluster[0], cluster[0].resp());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let mut redis = cluster[0].resp();
     redis.call("SET session a EX 3600");
     browser.open(&at(node, "keys?bucket=redis"));
     browser.sees(".keys", "session");
@@ -92,8 +95,10 @@ fn an_edit_by_keyboard_keeps_the_expiry_whatever_the_browsers_clock_says() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_edit_keeps_an_expiry_that_was_set_meanwhile_and_promises_none_that_the_bucket_would_override() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, mut redis) = (&cluster[0], cluster[0].database(1));
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let mut redis = cluster[0].database(1);
     cluster.make_bucket("brief", r#"{"ttl":3600}"#);
     redis.call("SET session a");
     browser.open(&at(node, "keys?bucket=strong&key=session"));
@@ -118,11 +123,10 @@ fn an_edit_keeps_an_expiry_that_was_set_meanwhile_and_promises_none_that_the_buc
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn json_is_only_shown_formatted_bytes_are_edited_exactly_and_the_last_writer_is_not_overwritten_unseen() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, stored) = (
-        &cluster[0],
-        r#"{"id":12345678901234567890,"2":[1.0,{}],"s":"a, \"b\":"}"#,
-    );
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let stored = r#"{"id":12345678901234567890,"2":[1.0,{}],"s":"a, \"b\":"}"#;
     put(node, "redis/order", "application/json", stored.as_bytes());
     browser.open(&at(node, "keys?bucket=redis&key=order"));
     let formatted =
@@ -156,7 +160,8 @@ fn json_is_only_shown_formatted_bytes_are_edited_exactly_and_the_last_writer_is_
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn keys_are_found_by_prefix_or_pattern_and_shown_as_a_tree() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = cluster[0].database(1);
     let pairs = String::from_iter((0..1_500).map(|at| format!(" user:{at}:cart v")));
     redis.call(&format!("MSET{pairs} job:mail:1 v job:mail:2 v job:sms v"));
@@ -183,7 +188,8 @@ fn keys_are_found_by_prefix_or_pattern_and_shown_as_a_tree() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_new_bucket_is_offered_while_the_screen_stays_open() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     for screen in ["keys", "commands", "ring"] {
         browser.open(&at(&cluster[0], screen));
         browser.sees(&format!("[data-screen={screen}] option"), "strong");
@@ -196,8 +202,10 @@ fn a_new_bucket_is_offered_while_the_screen_stays_open() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn markup_controls_and_a_megabyte_of_bytes_stay_text() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
-    let (node, key) = (&cluster[0], format!("{MARKUP}\u{202e}\u{1b}\n"));
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let key = format!("{MARKUP}\u{202e}\u{1b}\n");
     let is_unharmed = || {
         let fits = "document.documentElement.scrollWidth <= document.documentElement.clientWidth";
         assert_eq!(
@@ -270,7 +278,8 @@ fn markup_controls_and_a_megabyte_of_bytes_stay_text() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_stored_page_runs_no_script_and_the_console_takes_no_markup() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let page = b"<p>as stored</p><script>document.querySelector('p').textContent = 'it ran'</script>";
     put(&cluster[0], "default/page", "text/html", page);
     browser.open(&format!("http://{}/v1/kv/default/page", cluster[0].http_address()));
@@ -292,8 +301,10 @@ fn a_stored_page_runs_no_script_and_the_console_takes_no_markup() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_reader_signs_in_over_tls_and_cannot_write_and_a_gateway_needs_no_sign_in() {
-    let (cluster, browser) = (Cluster::secured(&small(1)), Browser::start());
-    let (node, reader) = (&cluster[0], cluster.create_user("reader", &["read:default"]));
+    let cluster = Cluster::secured(&small(1));
+    let browser = Browser::start();
+    let node = &cluster[0];
+    let reader = cluster.create_user("reader", &["read:default"]);
     put(node, "default/cart", "text/plain", b"tea");
     browser.open(&at(node, "overview").replace("http:", "https:"));
     browser.fill("Key", &format!("not the key of anybody{ENTER}"));

@@ -23,7 +23,8 @@ const MINORITY: Experiment = ("A minority", &[("100\n", 3), ("cut off", 1), ("80
 const MERKLE: Experiment = ("Merkle repair", &[("1 hint for", 1), ("hint for", 0), ("v2", 2)]);
 
 fn run(flags: &[&str], experiments: &[Experiment]) {
-    let (lab, browser) = (Lab::start(flags), Browser::start());
+    let lab = Lab::start(flags);
+    let browser = Browser::start();
     browser.open(&lab.url.0);
     follow(&browser, experiments);
     assert_eq!(lab.dev.end(Signal::TERM), Some(0));
@@ -76,7 +77,8 @@ fn the_experiments_of_one_data_centre_work_in_two() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn two_data_centres_count_apart_and_add_up_as_it_is_explained() {
-    let (lab, browser) = (Lab::start(&["--dcs", "2"]), Browser::start());
+    let lab = Lab::start(&["--dcs", "2"]);
+    let browser = Browser::start();
     browser.open(&lab.url.0);
     let counting: Experiment = (
         "Two data centres",
@@ -101,7 +103,8 @@ fn two_data_centres_count_apart_and_add_up_as_it_is_explained() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn nodes_are_killed_paused_and_slowed_and_all_is_healed() {
-    let (lab, browser) = (Lab::start(&[]), Browser::start());
+    let lab = Lab::start(&[]);
+    let browser = Browser::start();
     browser.open(&lab.url.0);
     browser.click("Write");
     browser.until("all replicas have it", || {

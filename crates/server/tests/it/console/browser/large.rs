@@ -45,7 +45,8 @@ impl Api {
             ["cluster", "buckets", "status", "stats"].map(|route| node.json(&format!("/v1/{route}")));
         cluster["nodes"] = copies(&cluster["nodes"][0], NODES, name);
         cluster["partitions"] = 4_096.into();
-        (status["warnings"], status["findings"]) = (json!([]), json!([]));
+        status["warnings"] = json!([]);
+        status["findings"] = json!([]);
         let peer =
             |number| json!({ "node": name(number), "up": true, "reachable": true, "read_p95_us": 900, "bytes": 0 });
         status["queues"]["peers"] = (1..NODES).map(peer).collect();
@@ -87,9 +88,14 @@ impl Api {
             _ => {
                 let first = number("start=").unwrap_or(0);
                 let end = KEYS.min(first + number("limit=").expect("a page of keys"));
-                let matching = (first..end).filter(|_| !query.contains("match=none"));
+                let matching = if query.contains("match=none") {
+                    first..first
+                } else {
+                    first..end
+                };
                 let items = Vec::from_iter(matching.map(|at| json!({ "key": format!("key-{at}"), "sort": "" })));
-                let (next, share) = ((end < KEYS).then(|| end.to_string()), end as f64 / KEYS as f64);
+                let next = (end < KEYS).then(|| end.to_string());
+                let share = end as f64 / KEYS as f64;
                 json!({ "items": items, "next": next, "examined": end - first, "share_done": share }).to_string()
             }
         }
@@ -114,14 +120,17 @@ impl Api {
 fn a_large_cluster_is_shown_in_pages_with_a_bounded_number_of_requests() {
     let api = Arc::new(Api::like(&Cluster::start(&small(1))[0]));
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let (address, served) = (listener.local_addr().expect("bound").to_string(), Arc::clone(&api));
+    let address = listener.local_addr().expect("bound").to_string();
+    let served = Arc::clone(&api);
     std::thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
             let api = Arc::clone(&served);
             std::thread::spawn(move || api.serve(&stream));
         }
     });
-    let (gateway, browser, began) = (Gateway::start(&["--addr", &address]), Browser::start(), Instant::now());
+    let gateway = Gateway::start(&["--addr", &address]);
+    let browser = Browser::start();
+    let began = Instant::now();
     let is_small = |name: &str| {
         assert!(browser.count("*") < 2_000, "{name} has {} elements", browser.count("*"));
         browser.screenshot(&format!("large-{name}"));
@@ -130,7 +139,8 @@ fn a_large_cluster_is_shown_in_pages_with_a_bounded_number_of_requests() {
     browser.sees(".verdict", "100 of 100 nodes up");
     // The sum of all nodes, and the middle of the bin from 500 to 1,000 µs.
     browser.sees(".tiles", "100,000\nMedian latency\n750 µs");
-    let (requests, seconds) = (api.requests.load(Ordering::Relaxed), began.elapsed().as_secs() + 2);
+    let requests = api.requests.load(Ordering::Relaxed);
+    let seconds = began.elapsed().as_secs() + 2;
     assert!(requests < 20 * seconds, "{requests} requests in {seconds} s");
     is_small("overview");
     browser.click("Nodes");

@@ -19,7 +19,8 @@ fn votes(cluster: &Cluster) -> Resp {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_shown_command_creates_a_bucket_whose_rule_and_help_are_its_own() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     browser.open(&at(&cluster[0], "buckets"));
     browser.sees(".commands", "--conflict merge");
     let lines = browser.text(".command code").replace("NAME", "votes");
@@ -54,7 +55,8 @@ fn the_shown_command_creates_a_bucket_whose_rule_and_help_are_its_own() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_counter_shows_its_total_and_shares_and_is_reset_only_as_it_was_seen() {
-    let (cluster, browser) = (Cluster::start(&small(3)), Browser::start());
+    let cluster = Cluster::start(&small(3));
+    let browser = Browser::start();
     let mut redis = votes(&cluster);
     for line in ["SET cats 45", "DECRBY cats 3", "SET name Ana"] {
         redis.call(line);
@@ -91,7 +93,8 @@ fn a_counter_shows_its_total_and_shares_and_is_reset_only_as_it_was_seen() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_counting_field_shows_its_shares_and_saving_resets_it() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = votes(&cluster);
     redis.call("HSET page title Home");
     redis.call("HINCRBY page views 17");
@@ -114,7 +117,8 @@ fn a_counting_field_shows_its_shares_and_saving_resets_it() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn a_set_is_created_listed_once_paged_changed_and_deleted() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let mut redis = votes(&cluster);
     browser.open(&at(&cluster[0], "keys?bucket=votes&key=voters"));
     browser.click("New set");

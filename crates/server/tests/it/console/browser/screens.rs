@@ -29,7 +29,8 @@ fn every_screen_opens_light_and_dark_on_a_laptop_and_a_phone() {
     let target = tempfile::tempdir().expect("a directory");
     let top = format!("partitions = 64\nslow_ms = 60000\nbackup.to = {:?}", target.path());
     let settings = Settings { top: &top, ..small(3) };
-    let (cluster, browser) = (Cluster::start(&settings), Browser::start());
+    let cluster = Cluster::start(&settings);
+    let browser = Browser::start();
     put(&cluster[0], "default/cart?w=3", "text/plain", b"tea");
     put(&cluster[0], "strong/k", "text/plain", b"1");
     create_orders(&cluster[0], "total");
@@ -63,7 +64,8 @@ fn every_screen_opens_light_and_dark_on_a_laptop_and_a_phone() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_keyboard_reaches_every_screen_and_reads_a_chart() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     browser.open(&at(&cluster[0], "overview"));
     browser.until("requests are counted", || {
         put(&cluster[0], "redis/hot", "text/plain", b"v");
@@ -94,7 +96,8 @@ fn the_keyboard_reaches_every_screen_and_reads_a_chart() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn the_ring_follows_a_join_and_a_leave() {
-    let (mut cluster, browser) = (Cluster::start(&small(3)), Browser::start());
+    let mut cluster = Cluster::start(&small(3));
+    let browser = Browser::start();
     browser.open(&at(&cluster[0], "ring"));
     browser.sees("main", "Nothing moves.");
     cluster.add().start();
@@ -126,7 +129,8 @@ fn the_ring_follows_a_join_and_a_leave() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn it_says_what_it_cannot_see_while_a_node_the_majority_or_its_own_node_is_down() {
-    let (mut cluster, browser) = (Cluster::start(&small(3)), Browser::start());
+    let mut cluster = Cluster::start(&small(3));
+    let browser = Browser::start();
     put(&cluster[0], "default/cart?w=3", "text/plain", b"tea");
     put(&cluster[0], "strong/k", "text/plain", b"1");
     browser.open(&at(&cluster[0], "overview"));

@@ -46,7 +46,8 @@ fn create_table(node: &Node) {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn items_are_found_by_scan_query_index_and_partiql() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     create_table(&cluster[0]);
     browser.open(&at(&cluster[0], "tables"));
     browser.sees("[aria-label=Schema]", "by-state\tglobal index\tstate S");
@@ -103,7 +104,8 @@ fn items_are_found_by_scan_query_index_and_partiql() {
 #[test]
 #[ignore = "needs Chromium: cargo xtask ci console"]
 fn an_item_is_created_changed_and_deleted_only_as_it_was_seen_and_keeps_its_digits() {
-    let (cluster, browser) = (Cluster::start(&small(1)), Browser::start());
+    let cluster = Cluster::start(&small(1));
+    let browser = Browser::start();
     let node = &cluster[0];
     create_table(node);
     let key = json!({ "user": { "S": "bo" }, "n": { "N": "1" } });
