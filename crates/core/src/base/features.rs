@@ -62,22 +62,20 @@ pub const ETCD: u64 = 1 << 17;
 /// On once no member runs a release before 0.4.0. It guards additions to jobs that came without a bit of their own.
 pub const RELEASE_0_4: u64 = SPLIT_RECOVERY;
 
+/// On once the upgrade to 0.5.0 is final (`cluster/upgrade.rs`). Whatever 0.4.0 could not read, on disk or from a peer,
+/// waits for this bit.
+pub const RELEASE_0_5: u64 = 1 << 18;
+
+/// The features of release 0.3.0.
+pub const OF_0_3: u64 =
+    DATABASES | LARGE_JOBS | SHORT_CURSORS | ACCESS | TABLES | JOINED_HSETS | STREAM_GROUPS | KEYSPACE | FEED | SPLITS;
+
+/// The features of release 0.4.0.
+pub const OF_0_4: u64 =
+    OF_0_3 | SPLIT_RECOVERY | UPKEEP | ROW_NODES | APPLY_MARKERS | WRITE_BATCHES | READ_BATCHES | MERGING | ETCD;
+
+/// The features of the previous release, which a held upgrade keeps in force.
+pub const PREVIOUS: u64 = OF_0_4;
+
 /// The features of this release.
-pub const ALL: u64 = DATABASES
-    | LARGE_JOBS
-    | SHORT_CURSORS
-    | ACCESS
-    | TABLES
-    | JOINED_HSETS
-    | STREAM_GROUPS
-    | KEYSPACE
-    | FEED
-    | SPLITS
-    | SPLIT_RECOVERY
-    | UPKEEP
-    | ROW_NODES
-    | APPLY_MARKERS
-    | WRITE_BATCHES
-    | READ_BATCHES
-    | MERGING
-    | ETCD;
+pub const ALL: u64 = OF_0_4 | RELEASE_0_5;
