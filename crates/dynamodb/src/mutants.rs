@@ -1,75 +1,58 @@
 //! Planted bugs for the simulator to catch. Without the feature `mutants` they are not compiled.
 
-/// One planted bug.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
+torc_txn::planted_bugs! {
+    [GENERAL]
     /// A first attempt runs without checking whether a later attempt has stored a reply.
-    FirstAttemptUnchecked,
+    FirstAttemptUnchecked: Run("tables"),
     /// A retry that fails its condition stores no reply.
-    FailedRetryUnstored,
+    FailedRetryUnstored: Run("tables"),
     /// A transaction runs again under the same `ClientRequestToken`.
-    TokenIgnored,
+    TokenIgnored: Run("tables"),
     /// An index keeps the entry under an item's old keys.
-    OldEntryKept,
+    OldEntryKept: Run("tables"),
     /// A backfill skips the item that its cursor names.
-    BackfillSkipsItem,
+    BackfillSkipsItem: Run("tables"),
     /// Writes ignore an index that is backfilling.
-    BackfillingIndexIgnored,
+    BackfillingIndexIgnored: Run("tables"),
     /// A follower may answer a read with `ConsistentRead`.
-    ConsistentReadStale,
+    ConsistentReadStale: Run("tables"),
     /// A transaction is applied although a `ConditionCheck` fails.
-    FailedCheckIgnored,
+    FailedCheckIgnored: Run("tables"),
     /// The next table gets the number of a dropped one whose items are still there.
-    DroppedItemsKept,
+    DroppedItemsKept: Run("tables"),
+
+    [OF_SPLIT_BUCKETS]
     /// The delivery of a queued index entry writes it under a name that does not match the item's current keys.
-    DeliveryIgnoresKeys,
+    DeliveryIgnoresKeys: Run("split-tables"),
     /// A Raft group's background work is not told of the background tasks and expiry records that cross-group
     /// transactions write.
-    AdoptedUnheard,
+    AdoptedUnheard: Run("split-tables"),
     /// A group reports its backfill as done while some of the backfill's entries are still queued.
-    ActiveBeforeDelivery,
+    ActiveBeforeDelivery: Run("split-tables"),
     /// A background task ends as soon as one group has done its part.
-    FirstShareEndsChore,
+    FirstShareEndsChore: Run("split-tables"),
     /// A stream's shard stays open after its group was split.
-    ShardStaysOpen,
+    ShardStaysOpen: Run("split-tables"),
+
+    [OF_RESCUES]
     /// After a rescue (the forced restart of a group that lost its majority), every group resumes a background task
     /// from another group's cursor.
-    RescueKeepsCursors,
+    RescueKeepsCursors: Run("split-tables-rescue"),
     /// The repair after a rescue writes no entries of global indexes.
-    RepairAddsNoEntries,
+    RepairAddsNoEntries: Run("split-tables-rescue"),
     /// A repair leaves the entries whose items the rescue has lost.
-    RepairKeepsOldEntries,
+    RepairKeepsOldEntries: Run("split-tables-rescue"),
     /// A repair leaves the records of tables that are gone.
-    RepairKeepsOrphans,
+    RepairKeepsOrphans: UnitTest,
 }
 
 impl Mutant {
     /// The bugs that need no split bucket.
-    pub const ALL: &[Self] = &[
-        Self::FirstAttemptUnchecked,
-        Self::FailedRetryUnstored,
-        Self::TokenIgnored,
-        Self::OldEntryKept,
-        Self::BackfillSkipsItem,
-        Self::BackfillingIndexIgnored,
-        Self::ConsistentReadStale,
-        Self::FailedCheckIgnored,
-        Self::DroppedItemsKept,
-    ];
+    pub const ALL: &[Self] = &GENERAL;
     /// The bugs that need a bucket that is split over several groups.
-    pub const OF_SPLIT_POOL: &[Self] = &[
-        Self::DeliveryIgnoresKeys,
-        Self::AdoptedUnheard,
-        Self::ActiveBeforeDelivery,
-        Self::FirstShareEndsChore,
-        Self::ShardStaysOpen,
-    ];
-    pub const OF_RESCUES: &[Self] = &[
-        Self::RescueKeepsCursors,
-        Self::RepairAddsNoEntries,
-        Self::RepairKeepsOldEntries,
-        Self::RepairKeepsOrphans,
-    ];
+    pub const OF_SPLIT_POOL: &[Self] = &OF_SPLIT_BUCKETS;
+    /// The bugs that need a rescue.
+    pub const OF_RESCUES: &[Self] = &OF_RESCUES;
 }
 
 #[cfg(feature = "mutants")]

@@ -1,34 +1,26 @@
 //! Planted bugs for the simulator to catch. Without the feature `mutants` they are not compiled.
 
-/// One planted bug.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
+torc_txn::planted_bugs! {
+    [GENERAL]
     /// The later jobs of a long range read the present, and not the revision of the first.
-    RangeFollowsPresent,
+    RangeFollowsPresent: Run("etcd"),
     /// A watch joins the shared reader although that has passed its next revision.
-    WatchJoinsLate,
+    WatchJoinsLate: Run("etcd"),
     /// A watch reads on although compaction has removed its next events.
-    WatchIgnoresCompaction,
+    WatchIgnoresCompaction: Run("etcd"),
     /// A progress request is answered while a watch of its stream is still catching up.
-    ProgressOvertakes,
+    ProgressOvertakes: Run("etcd"),
     /// The events of a revision are sent in several responses.
-    RevisionTorn,
+    RevisionTorn: Run("etcd"),
     /// A lease is revoked at its first deadline, although it was renewed.
-    RenewalIgnored,
+    RenewalIgnored: Run("etcd"),
     /// A key that was put again without its lease is deleted with that lease.
-    KeyStaysAttached,
+    KeyStaysAttached: Run("etcd"),
 }
 
 impl Mutant {
-    pub const ALL: &[Self] = &[
-        Self::RangeFollowsPresent,
-        Self::WatchJoinsLate,
-        Self::WatchIgnoresCompaction,
-        Self::ProgressOvertakes,
-        Self::RevisionTorn,
-        Self::RenewalIgnored,
-        Self::KeyStaysAttached,
-    ];
+    /// All bugs of this crate.
+    pub const ALL: &[Self] = &GENERAL;
 }
 
 #[cfg(feature = "mutants")]

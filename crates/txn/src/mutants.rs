@@ -1,211 +1,168 @@
 //! Planted bugs for the simulator to catch, as in the core. Without the feature `mutants` they are not compiled.
 
-/// One planted bug.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
+mod table;
+
+#[doc(hidden)]
+pub use table::Hunter;
+
+crate::planted_bugs! {
+    [GENERAL]
     /// A call runs again once a later call has replaced its answer.
-    ForgottenRunsAgain,
+    ForgottenRunsAgain: Run("consistent"),
     /// An earlier token frees or renews a lock.
-    OldTokenUnlocks,
+    OldTokenUnlocks: Run("consistent"),
     /// An owner who locks again gets its old token.
-    SameTokenAgain,
+    SameTokenAgain: Run("consistent"),
     /// The check of a watched key misses that it was deleted.
-    WatchMissesDeletion,
+    WatchMissesDeletion: Run("consistent"),
     /// A new leader tells a node that no key has changed since an earlier leader's cursor.
-    LostCursorUnnoticed,
+    LostCursorUnnoticed: Run("consistent"),
     /// The feed lacks what reads and the sweep delete.
-    FeedLacksExpiry,
+    FeedLacksExpiry: Run("consistent"),
     /// Old records of the feed are deleted, and cursors before them stay valid.
-    FeedFloorStays,
+    FeedFloorStays: Run("consistent"),
     /// A page of the feed that is cut short is taken for the last one.
-    FeedPageSkipsRest,
+    FeedPageSkipsRest: Run("consistent"),
     /// A watch that resumes within a pipeline gets its earlier changes again.
-    WatchRepeatsEntries,
+    WatchRepeatsEntries: Run("consistent"),
     /// A backup has only its pages, without the feed of the time that they took.
-    BackupEndsAtFirstMark,
+    BackupEndsAtFirstMark: Run("consistent"),
     /// A restore's batch is written again after later ones.
-    LateLoadApplies,
+    LateLoadApplies: Run("consistent"),
+
+    [OF_TRIMS]
     /// A sorted set finds a member that was trimmed, until that is swept.
-    TrimmedMemberFound,
+    TrimmedMemberFound: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
     /// The sweep removes a trimmed member that was added again.
-    ReaddedMemberSwept,
+    ReaddedMemberSwept: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
     /// A trim gets one piece of the sweep, however much is left.
-    TrimSweptOnce,
-    /// A call that was sent on to another group can still run in the first.
-    RedirectUnstored,
+    TrimSweptOnce: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
+
+    [OF_SPLIT_BUCKETS]
     /// A group sends a repeated call on to its slot's new group, although it has its answer.
-    MovedBeforeAnswer,
-    /// A coordinator that waits for a slot keeps its locks on higher ones.
-    WaitsInAnyOrder,
-    /// A job that has lacked a slot keeps its locks while it asks for them again.
-    WaitsInHeldGroup,
-    /// A leader confirms a reader's lock without asking its followers.
-    ConfirmsAlone,
+    MovedBeforeAnswer: Run("split"),
     /// A primary participant commits a transaction whose lock it has lost.
-    DecideWithoutLock,
+    DecideWithoutLock: Run("split"),
     /// A mark has a revision that all groups have passed, and not one above all.
-    MarkWithoutLocks,
+    MarkWithoutLocks: Run("split"),
     /// A group hands its slots over before that is committed.
-    HandedBeforeCommit,
-    /// A group tells a coordinator that slots have left before that is committed.
-    MovedBeforeCommit,
+    HandedBeforeCommit: Run("split"),
     /// A job within one group writes a slot that a transaction has locked.
-    WritePassesLock,
+    WritePassesLock: Run("split"),
     /// A job within one group reads a slot that a transaction has locked exclusively.
-    ReadPassesLock,
+    ReadPassesLock: Run("split"),
     /// The expiry sweep deletes a key that a transaction has locked.
-    SweepPassesLock,
+    SweepPassesLock: Run("split"),
     /// A transaction's revision follows that of its first group alone.
-    OwnRevisionOnly,
-    /// A lock that was lost and granted again is taken for the first one.
-    TicketUnchecked,
-    /// A group prepares a transaction whose lock it has lost.
-    PrepareWithoutLock,
+    OwnRevisionOnly: Run("split"),
     /// A group says that it is prepared before that is committed.
-    YesBeforeCommit,
+    YesBeforeCommit: Run("split"),
     /// A new leader does not lock the slots of prepared transactions.
-    PreparedNotRelocked,
-    /// A transaction that only reads trusts its locks.
-    ReaderUnconfirmed,
+    PreparedNotRelocked: Run("split"),
     /// A decision is told before it is committed.
-    ToldBeforeCommit,
+    ToldBeforeCommit: Run("split"),
     /// A primary participant resends an old decision, although no majority may have it.
-    TellsUnconfirmed,
+    TellsUnconfirmed: Run("split"),
     /// A group that a transaction has only read keeps its revision.
-    RevisionNotRaised,
+    RevisionNotRaised: Run("split"),
     /// A decision is forgotten though some group has not applied it.
-    DecisionDroppedEarly,
+    DecisionDroppedEarly: Run("split"),
     /// A group says that it has applied a transaction before that is committed.
-    AppliedBeforeCommit,
+    AppliedBeforeCommit: Run("split"),
     /// A prepared group waits for the coordinator for ever.
-    NeverAsks,
+    NeverAsks: Run("split"),
     /// A transaction that is still undecided counts as aborted.
-    RunningIsAborted,
-    /// A deposed leader says that a transaction is aborted.
-    AbortUnconfirmed,
+    RunningIsAborted: Run("split"),
     /// A prepared lock expires like any other.
-    PreparedLapses,
+    PreparedLapses: Run("split"),
     /// A transaction stores expiries in the time of another group.
-    TimeUntranslated,
+    TimeUntranslated: Run("split"),
     /// The feed is handed on past a transaction that has yet to be applied.
-    ClosedIgnoresLocks,
+    ClosedIgnoresLocks: Run("split"),
     /// A group forgets that it has raised its revision for a reader.
-    CloseUnlogged,
+    CloseUnlogged: Run("split"),
     /// A checkpoint holds for a revision that one group had reached before all had closed it.
-    CheckpointTooEarly,
+    CheckpointTooEarly: Run("split"),
     /// A reader of the feed does not notice that a group has split.
-    ChildSkipped,
+    ChildSkipped: Run("split"),
     /// Slots are handed over while a transaction has locked them.
-    SplitIgnoresLocks,
+    SplitIgnoresLocks: Run("split"),
     /// A split's copy lacks what was written behind its cursor.
-    SplitMissesWrites,
+    SplitMissesWrites: Run("split"),
     /// The revisions of a new group begin at 0.
-    ChildCountsAnew,
+    ChildCountsAnew: Run("split"),
     /// A new group judges the expiries that it has got by its own time.
-    ChildKeepsOwnTime,
+    ChildKeepsOwnTime: Run("split"),
     /// A second attempt at a split leaves the records of the first.
-    OldCopyKept,
-    /// A piece of an earlier attempt at a split is stored.
-    LatePieceTaken,
+    OldCopyKept: Run("split"),
     /// A transaction is dated by its coordinator's clock alone.
-    OwnDateOnly,
+    OwnDateOnly: Run("split"),
     /// A group's changes may have earlier dates than a transaction that it has applied.
-    DateNotRaised,
+    DateNotRaised: Run("split"),
     /// A transaction that writes no key has the revision of the change before it.
-    NoRevisionWithoutKeys,
+    NoRevisionWithoutKeys: Run("split-tables"),
     /// A job that waits for an element stays in its group when its slot has left.
-    WaiterStays,
+    WaiterStays: Run("split"),
     /// A page of a scan goes on past its group's last slot.
-    ScanPassesGroup,
+    ScanPassesGroup: Run("split"),
     /// A rescued group that has missed a split deletes the records that its child lacks.
-    RescueDropsSlots,
+    RescueDropsSlots: Run("split-rescue"),
     /// A parent deletes its copy as soon as the new group serves.
-    CopyDroppedEarly,
+    CopyDroppedEarly: Run("split-rescue"),
     /// A group in which a flushing transaction writes nothing keeps its keys.
-    FlushSkipsGroup,
+    FlushSkipsGroup: Run("flushes"),
     /// A split goes on with the records that it has copied before a flush.
-    CopyOutlastsFlush,
+    CopyOutlastsFlush: Run("flushes"),
     /// A flush leaves the cursors of trackers valid.
-    FlushUntracked,
+    FlushUntracked: Run("flushes"),
     /// A restored group keeps the names that the original gave its heads.
-    RestoreKeepsSalt,
+    RestoreKeepsSalt: Run("flushes"),
     /// A restored group keeps the records that a flush has deleted.
-    RestoreCountsFlushed,
+    RestoreCountsFlushed: Run("flushes"),
     /// The groups serve again after a rescue, each with the shared records that it has.
-    SharedUnreconciled,
-    /// After a rescue all groups get the shared records of the first, although others have newer ones.
-    FirstGroupIsSource,
-    /// After a rescue all groups lose the shared records that one incomplete survivor lacks.
-    OneSourceOnly,
-    /// A transaction that was prepared before a rescue lets the group serve again.
-    OldTransactionAligns,
-    /// A group that replaces a forgotten one serves without being reconciled.
-    ResumedServesAtOnce,
+    SharedUnreconciled: Run("split-tables-rescue"),
     /// A command with keys in several groups runs side by side with its neighbours in a pipeline.
-    BarrierPassed,
+    BarrierPassed: Run("pipelines"),
+
+    // The bugs that need a rare order of events, which a unit test stages.
+    [OF_RARE_ORDERS]
+    /// A call that was sent on to another group can still run in the first.
+    RedirectUnstored: UnitTest,
+    /// A coordinator that waits for a slot keeps its locks on higher ones.
+    WaitsInAnyOrder: UnitTest,
+    /// A job that has lacked a slot keeps its locks while it asks for them again.
+    WaitsInHeldGroup: UnitTest,
+    /// A leader confirms a reader's lock without asking its followers.
+    ConfirmsAlone: UnitTest,
+    /// A group tells a coordinator that slots have left before that is committed.
+    MovedBeforeCommit: UnitTest,
+    /// A lock that was lost and granted again is taken for the first one.
+    TicketUnchecked: UnitTest,
+    /// A group prepares a transaction whose lock it has lost.
+    PrepareWithoutLock: UnitTest,
+    /// A transaction that only reads trusts its locks.
+    ReaderUnconfirmed: UnitTest,
+    /// A deposed leader says that a transaction is aborted.
+    AbortUnconfirmed: UnitTest,
+    /// A piece of an earlier attempt at a split is stored.
+    LatePieceTaken: UnitTest,
+    /// After a rescue all groups get the shared records of the first, although others have newer ones.
+    FirstGroupIsSource: UnitTest,
+    /// After a rescue all groups lose the shared records that one incomplete survivor lacks.
+    OneSourceOnly: UnitTest,
+    /// A transaction that was prepared before a rescue lets the group serve again.
+    OldTransactionAligns: UnitTest,
+    /// A group that replaces a forgotten one serves without being reconciled.
+    ResumedServesAtOnce: UnitTest,
 }
 
 impl Mutant {
-    pub const ALL: [Self; 11] = [
-        Self::ForgottenRunsAgain,
-        Self::OldTokenUnlocks,
-        Self::SameTokenAgain,
-        Self::WatchMissesDeletion,
-        Self::LostCursorUnnoticed,
-        Self::FeedLacksExpiry,
-        Self::FeedFloorStays,
-        Self::FeedPageSkipsRest,
-        Self::WatchRepeatsEntries,
-        Self::BackupEndsAtFirstMark,
-        Self::LateLoadApplies,
-    ];
-    /// One scenario of the simulator catches these.
-    pub const OF_TRIMS: [Self; 3] = [Self::TrimmedMemberFound, Self::ReaddedMemberSwept, Self::TrimSweptOnce];
-    /// Bugs that need a rare order of events are not listed here, but staged in `src/tests/`.
-    pub const OF_SPLIT_BUCKETS: [Self; 42] = [
-        Self::MovedBeforeAnswer,
-        Self::DecideWithoutLock,
-        Self::MarkWithoutLocks,
-        Self::HandedBeforeCommit,
-        Self::WritePassesLock,
-        Self::ReadPassesLock,
-        Self::SweepPassesLock,
-        Self::OwnRevisionOnly,
-        Self::YesBeforeCommit,
-        Self::PreparedNotRelocked,
-        Self::ToldBeforeCommit,
-        Self::TellsUnconfirmed,
-        Self::RevisionNotRaised,
-        Self::DecisionDroppedEarly,
-        Self::AppliedBeforeCommit,
-        Self::NeverAsks,
-        Self::RunningIsAborted,
-        Self::PreparedLapses,
-        Self::TimeUntranslated,
-        Self::ClosedIgnoresLocks,
-        Self::CloseUnlogged,
-        Self::CheckpointTooEarly,
-        Self::ChildSkipped,
-        Self::SplitIgnoresLocks,
-        Self::SplitMissesWrites,
-        Self::ChildCountsAnew,
-        Self::ChildKeepsOwnTime,
-        Self::OldCopyKept,
-        Self::OwnDateOnly,
-        Self::DateNotRaised,
-        Self::NoRevisionWithoutKeys,
-        Self::WaiterStays,
-        Self::ScanPassesGroup,
-        Self::RescueDropsSlots,
-        Self::CopyDroppedEarly,
-        Self::FlushSkipsGroup,
-        Self::CopyOutlastsFlush,
-        Self::FlushUntracked,
-        Self::RestoreKeepsSalt,
-        Self::RestoreCountsFlushed,
-        Self::SharedUnreconciled,
-        Self::BarrierPassed,
-    ];
+    /// The bugs that need no split bucket.
+    pub const ALL: [Self; GENERAL.len()] = GENERAL;
+    /// The bugs in the trimming of sorted sets.
+    pub const OF_TRIMS: [Self; OF_TRIMS.len()] = OF_TRIMS;
+    /// The bugs that need a bucket that is split over several groups.
+    pub const OF_SPLIT_BUCKETS: [Self; OF_SPLIT_BUCKETS.len()] = OF_SPLIT_BUCKETS;
 }
 
 #[cfg(any(test, feature = "mutants"))]

@@ -2,508 +2,517 @@
 //! `mutants`, which only the simulator turns on, and outside unit tests, `active` is `false` and the bugs are not
 //! compiled.
 //!
-//! Each variant describes the wrong behaviour. To see the rule that it breaks, search for the variant's name: it is
-//! switched on at the code that keeps the rule. `docs/reference/glossary.md` defines the terms.
+//! Each row gives a bug's wrong behaviour, its name and who hunts it. To see the rule that it breaks, search for the
+//! name: the bug is planted at the code that keeps the rule. `docs/reference/glossary.md` defines the terms.
 
-mod all;
-
-/// One planted bug.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Mutant {
+torc_txn::planted_bugs! {
+    [GENERAL]
     /// Merging drops concurrent siblings.
-    MergeDropsSiblings,
+    MergeDropsSiblings: Run("available"),
     /// Overwriting a request that two replicas have stamped covers only one of its dots.
-    ReplacedUnderOneName,
+    ReplacedUnderOneName: Run("available"),
     /// A context covers one counter more than it has seen.
-    CoversOffByOne,
+    CoversOffByOne: Run("available"),
     /// The keys of one replica are taken for a quorum's, whatever digests the others send.
-    DigestsUncompared,
+    DigestsUncompared: Scenario("listings::the_lister_has_missed_a_put"),
     /// The digest of a range covers only the names of its records.
-    SummaryOfNamesAlone,
+    SummaryOfNamesAlone: Scenario("listings::the_lister_has_missed_a_delete"),
     /// A summary of a range shows writes that are not durable.
-    SummaryUndurable,
+    SummaryUndurable: Scenario("listings::a_put_waits_for_the_disk_of_one_replica"),
     /// A listing waits for the replicas that it has asked first, although others could answer.
-    SummarySparesUnasked,
+    SummarySparesUnasked: Scenario("listings::a_replica_hears_nothing"),
     /// One answer is taken for a quorum.
-    QuorumOfOne,
+    QuorumOfOne: Run("available"),
     /// Operation ids start at the same number at every boot.
-    OperationIdsRestart,
+    OperationIdsRestart: Scenario("fences::an_answer_outlasts_a_restart"),
     /// A local quorum is formed in whichever data centre the stamping replica is.
-    LocalQuorumElsewhere,
+    LocalQuorumElsewhere: Run("available"),
     /// A repeated acknowledgement counts again.
-    DuplicateAcksCount,
+    DuplicateAcksCount: Run("available"),
     /// A node whose disk was lost stamps with its old actor epoch.
-    ActorReused,
+    ActorReused: Run("available"),
     /// A write is acknowledged before it is durable.
-    AcknowledgeBeforeDurable,
+    AcknowledgeBeforeDurable: Run("available"),
     /// A coalesced update is answered before the write that carries it is durable.
-    CoalescedAnsweredEarly,
+    CoalescedAnsweredEarly: Run("available"),
     /// A coalesced update is applied to what was read, not to the result of the update that carries it.
-    CoalescedSeesOld,
+    CoalescedSeesOld: Run("available"),
     /// A node extends its share of a counter although it has lost the record since, and got it back from elsewhere.
-    ShareExtendedAfterMove,
+    ShareExtendedAfterMove: Scenario("counters::a_share_comes_back_without_its_last_step"),
     /// Tombstone GC removes an expired counter without first making it a tombstone.
-    CounterCollectedAtOnce,
+    CounterCollectedAtOnce: Scenario("tombstones::a_replica_keeps_an_expired_counter"),
     /// An increment of an expired counter erases all shares up to the present.
-    ClearedAtPresent,
+    ClearedAtPresent: Scenario("counters::two_replicas_start_a_counter_again"),
     /// An increment of a deleted counter erases all shares up to a later `EXPIRE`.
-    ErasedUpToExpire,
+    ErasedUpToExpire: Scenario("counters::an_expire_comes_after_a_deletion"),
     /// An increment that was outbid is computed again.
-    IncrementRecomputed,
+    IncrementRecomputed: Run("merging"),
     /// A share that began after a reset's timestamp does not outbid the reset.
-    ShareDefeatsReset,
+    ShareDefeatsReset: Scenario("counters::a_reset_follows_the_share_of_a_fast_clock"),
     /// A node extends a share that a fold may take for finished.
-    ClosedShareExtended,
+    ClosedShareExtended: Scenario("counters::the_owner_of_a_share_misses_its_fold"),
     /// A fold of shares does not read the hints.
-    FoldMissesHints,
+    FoldMissesHints: Scenario("counters::a_fold_meets_a_step_in_a_hint"),
     /// A read answers a state that is not durable.
-    ReadUndurable,
+    ReadUndurable: Run("available"),
     /// A put answers the record's context.
-    PutAnswersRecordContext,
+    PutAnswersRecordContext: Run("available"),
     /// A dot that is handed out is rounded up to a vector.
-    ContextRoundedUp,
+    ContextRoundedUp: Run("available"),
     /// Only the new version is sent to the other replicas.
-    OnlyNewVersionSent,
+    OnlyNewVersionSent: Run("available"),
     /// Each node breaks ties between equal clocks its own way.
-    TieBreakDiffers,
+    TieBreakDiffers: Run("available"),
     /// Read repair writes an expired value back as a live one.
-    ExpiredResurrected,
+    ExpiredResurrected: Run("available"),
     /// A put that reads first replaces what its replica holds, read or not.
-    UnreadReplaced,
+    UnreadReplaced: Run("available"),
     /// A message of another ring epoch is accepted.
-    StaleEpochAccepted,
+    StaleEpochAccepted: Run("available"),
     /// A rebuilding replica's answer counts for r.
-    RebuildingCounts,
+    RebuildingCounts: Run("available"),
     /// A forwarded put is tried at another replica although the first may have run it.
-    ForwardStampedTwice,
+    ForwardStampedTwice: Run("available"),
     /// A member is called dead when this node alone fails to reach it.
-    DeadOnOneSource,
+    DeadOnOneSource: GossipSimulation,
     /// A node that was paused mistakes its own pause for the others' silence.
-    PauseIsSilence,
+    PauseIsSilence: GossipSimulation,
     /// A node that is declared dead does not refute it.
-    NeverRefutes,
+    NeverRefutes: Run("available"),
     /// A damaged record is taken for an absent one.
-    DamagedIsAbsent,
+    DamagedIsAbsent: Run("available"),
     /// A record that could not be read this time is taken for an absent one.
-    UnreadableIsAbsent,
+    UnreadableIsAbsent: Run("available"),
     /// The fast path answers with whatever the store shows, although a write of the record is in flight.
-    AtOnceUndurable,
+    AtOnceUndurable: Run("available"),
     /// A replica acknowledges a peer's batch of writes before it is durable.
-    BatchAcknowledgedEarly,
+    BatchAcknowledgedEarly: Run("available"),
     /// A write of a batch is acknowledged as having won, although the replica holds a greater timestamp.
-    BatchHidesWinner,
+    BatchHidesWinner: Scenario("batches::a_later_put_is_stamped_below_an_earlier_one"),
     /// A get in a batch counts a replica for the first copy, although that replica has sent another.
-    CopiesUncompared,
+    CopiesUncompared: Scenario("batches::the_reader_has_missed_a_put"),
     /// A Merkle leaf is not updated when a record becomes a tombstone.
-    LeafForgetsDeletes,
+    LeafForgetsDeletes: Run("available"),
     /// The records of a dropped bucket stay in the Merkle trees when cleanup removes them.
-    DroppedStaysInTree,
+    DroppedStaysInTree: Scenario("repairs::buckets_are_dropped_beside_writes"),
     /// Anti-entropy does not send what one side lacks altogether.
-    AbsentIsNotSent,
+    AbsentIsNotSent: Run("available"),
     /// A coordinator does not note the writes that a replica has missed.
-    MissedWritesUnnoted,
+    MissedWritesUnnoted: Scenario("repairs::a_replica_returns_without_trees"),
     /// Anti-entropy sends repairs without waiting for earlier ones to become durable.
-    RepairsUnawaited,
+    RepairsUnawaited: Scenario("repairs::a_replica_returns_with_a_slow_disk"),
     /// Anti-entropy waits for ever for the records of a page, and merges them however late they are.
-    LateAnswerMerged,
+    LateAnswerMerged: Scenario("repairs::a_page_outlasts_tombstone_gc"),
     /// A hint is dropped when it is sent, not when its replica holds it.
-    HintDroppedWhenSent,
+    HintDroppedWhenSent: Run("available"),
     /// A hint that a newer write has changed is dropped when the older one is delivered.
-    NewerHintDropped,
+    NewerHintDropped: Run("available"),
     /// Tombstones are collected although what was read before the delete may still be in flight.
-    GcEarly,
+    GcEarly: Run("overtaken-writes") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Tombstones are collected although a node keeps an older hint for a replica.
-    GcWithHint,
+    GcWithHint: Run("available") + Scenario("tombstones::a_hint_outlasts_the_wait"),
     /// Tombstones are collected although a replica is unreachable.
-    GcWithoutAReplica,
+    GcWithoutAReplica: Run("available") + Scenario("tombstones::a_replica_misses_a_delete_for_long"),
     /// A record with an old timestamp counts as held for long, although it has just arrived.
-    OldTimestampIsAge,
+    OldTimestampIsAge: Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Only the primary replica looks how long it has held a tombstone.
-    AgeAtPrimaryAlone,
+    AgeAtPrimaryAlone: Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// The wait of tombstone GC does not start over when a partition has moved.
-    AgeOutlastsMove,
+    AgeOutlastsMove: Scenario("tombstones::a_former_replica_cleans_up_late"),
     /// The head of a hash is collected as soon as its fields are.
-    HeadGoesWithFields,
+    HeadGoesWithFields: Scenario("tombstones::a_hash_is_deleted"),
     /// Only the primary replica looks whether the head of a hash hides a field.
-    FieldJudgedByPrimary,
+    FieldJudgedByPrimary: Scenario("tombstones::the_primary_misses_a_persist"),
     /// Writes don't tell tombstone GC where to scan.
-    DeathUnexpected,
+    DeathUnexpected: Scenario("tombstones::a_key_is_deleted_after_the_first_walk"),
     /// A node collects expired records by its own clock alone.
-    ExpiryDecidedLocally,
+    ExpiryDecidedLocally: Run("available") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// A node on an older disk keeps what the other replicas have collected.
-    NoQuarantine,
+    NoQuarantine: Run("available"),
     /// What a fallback has stamped counts before it is durable there.
-    FallbackCountsUndurable,
+    FallbackCountsUndurable: Run("available"),
     /// Pruning drops the entries of live siblings too.
-    PruneLiveActor,
+    PruneLiveActor: Run("available"),
     /// Every merge prunes the context.
-    PruneInMerge,
+    PruneInMerge: Run("available"),
     /// The entries of dead actors go before the other replicas were asked.
-    FoldAlone,
+    FoldAlone: Run("available"),
     /// A node's clock follows whatever clients say that they have seen.
-    ClockFollowsClients,
+    ClockFollowsClients: ContextFuzzer,
     /// A replica accepts a request that was planned before the ring changed.
-    StalePlanTaken,
+    StalePlanTaken: Run("ring-only"),
     /// A request names the newest epoch that the node knows, not the one under which it was planned.
-    EpochOfNode,
+    EpochOfNode: Run("ring-only"),
     /// The epoch of a write is checked when it comes, not again once its record is loaded.
-    CheckedOnce,
+    CheckedOnce: Run("ring-only"),
     /// An update goes on with what it has read before the ring changed.
-    ReadOfOldRing,
+    ReadOfOldRing: Run("ring-only"),
     /// A node goes on serving what changes between hearing of the change and acting on it.
-    ServesWhileChanging,
+    ServesWhileChanging: Run("queued-writes"),
     /// The only replica of a key answers alone while it is being replaced.
-    AloneWhileMoving,
+    AloneWhileMoving: Run("ring-only"),
     /// While a replica changes, a write asks only those replicas that reads ask.
-    OldSideAlone,
+    OldSideAlone: Run("ring-only"),
     /// While a replica changes, w of the replicas before and after it together are taken for a quorum.
-    UnionCounts,
+    UnionCounts: Run("ring-only"),
     /// While a replica changes, what a strict read returns is written back to those replicas alone that reads ask.
-    WriteBackOneSide,
+    WriteBackOneSide: Scenario("fences::a_strict_read_comes_just_before_the_switch"),
     /// A move's target reads the source's records before the source knows of the change.
-    ComparedEarly,
+    ComparedEarly: Run("ring-only"),
     /// Another node confirms, on behalf of a leaving replica, that this replica knows of the change.
-    LeaverNotTold,
+    LeaverNotTold: Scenario("fences::a_late_reader_asks_the_source"),
     /// A node acts on a decision before its disk says that it was taken.
-    DecisionForgotten,
+    DecisionForgotten: Run("available"),
     /// A node without a vote in the cluster group never asks what it has decided.
-    NewsUnasked,
+    NewsUnasked: Run("available"),
     /// Nodes don't compare their cluster states.
-    StatesUncompared,
+    StatesUncompared: Scenario("old_disks::the_cluster_group_loses_an_entry"),
     /// A follower does not compare the leader's entries with those that it has committed.
-    CommittedUncompared,
+    CommittedUncompared: Scenario("old_disks::a_bucket_loses_a_write"),
     /// A leader that has committed nothing in its term vouches for stale reads.
-    NewLeaderVouches,
+    NewLeaderVouches: Scenario("stale_reads::all_members_lose_power"),
     /// The records of a cancelled move stay on the target's disk.
-    CopyKept,
+    CopyKept: Run("moves"),
     /// Tombstones are collected while a target copies their partition.
-    GcUnderGoal,
+    GcUnderGoal: Run("moves-with-gc") + Scenario("tombstones::a_copy_stands_still"),
     /// Tombstones are collected before a former replica or fallback has cleaned up.
-    GcBesideFormer,
+    GcBesideFormer: Scenario("copies::a_key_is_deleted_beside_an_aborted_copy"),
     /// A former fallback reports that it has cleaned up while it keeps a hint.
-    HintsStray,
+    HintsStray: Run("moves"),
     /// A new replica does not take over what was promised to tombstone GC.
-    NewReplicaIsOld,
+    NewReplicaIsOld: Run("moves-with-gc"),
     /// A second change of a partition begins before the first has ended.
-    TwoAtOnce,
+    TwoAtOnce: Run("moves"),
     /// A page without records does not count for a first copy.
-    EmptyNeverArrives,
+    EmptyNeverArrives: Run("moves"),
     /// A source that is merely unreachable is treated as removed.
-    GoneUnsaid,
+    GoneUnsaid: Scenario("copies::the_source_alone_has_a_write_and_is_away"),
     /// Without a complete source, a target reads only one replica.
-    LostSourceUnread,
+    LostSourceUnread: Scenario("copies::the_source_is_lost"),
     /// Replicas that stay do not read the one that goes without a successor.
-    ShrinkUnread,
+    ShrinkUnread: Run("moves"),
     /// A node without a vote names its last leader for ever.
-    LostLeaderNamed,
+    LostLeaderNamed: Run("moves"),
     /// A node that has cleaned up merges a late anti-entropy reply.
-    FormerTakesWrites,
+    FormerTakesWrites: Scenario("repairs::a_page_outlasts_a_move"),
     /// A write that is planned anew counts the acknowledgements from before the change.
-    OldAckCounts,
+    OldAckCounts: Scenario("fences::a_replica_leaves_and_returns_within_a_put"),
     /// A former replica returns before it has cleaned up, and mistakes its old records for the new ones.
-    FormerJoins,
+    FormerJoins: Scenario("copies::the_source_is_wanted_back_at_once"),
     /// A removed node stays a peer.
-    BannedAccepted,
+    BannedAccepted: Scenario("members::a_removed_node_returns"),
     /// A change whose source was removed ends before the replicas that stay know of it.
-    StayersNotTold,
+    StayersNotTold: Scenario("fences::a_late_reader_asks_a_removed_source"),
     /// A new replica goes on counting with the actor under which it stamped as a fallback.
-    OwnDotAgain,
+    OwnDotAgain: Scenario("copies::a_fallback_that_has_stamped_becomes_the_replica"),
     /// A step that is repeated late counts for the partition's next change.
-    ArrivedTwice,
+    ArrivedTwice: Scenario("fences::the_leader_dies_and_a_step_comes_again"),
     /// A rescue starts from the rescuer's ring although a survivor knows a newer one.
-    RescueTrustsRing,
+    RescueTrustsRing: Scenario("members::the_voters_are_lost_while_a_replica_leaves"),
     /// A source leaves a damaged record out of its page, and calls the page complete.
-    DamageUnsaid,
+    DamageUnsaid: Scenario("copies::a_record_of_the_source_is_damaged"),
     /// The rebuild of a damaged range leaves its last record out.
-    HoleEndsEarly,
-    /// A member of a Raft group takes the range of a discarded block for intact when it pulls.
-    HoleSkipped,
+    HoleEndsEarly: Run("available"),
     /// A target goes on copying onto a full disk.
-    FullStillCopies,
+    FullStillCopies: Scenario("copies::the_disk_of_the_target_fills"),
     /// The budget of background work is never cut.
-    NeverYields,
+    NeverYields: Scenario("pacing::a_move_shares_a_narrow_disk"),
     /// The budget of background work never grows.
-    BudgetStaysLow,
+    BudgetStaysLow: Scenario("pacing::a_move_meets_busy_threads"),
     /// Transfers have no floor.
-    NoFloor,
+    NoFloor: Scenario("pacing::a_move_ends_although_clients_always_wait"),
     /// A target ignores the rate that its source can bear.
-    SourceNotSpared,
+    SourceNotSpared: Scenario("pacing::a_move_meets_busy_threads"),
     /// A target ignores that its pages queue in the network.
-    LinkFlooded,
+    LinkFlooded: Scenario("pacing::a_move_shares_a_narrow_link"),
     /// A member gives the pages of a snapshot as fast as they are asked for.
-    SnapshotSourceNotSpared,
+    SnapshotSourceNotSpared: Scenario("paced_groups::a_snapshot_comes_from_busy_members"),
     /// A split takes no pause between its pieces.
-    SplitUnpaced,
+    SplitUnpaced: Scenario("paced_groups::a_split_meets_busy_threads"),
     /// Balancing moves the leader of a group that is being split.
-    BalanceRestartsSplit,
+    BalanceRestartsSplit: Scenario("paced_groups::a_split_meets_busy_threads"),
     /// Bulk requests ignore the controllers' budgets.
-    BulkUnpaced,
+    BulkUnpaced: Scenario("bulk::an_import_meets_a_busy_replica"),
     /// Any number of bulk requests run at once beside clients.
-    BulkFloods,
+    BulkFloods: Scenario("bulk::an_import_shares_a_narrow_link"),
     /// Bulk requests wait for their window, however long a round trip takes.
-    BulkHasNoFloor,
+    BulkHasNoFloor: Scenario("bulk::an_import_waits_for_slow_syncs"),
     /// The floor lets bulk requests past the window although those in flight queue.
-    BulkFloorQueues,
+    BulkFloorQueues: Scenario("bulk::an_import_shares_a_link_below_its_floor"),
     /// Bulk requests yield only to the clients of their coordinator.
-    BulkIgnoresPeers,
+    BulkIgnoresPeers: Scenario("bulk::an_import_meets_a_busy_replica"),
     /// Bulk requests count as those of clients.
-    BulkIsItsOwnClient,
+    BulkIsItsOwnClient: Scenario("bulk::an_import_meets_a_busy_replica"),
     /// A bulk request waits for its turn beyond its deadline.
-    BulkWaitsUntilItFails,
+    BulkWaitsUntilItFails: Scenario("bulk::an_import_meets_a_busy_replica"),
     /// A new bucket gets the id of a dropped one.
-    BucketIdReused,
+    BucketIdReused: Scenario("copies::a_bucket_is_dropped_and_made_again"),
     /// A node with a member's name and another address is taken for that member.
-    NameTaken,
+    NameTaken: Scenario("members::two_nodes_join_under_one_name"),
     /// Placement takes each node for a machine of its own.
-    ReplicasShareMachine,
+    ReplicasShareMachine: Scenario("machines::each_machine_crashes"),
     /// The cluster group's voters are chosen without regard to their machines.
-    VotersShareMachine,
+    VotersShareMachine: Scenario("machines::the_machine_of_the_founder_crashes"),
     /// A member that is given a machine causes no plan.
-    MachineUnplanned,
+    MachineUnplanned: Scenario("machines::the_nodes_name_other_machines"),
     /// The autoscaler removes nodes as quickly as it adds them.
-    NoRest,
+    NoRest: Scenario("members::the_load_swings_across_the_thresholds"),
     /// A replica takes other replicas' writes however much waits for its disk.
-    MergesUnbounded,
+    MergesUnbounded: Scenario("slow_disks::one_replica_of_three_is_slow"),
     /// A node stamps writes however much waits for its disk.
-    StampsUnbounded,
+    StampsUnbounded: Scenario("slow_disks::the_only_replica_is_slow"),
     /// Commits are bounded by their number, not by the bytes of their records.
-    GrowthUncharged,
+    GrowthUncharged: Scenario("slow_disks::short_puts_make_long_records"),
     /// A fallback takes hints however much waits for its disk.
-    HintsUnbounded,
+    HintsUnbounded: Scenario("slow_disks::the_fallback_is_slow"),
     /// A write gives up a replica that was busy for a moment.
-    BusyReplicaLost,
+    BusyReplicaLost: Scenario("slow_disks::a_burst_meets_healthy_disks"),
     /// A move is called off although all replicas were removed.
-    LastCopyCalledOff,
+    LastCopyCalledOff: Scenario("members::the_only_replica_is_removed_in_a_move"),
     /// A former fallback drops a hint for removed replicas before they have a successor.
-    LastHintDropped,
+    LastHintDropped: Scenario("members::the_only_replica_is_removed_while_a_hint_waits"),
     /// A partition has no living replica. The removal of one target dismisses the others.
-    HeirsGoTogether,
+    HeirsGoTogether: Scenario("members::all_replicas_and_a_target_are_removed"),
     /// The source switches on the report of a target that has lost its disk since.
-    OldReadyCounts,
+    OldReadyCounts: Scenario("copies::the_target_is_ready_and_loses_its_disk"),
     /// A node that has just started acknowledges writes alone before it has heard a peer.
-    WritesOnOldRing,
+    WritesOnOldRing: Scenario("fences::a_former_replica_starts_on_a_restored_disk"),
     /// A partition that is to have fewer replicas loses its fallbacks first.
-    FallbacksGoFirst,
-    /// A vote is sent before it is on disk.
-    VoteNotDurable,
-    /// A candidate asks for votes before its own is on disk.
-    AsksBeforeOwnVote,
-    /// A member votes twice in a term.
-    VotesTwice,
-    /// A member votes for a log that is behind its own.
-    ShortLogWins,
-    /// A follower acknowledges entries that are not on its disk.
-    AckNotDurable,
-    /// A leader counts itself before its disk is done.
-    CountsSelfEarly,
-    /// An entry of an earlier term is committed by counting.
-    OldTermCounted,
-    /// The conflict hint in a refusal counts as an acknowledgement.
-    HintAcknowledges,
-    /// A follower truncates its log at an entry that does not conflict.
-    LateAppendCuts,
-    /// A follower commits entries that it has not compared with the leader's.
-    CommitWithoutTerm,
-    /// A learner counts for the majority.
-    LearnerCounts,
-    /// Voters change while the last change is not committed.
-    TwoChanges,
-    /// Voters change before an entry of the term is committed.
-    ChangeBeforeOwnEntry,
-    /// The log is trimmed although a snapshot transfer needs it.
-    TrimsWhileCopying,
-    /// A snapshot transfer restarts the log although the log could continue.
-    CopiesNeedlessly,
-    /// A member that lacks records is treated as caught up.
-    PromotedTooEarly,
-    /// A node that has lost or cleaned up its replica reuses its old member id.
-    MemberIdReused,
-    /// A node on an older disk keeps its member id.
-    OldDiskKeepsMemberId,
-    /// A node gives up its member id for a peer that remembers only boots from before that member id.
-    OldMemoryTakesMemberId,
-    /// A call is sent again under a new number.
-    RunsAgain,
-    /// A leader does not find the answers of earlier terms.
-    LeaderForgetsAnswers,
-    /// A node names its calls alike in every boot.
-    CallerReused,
-    /// A write without an answer is called not applied.
-    SilenceIsRefusal,
-    /// The answer of a write that changes nothing is not stored.
-    RefusalUnlogged,
-    /// A read that finds a key expired does not log its deletion.
-    ExpiryUnlogged,
-    /// The answer to an earlier call of a lane ends the present one.
-    EarlierCallCounts,
-    /// A leader runs jobs before its records show the earlier terms.
-    ServesEarly,
-    /// A read waits for no majority.
-    ReadUnconfirmed,
-    /// A heartbeat from before a read confirms it.
-    EarlierHeartbeatConfirms,
-    /// A read is answered before what it shows is committed.
-    UncommittedShown,
-    /// A leader forgets what it has written before the store shows it.
-    UnpinnedEarly,
-    /// A long wait ends with its first call.
-    WaitEndsEarly,
-    /// A follower never sets the group's time back.
-    HighestClockWins,
-    /// Each member counts the group's time for itself.
-    LogTimeIgnored,
-    /// TTLs expire by the leader's wall clock.
-    ByCalendar,
-    /// A new leader sets the group's time by its wall clock.
-    CalendarAtTermStart,
-    /// The head of the log calls records stored that follow it.
-    MarkerBeforeRecords,
-    /// Entries are trimmed before their records are stored.
-    TrimsUnstored,
-    /// A snapshot transfer leaves records behind that its page does not have.
-    NotEmptied,
-    /// A restart forgets that records are lacking.
-    LackNotDurable,
-    /// Entries are applied while a page is in flight, and not again on top of it.
-    AppliesDuringPull,
-    /// A member counts as caught up before it has applied the entries that its snapshot's pages reflect.
-    CaughtUpAfterPages,
-    /// A page reflects fewer entries than the requesting member has applied.
-    OldPageGiven,
-    /// The answer to an earlier pull is taken.
-    LatePageTaken,
-    /// A member keeps its old record, since the digest does not cover the value.
-    DigestOfNameAlone,
-    /// A call without an answer is routed anew when the map changes.
-    RepeatRerouted,
-    /// A divided pipeline is answered when its first part is.
-    PartsUnawaited,
-    /// A pipeline is divided although it must keep the order of its connection.
-    OrderIgnored,
-    /// The new group of a split is founded without a replica that is down.
-    ChildLacksVoter,
-    /// A split is reassigned although its child is founded, and may have the only records of its slots.
-    FoundedChildReplaced,
-    /// A member serves pages of records that it lacks.
-    GivesWhatItLacks,
-    /// A leader runs jobs although it lacks records.
-    ServesWhileLacking,
-    /// A member takes entries, and a leader runs writes, however much waits for its disk.
-    IgnoresBackpressure,
-    /// A member whose log restarts forgets the entries that still wait for its disk.
-    DroppedLogUncounted,
-    /// A job takes a record that can't be read for absent.
-    UnreadIsNil,
-    /// A former replica cleans up before the leader has dismissed it.
-    LeavesUndismissed,
-    /// Cleanup does not resume after a restart.
-    ClearingForgotten,
-    /// A move does not wait for the group.
-    MovesWithoutGroup,
-    /// A second founding replaces the first.
-    FoundedTwice,
+    FallbacksGoFirst: Scenario("copies::n_is_lowered_while_replicas_are_down"),
     /// The bucket of a database that was dropped comes back under its old id.
-    DatabaseIdReused,
+    DatabaseIdReused: Scenario("redis_port::a_database_is_used_and_dropped"),
     /// A node applies a change of a peer's client registry although it has missed the one before.
-    LostChangeSkipped,
+    LostChangeSkipped: Scenario("redis_port::registry_changes_on_a_bad_network"),
     /// Nothing shows a node that it has missed the last change of a peer's client registry.
-    LastChangeUnnoticed,
+    LastChangeUnnoticed: Scenario("redis_port::registry_changes_on_a_bad_network"),
     /// A primary that is gone is named until its successor is steady.
-    DeadPrimaryNamed,
-    /// A follower applies entries while a stale read runs.
-    StaleReadMeetsCommit,
-    /// A follower answers stale reads although it lacks records.
-    StaleWhileLacking,
-    /// A stale read hides a key whose ttl has ended, before its deletion is logged.
-    StaleReadExpires,
+    DeadPrimaryNamed: Scenario("redis_port::the_primary_dies"),
     /// A follower answers stale reads however long ago it has heard a leader.
-    StaleForEver,
+    StaleForEver: Run("flushes") + Scenario("stale_reads::a_follower_is_cut_off"),
     /// The members of a quiescent group save its time only with the leader's entries.
-    QuiescentTimeUnsaved,
+    QuiescentTimeUnsaved: Scenario("idle_groups::all_nodes_of_an_idle_group_crash"),
     /// The followers of a quiescent group are not told that they are still up to date.
-    QuiescenceUnreported,
+    QuiescenceUnreported: Scenario("idle_groups::the_leader_of_an_idle_group_is_cut_off"),
     /// A quiescent leader that has lost its majority goes on telling a follower that it is up to date.
-    ReportsWithoutMajority,
+    ReportsWithoutMajority: Scenario("idle_groups::an_idle_leader_is_left_with_one_follower_of_four"),
     /// A follower trusts the reports of quiescence that have waited while it was paused.
-    StalledReportTrusted,
+    StalledReportTrusted: Scenario("idle_groups::a_follower_of_an_idle_group_is_paused"),
     /// Later waiters take the element of a blocked client that a lock holds up.
-    ClaimsUnranked,
+    ClaimsUnranked: Scenario("locks::a_lock_holds_up_the_first_waiter"),
     /// The locks of a node whose connection has broken stay until they expire.
-    LocksOutlastConnection,
+    LocksOutlastConnection: Scenario("locks::a_coordinator_dies_with_its_locks"),
     /// A secured cluster tells a removed node of its removal by a snapshot, with all its secrets.
-    RemovedGetsSnapshot,
+    RemovedGetsSnapshot: Run("access"),
     /// A cluster is secured while a member still takes plain links.
-    SecuredTooSoon,
+    SecuredTooSoon: Run("access"),
     /// A node that has peers secures its cluster without an operator's order.
-    SecuredUnasked,
+    SecuredUnasked: Run("access"),
     /// Only the first operation of a batch is checked against the client's grants.
-    BatchCheckedOnce,
+    BatchCheckedOnce: Run("access"),
     /// A proposal, an entry or a snapshot with the cluster's secrets is sent over any link.
-    SecretsOnAnyLink,
+    SecretsOnAnyLink: Run("access-with-downgrades"),
     /// A leader drops the change feed as soon as its own disk is full.
-    OneFullDiskDropsFeed,
+    OneFullDiskDropsFeed: Scenario("full_disks::disks_fill_in_turn_and_then_together"),
     /// A peer whose messages wait behind a large one is taken for silent.
-    LagIsSilence,
+    LagIsSilence: Scenario("slow_links::a_large_write_and_its_read_take_long"),
     /// A leader is excused for as long as its link lags, even if its later messages have no heartbeat among them.
-    LagExcusesForEver,
+    LagExcusesForEver: Scenario("slow_links::a_leader_falls_silent_on_busy_links"),
     /// A page of a snapshot transfer is given up while it arrives.
-    SlowPageGivenUp,
+    SlowPageGivenUp: Scenario("slow_links::each_page_of_a_snapshot_takes_long"),
     /// A peer whose clock has stepped back is taken for one whose messages are late.
-    StepBackUnnoticed,
+    StepBackUnnoticed: Scenario("clock_steps::all_clocks_step"),
     /// A hybrid clock ignores readings that are far ahead of the wall clock, even those of a majority.
-    MajorityClockIgnored,
+    MajorityClockIgnored: Scenario("clock_steps::a_node_crashes_after_a_step_back"),
     /// Hybrid clocks that are ahead of the wall clocks only count events.
-    ClockAheadStandsStill,
+    ClockAheadStandsStill: Scenario("clock_steps::the_network_parts_after_a_step_back"),
     /// A node that starts forgets its last hybrid clock reading if the wall clock has stepped back meanwhile.
-    StoppedClockForgotten,
+    StoppedClockForgotten: Scenario("clock_steps::all_nodes_restart_with_earlier_clocks"),
     /// A commit is stored although its timestamps are above the clock's mark on disk.
-    CommitPassesClockMark,
+    CommitPassesClockMark: Scenario("clock_steps::all_nodes_crash_and_start_with_earlier_clocks"),
     /// A node that commits nothing never renews its clock's mark.
-    ClockMarkOnlyWithCommits,
+    ClockMarkOnlyWithCommits: Scenario("clock_steps::all_nodes_crash_after_a_write_to_one"),
     /// A scrub goes no faster for having much to read.
-    ScrubAtLeisure,
+    ScrubAtLeisure: Scenario("scrubs::clients_leave_no_time"),
     /// A node that starts forgets how far its scrub has come.
-    ScrubBeginsAnew,
+    ScrubBeginsAnew: Scenario("scrubs::a_node_restarts_in_every_pass"),
     /// A replica of a consistent bucket is removed at full speed, whatever clients feel.
-    ClearingUnpaced,
+    ClearingUnpaced: Scenario("paced_groups::a_bucket_is_dropped_beside_busy_threads"),
     /// After one long stall the budget grows back as slowly as after many.
-    StallNotMadeUp,
+    StallNotMadeUp: Scenario("pacing::a_node_stalls_once"),
     /// A move takes no care of the clients of a source that names no rate.
-    OldSourceNotSpared,
+    OldSourceNotSpared: Scenario("pacing::a_move_comes_from_the_previous_release"),
     /// A listing asks for summaries although not all members know them.
-    UpkeepAssumed,
+    UpkeepAssumed: Run("available"),
     /// A former replica removes siblings without noting which of its dots they had.
-    ClearedDotsForgotten,
+    ClearedDotsForgotten: Scenario("copies::a_former_replica_returns_and_stamps"),
     /// A pull is answered without the records that the asking node lacks.
-    FingerprintIgnored,
+    FingerprintIgnored: Scenario("copies::the_source_alone_has_a_sibling"),
     /// A record counts as aged if it is expired now, even if it was not when the wait began.
-    DeadByTheClockNow,
+    DeadByTheClockNow: Scenario("tombstones::the_clocks_jump_within_the_wait"),
     /// A head is collected although another replica has fields under it.
-    HeadGoesBeforeFields,
+    HeadGoesBeforeFields: Scenario("tombstones::the_primary_misses_a_field"),
     /// A record that tombstone GC has had to skip waits for the next daily walk.
-    SkippedNotRevisited,
+    SkippedNotRevisited: Scenario("tombstones::the_replicas_differ_at_the_first_try"),
     /// Anti-entropy brings back a tombstone that was collected a moment ago.
-    CollectedRepaired,
+    CollectedRepaired: Scenario("tombstones::a_replica_misses_the_agreement"),
     /// A replica ignores repairs of a collected record for ever.
-    CollectedForEver,
+    CollectedForEver: Scenario("tombstones::a_replica_misses_the_agreement"),
     /// The answer to one batch of hints confirms all batches for that replica.
-    HintsConfirmedTogether,
+    HintsConfirmedTogether: Run("available"),
     /// The slower of two clocks dates request ids while absent members may still outvote it.
-    DisputedClockDatesRequests,
+    DisputedClockDatesRequests: Scenario("clock_ties::a_slow_clock_wins_a_tie_and_is_outvoted"),
     /// An order does not repeat a proposal that was lost.
-    ProposedOnce,
+    ProposedOnce: Scenario("orders::the_first_proposal_is_lost"),
     /// An order is answered before the other members know of its decision.
-    AnsweredBeforeKnown,
+    AnsweredBeforeKnown: Scenario("orders::a_member_hears_late_of_the_decision"),
     /// An order without a verdict is reported as never proposed.
-    UndecidedIsNotApplied,
+    UndecidedIsNotApplied: Scenario("orders::the_verdict_is_lost"),
     /// An order fails if another decision comes first, although its command could be built again.
-    StaleNotRebuilt,
+    StaleNotRebuilt: Scenario("orders::another_decision_comes_first"),
     /// The refusal of a repeated proposal is taken for proof that its first copy was not applied.
-    RefusedRepeatIsNotApplied,
+    RefusedRepeatIsNotApplied: Scenario("orders::only_a_repeat_gets_a_verdict"),
     /// The creation of a bucket on its first use is proposed again at every check.
-    CreationFloodsLog,
+    CreationFloodsLog: Scenario("redis_port::a_database_is_first_used_on_slow_disks"),
     /// The time that a bucket's creation takes counts as a wait for its replicas, so its group is founded without one.
-    CreationUsesUpFoundingWait,
+    CreationUsesUpFoundingWait: Scenario("redis_port::a_database_is_first_used_on_slow_disks"),
+
+    [OF_CONSISTENT_BUCKETS]
+    /// A member of a Raft group takes the range of a discarded block for intact when it pulls.
+    HoleSkipped: Run("consistent"),
+    /// A vote is sent before it is on disk.
+    VoteNotDurable: Run("consistent"),
+    /// A candidate asks for votes before its own is on disk.
+    AsksBeforeOwnVote: Run("consistent"),
+    /// A member votes twice in a term.
+    VotesTwice: Run("consistent"),
+    /// A member votes for a log that is behind its own.
+    ShortLogWins: Run("consistent"),
+    /// A follower acknowledges entries that are not on its disk.
+    AckNotDurable: Run("consistent"),
+    /// A leader counts itself before its disk is done.
+    CountsSelfEarly: Run("consistent"),
+    /// The conflict hint in a refusal counts as an acknowledgement.
+    HintAcknowledges: Run("consistent"),
+    /// A follower commits entries that it has not compared with the leader's.
+    CommitWithoutTerm: Run("consistent"),
+    /// A learner counts for the majority.
+    LearnerCounts: Run("consistent"),
+    /// A node that has lost or cleaned up its replica reuses its old member id.
+    MemberIdReused: Run("consistent"),
+    /// A node on an older disk keeps its member id.
+    OldDiskKeepsMemberId: Run("consistent"),
+    /// A node gives up its member id for a peer that remembers only boots from before that member id.
+    OldMemoryTakesMemberId: Run("consistent") + Scenario("old_disks::a_peer_returns_that_remembers_a_wiped_disk"),
+    /// A call is sent again under a new number.
+    RunsAgain: Run("consistent"),
+    /// A leader does not find the answers of earlier terms.
+    LeaderForgetsAnswers: Run("consistent"),
+    /// A node names its calls alike in every boot.
+    CallerReused: Run("consistent"),
+    /// A write without an answer is called not applied.
+    SilenceIsRefusal: Run("consistent"),
+    /// The answer of a write that changes nothing is not stored.
+    RefusalUnlogged: Run("consistent"),
+    /// A read that finds a key expired does not log its deletion.
+    ExpiryUnlogged: Run("consistent"),
+    /// The answer to an earlier call of a lane ends the present one.
+    EarlierCallCounts: Run("consistent"),
+    /// A leader runs jobs before its records show the earlier terms.
+    ServesEarly: Run("consistent"),
+    /// A read waits for no majority.
+    ReadUnconfirmed: Run("consistent"),
+    /// A heartbeat from before a read confirms it.
+    EarlierHeartbeatConfirms: Run("consistent"),
+    /// A read is answered before what it shows is committed.
+    UncommittedShown: Run("consistent"),
+    /// A leader forgets what it has written before the store shows it.
+    UnpinnedEarly: Run("consistent"),
+    /// A long wait ends with its first call.
+    WaitEndsEarly: Run("consistent"),
+    /// A follower never sets the group's time back.
+    HighestClockWins: Run("consistent"),
+    /// Each member counts the group's time for itself.
+    LogTimeIgnored: Run("consistent"),
+    /// TTLs expire by the leader's wall clock.
+    ByCalendar: Run("consistent"),
+    /// A new leader sets the group's time by its wall clock.
+    CalendarAtTermStart: Run("consistent"),
+    /// The head of the log calls records stored that follow it.
+    MarkerBeforeRecords: Run("consistent"),
+    /// Entries are trimmed before their records are stored.
+    TrimsUnstored: Run("consistent"),
+    /// A snapshot transfer leaves records behind that its page does not have.
+    NotEmptied: Run("consistent"),
+    /// A restart forgets that records are lacking.
+    LackNotDurable: Run("consistent"),
+    /// Entries are applied while a page is in flight, and not again on top of it.
+    AppliesDuringPull: Run("consistent"),
+    /// A member counts as caught up before it has applied the entries that its snapshot's pages reflect.
+    CaughtUpAfterPages: Run("consistent"),
+    /// A page reflects fewer entries than the requesting member has applied.
+    OldPageGiven: Run("consistent"),
+    /// The answer to an earlier pull is taken.
+    LatePageTaken: Run("consistent"),
+    /// A member keeps its old record, since the digest does not cover the value.
+    DigestOfNameAlone: Run("split"),
+    /// A call without an answer is routed anew when the map changes.
+    RepeatRerouted: Run("split"),
+    /// A divided pipeline is answered when its first part is.
+    PartsUnawaited: Run("pipelines"),
+    /// A pipeline is divided although it must keep the order of its connection.
+    OrderIgnored: Run("pipelines"),
+    /// The new group of a split is founded without a replica that is down.
+    ChildLacksVoter: Run("split"),
+    /// A split is reassigned although its child is founded, and may have the only records of its slots.
+    FoundedChildReplaced: Scenario("splits::a_reassignment_comes_too_late"),
+    /// A member serves pages of records that it lacks.
+    GivesWhatItLacks: Run("consistent"),
+    /// A leader runs jobs although it lacks records.
+    ServesWhileLacking: Run("consistent"),
+    /// A member takes entries, and a leader runs writes, however much waits for its disk.
+    IgnoresBackpressure: Scenario("slow_disks::a_follower_is_slow"),
+    /// A member whose log restarts forgets the entries that still wait for its disk.
+    DroppedLogUncounted: Scenario("slow_disks::a_slow_follower_loses_the_log_again_and_again"),
+    /// A job takes a record that can't be read for absent.
+    UnreadIsNil: Run("consistent"),
+    /// A former replica cleans up before the leader has dismissed it.
+    LeavesUndismissed: Run("consistent"),
+    /// Cleanup does not resume after a restart.
+    ClearingForgotten: Run("consistent"),
+    /// A move does not wait for the group.
+    MovesWithoutGroup: Run("consistent"),
+    /// A second founding replaces the first.
+    FoundedTwice: Run("consistent"),
+    /// A follower applies entries while a stale read runs.
+    StaleReadMeetsCommit: Run("consistent"),
+    /// A follower answers stale reads although it lacks records.
+    StaleWhileLacking: Run("consistent"),
+    /// A stale read hides a key whose ttl has ended, before its deletion is logged.
+    StaleReadExpires: Run("consistent"),
+
+    // The bugs that need a rare order of events, which a unit test stages.
+    [OF_RARE_ORDERS]
+    /// An entry of an earlier term is committed by counting.
+    OldTermCounted: UnitTest,
+    /// A follower truncates its log at an entry that does not conflict.
+    LateAppendCuts: UnitTest,
+    /// Voters change while the last change is not committed.
+    TwoChanges: UnitTest,
+    /// Voters change before an entry of the term is committed.
+    ChangeBeforeOwnEntry: UnitTest,
+    /// The log is trimmed although a snapshot transfer needs it.
+    TrimsWhileCopying: UnitTest,
+    /// A snapshot transfer restarts the log although the log could continue.
+    CopiesNeedlessly: UnitTest,
+    /// A member that lacks records is treated as caught up.
+    PromotedTooEarly: UnitTest,
+}
+
+impl Mutant {
+    /// The bugs of available buckets, the cluster group, gossip, access control and background work.
+    pub const ALL: [Self; GENERAL.len()] = GENERAL;
+    /// The bugs in the Raft groups of consistent buckets.
+    pub const CONSISTENT: &[Self] = &OF_CONSISTENT_BUCKETS;
 }
 
 #[cfg(any(test, feature = "mutants"))]
