@@ -1,7 +1,8 @@
 //! `cargo xtask redis-suite`: units of Redis's own test suite against a Torc cluster, or any server that speaks RESP.
 //!
-//! The suite comes from Debian's source package when it is run; none of its code is kept here. A test passes, or
-//! `xtask/redis-suite.toml` says why it can't; anything else fails the run.
+//! The suite comes from Debian's source package when it is run: a copy here would age, and bring a second licence.
+//! `driver.tcl` replaces the suite's runner, which abandons a unit after a hang or a failed preparation. A test passes,
+//! or `xtask/redis-suite.toml` says why it can't; anything else fails the run.
 
 mod drive;
 mod expectations;
@@ -30,8 +31,7 @@ pub struct Options {
     /// Units to run instead of all that the expectations name.
     #[arg(long = "unit")]
     units: Vec<String>,
-    /// Write neither docs/reference/redis-suite.md nor the tables in docs/reference/redis.md (for servers other than
-    /// Torc).
+    /// Leave the totals in docs/reference/redis.md as they are (for servers other than Torc).
     #[arg(long)]
     no_page: bool,
     /// A `torc` to use in place of this tree's.
@@ -124,15 +124,11 @@ pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     }
     if !options.no_page {
         if *units == all_units {
-            std::fs::write(
-                root.join("docs/reference/redis-suite.md"),
-                table::page(&judged, units, &redis),
-            )?;
             let summary = root.join("docs/reference/redis.md");
             let page = std::fs::read_to_string(&summary)?;
             std::fs::write(&summary, table::with_summary(&page, &judged, units)?)?;
         } else {
-            println!("the pages in docs/ stay as they are: they are written when all units are run");
+            println!("the totals in docs/ stay as they are: they are written when all units are run");
         }
     }
     let count = |wanted: fn(&Judgement) -> bool| judged.iter().filter(|(_, judgement)| wanted(judgement)).count();

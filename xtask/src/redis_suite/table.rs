@@ -1,4 +1,4 @@
-//! The results for readers: how many tests pass, which can't and why, what is missing.
+//! The totals in the Redis reference: how many tests pass in each unit, and how many fail for each kind of reason.
 
 use std::fmt::Write;
 
@@ -6,39 +6,6 @@ use anyhow::Context;
 
 use crate::redis_suite::expectations::{Category, Judgement};
 use crate::redis_suite::report::TestResult;
-
-/// The page, from every test with its judgement.
-pub fn page(judged: &[(TestResult, Judgement)], units: &[String], redis: &str) -> String {
-    let mut page = String::from("# Redis's own tests\n\n");
-    let _ = writeln!(
-        page,
-        "Written by `cargo xtask redis-suite`; do not edit. It runs units of the test suite of {redis} (from Debian's \
-         source\npackage, fetched when it runs) against Torc: `unit/…` in an available bucket, `merging/…` in a \
-         merging one, and\n`consistent/…` in a consistent one, there with the suite's options `--ignore-encoding` and \
-         `--ignore-digest`. What can't\npass, and why, is kept in [redis-suite.toml](../../xtask/redis-suite.toml). A \
-         test that can't pass says nothing about\nthe commands it uses besides.\n"
-    );
-    push_units(&mut page, judged, units);
-    for wanted in categories(judged) {
-        let count = of_category(judged, wanted).count();
-        let _ = write!(page, "\n## {} ({count})\n\n{}\n\n", title(wanted), meaning(wanted));
-        page.push_str("| test | unit | reason |\n|---|---|---|\n");
-        for (result, judgement) in of_category(judged, wanted) {
-            let reason = match judgement {
-                Judgement::Cannot(_, reason) | Judgement::Broken(reason) => reason.as_str(),
-                Judgement::Passed | Judgement::PassedAfterAll | Judgement::NotRun(_) => "",
-            };
-            let _ = writeln!(
-                page,
-                "| {} | `{}` | {} |",
-                cell(&result.name),
-                result.unit,
-                cell(reason)
-            );
-        }
-    }
-    page
-}
 
 /// A page with its summary replaced: what stands between the two marks.
 ///
@@ -101,7 +68,7 @@ fn row<'a>(page: &mut String, name: &str, judged: impl Iterator<Item = &'a (Test
     );
 }
 
-/// The heading under which a test stands; none if it passed or was not run.
+/// The category in which a test is counted; none if it passed or was not run.
 fn category(judgement: &Judgement) -> Option<Category> {
     match judgement {
         Judgement::Cannot(category, _) => Some(*category),
@@ -135,23 +102,13 @@ fn meaning(category: Category) -> &'static str {
     }
 }
 
-/// Text that keeps to its cell.
-fn cell(text: &str) -> String {
-    text.split_whitespace()
-        .collect::<Vec<_>>()
-        .join(" ")
-        .replace('|', "\\|")
-        .replace('<', "&lt;")
-        .replace('[', "\\[")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::redis_suite::report::Verdict;
 
     #[test]
-    fn every_test_is_counted_once_and_failures_are_listed_with_their_reason() {
+    fn every_test_is_counted_once_and_only_the_marked_part_of_the_page_changes() {
         let result = |name: &str| TestResult {
             unit: "unit/scan".to_owned(),
             name: name.to_owned(),
@@ -160,23 +117,10 @@ mod tests {
         };
         let judged = [
             (result("A"), Judgement::Passed),
-            (
-                result("B | x"),
-                Judgement::Cannot(Category::Debug, "DEBUG JMAP".to_owned()),
-            ),
+            (result("B"), Judgement::Cannot(Category::Debug, "DEBUG JMAP".to_owned())),
             (result("C"), Judgement::Broken("ERR".to_owned())),
             (result("D"), Judgement::NotRun("external".to_owned())),
         ];
-        let page = page(&judged, &["unit/scan".to_owned()], "Redis 7.0.15");
-        assert!(
-            page.contains("| `unit/scan` | 4 | 1 | 1 | 1 | 1 |\n| all | 4 | 1 | 1 | 1 | 1 |"),
-            "{page}"
-        );
-        assert!(page.contains("## debug (1)"), "{page}");
-        assert!(page.contains("| B \\| x | `unit/scan` | DEBUG JMAP |"), "{page}");
-        assert!(page.contains("## Missing (1)"), "{page}");
-        assert!(page.contains("| C | `unit/scan` | ERR |"), "{page}");
-
         let units = ["unit/scan".to_owned()];
         let old = format!("before\n{BEGIN}\nold\n{END}\nafter\n");
         let new = with_summary(&old, &judged, &units).expect("both marks are there");
@@ -185,6 +129,11 @@ mod tests {
             !new.contains("old") && new.contains("| debug | 1 | The test looks"),
             "{new}"
         );
+        assert!(
+            new.contains("| `unit/scan` | 4 | 1 | 1 | 1 | 1 |\n| all | 4 | 1 | 1 | 1 | 1 |"),
+            "{new}"
+        );
+        assert!(new.contains("| Missing | 1 |"), "{new}");
         assert_eq!(with_summary(&new, &judged, &units).expect("the marks stay"), new);
         assert!(with_summary("no marks", &judged, &units).is_err());
     }

@@ -2,6 +2,9 @@
 //!
 //! Every rule is a function from the tree to the places that break it, each with its fix. A warning is printed; only
 //! an error fails the run. The tests show each rule a tree that breaks it.
+//!
+//! The rules read text, not syntax trees: `syn` would slow every task's first build, and macros are opaque to it too.
+//! So a renamed import or a macro can fool them. Rules that need types are left to clippy.
 
 mod circles;
 mod dependencies;

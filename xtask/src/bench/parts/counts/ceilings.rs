@@ -69,7 +69,7 @@ impl Ceilings {
     /// The content of the file.
     pub fn text(&self) -> String {
         let mut text = format!(
-            "# The most that one operation may take in a `release` build for x86-64; see docs/benchmarks.md.\n\
+            "# The most that one operation may take in a `release` build for x86-64; see docs/internals/counts.md.\n\
              # Written by `{HOW_TO_RECORD}`.\n\n{:18}",
             "# case"
         );
