@@ -152,6 +152,7 @@ impl Calls {
         }
         let is_stale = request.is_stale && !request.may_block() && !request.job.may_write();
         let now = site.now.time;
+        assert!(self.lanes[lane as usize].is_none(), "a lane has one call at a time");
         self.lanes[lane as usize] = Some(Pending {
             request,
             number: 0,

@@ -218,12 +218,17 @@ impl MetadataLog {
 
     fn apply(&mut self, mut tell: impl FnMut(Notice)) {
         if let Some((index, cluster)) = self.newer.take_if(|newer| newer.0 <= self.committed) {
+            debug_assert!(index > self.applied, "a snapshot never takes the cluster state back");
             self.applied = index;
             self.cluster = cluster;
         }
         while self.applied < self.committed
             && let Some(entry) = self.raft.entry(self.applied + 1)
         {
+            assert!(
+                self.applied < self.raft.committed(),
+                "only committed entries change the cluster state"
+            );
             self.applied += 1;
             if let Content::Data(data) = &entry.content
                 && let Some(command) = Command::from_bytes(data)

@@ -105,7 +105,12 @@ impl QuorumSize {
         } else {
             self.need(replicas, local).ok()
         };
-        need.unwrap_or(Need::Any(replicas.len().max(1) as u8))
+        let need = need.unwrap_or(Need::Any(replicas.len().max(1) as u8));
+        debug_assert!(
+            usize::from(need.count()) <= replicas.len().max(1),
+            "a quorum asks for no more answers than there are replicas"
+        );
+        need
     }
 
     /// What this asks of these replicas, seen from data centre `local`.
@@ -331,6 +336,10 @@ impl Tally {
             self.set(other, Answer::Counted);
         }
         self.set(node, Answer::Counted);
+        debug_assert!(
+            self.waiting().all(|other| other != node),
+            "an answer counts on both sides of a change"
+        );
     }
 
     /// Notes that `node` will not answer. A node that was counted stays counted.

@@ -9,7 +9,7 @@ use std::iter::once;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::message::{Ack, Append, Ballot, Effect, Entry, MemberId, Position, Rpc, Start};
-use crate::raft::{ELECTION_TIMEOUT_MS, LEAP_MAX, Raft, Role};
+use crate::raft::{ELECTION_TIMEOUT_MS, Raft, Role, is_too_far_ahead};
 
 /// What a follower knows of the present term.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl Append {
         let entries = std::mem::take(&mut self.entries);
         if let Some(last) = entries.last() {
             let term = last.term;
-            let index = self.previous.index + entries.len() as u64;
+            let index = self.previous.index.saturating_add(entries.len() as u64);
             self.previous = Position { term, index };
             self.is_start = false;
         }
@@ -107,8 +107,17 @@ impl Raft {
             }
             if own.is_some() {
                 self.log.cut(index - 1);
+                self.step_down_if_leading();
             }
             self.log.push(entry);
+        }
+    }
+
+    /// Call this when committed entries from elsewhere replace this log's own. A later leader has committed them, and
+    /// what this leader knows of its followers refers to entries that are gone.
+    fn step_down_if_leading(&mut self) {
+        if matches!(self.role, Role::Leading(_)) {
+            self.give_up();
         }
     }
 
@@ -149,7 +158,7 @@ impl Raft {
     pub fn learn(&mut self, previous: u64, entries: Vec<Entry>, out: &mut Vec<Effect>) {
         let term = entries.last().map_or(0, |last| last.term);
         let is_valid = entries.iter().map(|entry| entry.term).is_sorted();
-        if !is_valid || previous > self.commit || term > self.ballot.term.saturating_add(LEAP_MAX) {
+        if !is_valid || previous > self.commit || is_too_far_ahead(term, self.ballot.term) {
             return;
         }
         if term > self.ballot.term {
@@ -177,13 +186,7 @@ impl Raft {
     /// is kept from there on, and keeps growing. A log that does not reach `start` restarts there, and then the result
     /// is true.
     pub fn copy(&mut self, start: Start, out: &mut Vec<Effect>) -> bool {
-        if start
-            .at
-            .index
-            .saturating_sub(self.commit)
-            .max(start.at.term.saturating_sub(self.ballot.term))
-            > LEAP_MAX
-        {
+        if is_too_far_ahead(start.at.index, self.commit) || is_too_far_ahead(start.at.term, self.ballot.term) {
             return false;
         }
         self.copying = Some(start.at.index);
@@ -192,6 +195,7 @@ impl Raft {
         if is_new {
             self.commit = start.at.index;
             self.log.restart(start);
+            self.step_down_if_leading();
         }
         self.finish(out);
         is_new

@@ -50,7 +50,7 @@ pub(crate) struct Peer {
     /// The match index: the follower has this log on its disk up to here.
     pub matched: u64,
     /// The next index to send. All before it is in flight, or was.
-    next: u64,
+    pub next: u64,
     /// Bytes of the log up to where it has answered. What was sent after that is in flight, even if it was trimmed
     /// since.
     answered_bytes: u64,
@@ -99,6 +99,10 @@ impl Peer {
 impl Raft {
     /// This member has won an election.
     pub(super) fn begin_leadership(&mut self, now: Time, out: &mut Vec<Effect>) {
+        assert!(
+            matches!(self.role, Role::Candidate { .. }),
+            "only a candidate becomes leader"
+        );
         let first = self.log.last().index + 1;
         self.role = Role::Leading(Leadership {
             first,
@@ -154,6 +158,7 @@ impl Raft {
     }
 
     pub(super) fn write(&mut self, content: Content, out: &mut Vec<Effect>) -> u64 {
+        assert!(matches!(self.role, Role::Leading(_)), "only a leader creates entries");
         let term = self.ballot.term;
         self.log.push(Entry { term, content });
         self.feed(out);
@@ -392,6 +397,11 @@ impl Raft {
         // Only an entry of this term is committed by counting: one of an earlier term may be on a majority, and the
         // next leader still lack it.
         if upto > self.commit && (upto >= leadership.first || active(Mutant::OldTermCounted)) {
+            debug_assert!(
+                self.log.entry(upto).is_some_and(|entry| entry.term == self.ballot.term)
+                    || active(Mutant::OldTermCounted),
+                "an entry that is committed by counting is of the leader's term"
+            );
             self.commit = upto;
         }
         self.announce();

@@ -134,7 +134,11 @@ impl Log {
 
     /// Drops all entries after this one.
     pub(crate) fn cut(&mut self, after: u64) {
-        let left = after.saturating_sub(self.start.at.index);
+        assert!(
+            after >= self.unloaded(),
+            "no entry is truncated that the records reflect"
+        );
+        let left = after - self.start.at.index;
         self.entries.truncate(usize::try_from(left).unwrap_or(usize::MAX));
         while self.changes.back().is_some_and(|change| *change > after) {
             self.changes.pop_back();
@@ -251,6 +255,7 @@ impl Log {
     /// What is to be saved now.
     pub(crate) fn save(&mut self, number: u64, ballot: Ballot) -> Save {
         let after = self.asked;
+        assert!(after >= self.unloaded(), "an entry keeps its data until it is saved");
         self.asked = self.last().index;
         self.saving.push_back((number, self.asked));
         Save {

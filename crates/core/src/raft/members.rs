@@ -6,6 +6,8 @@
 //! A member *lacks records* while a snapshot transfer brings it the state machine's data. A node that has lost its disk
 //! returns under a new member id, and its old one is *purged* from the voters.
 
+use std::collections::BTreeSet;
+
 use crate::base::limits::RAFT_VOTERS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -80,6 +82,10 @@ impl Raft {
             .chain(smaller)
             .find(|next: &Vec<MemberId>| leadership.hears(next, ELECTION_TIMEOUT_MS, now));
         if let Some(next) = next {
+            assert!(
+                differ_by_one(voters, &next),
+                "voters change one at a time, so that old and new majorities overlap"
+            );
             self.write(Content::Voters(next), out);
             self.meet();
         }
@@ -195,4 +201,11 @@ impl Raft {
             out.push(Effect::Replaced(member_id));
         }
     }
+}
+
+/// Compares sets, since an entry from a faulty leader may name a voter twice.
+fn differ_by_one(old: &[MemberId], new: &[MemberId]) -> bool {
+    let old = BTreeSet::from_iter(old);
+    let new = BTreeSet::from_iter(new);
+    old.symmetric_difference(&new).count() == 1
 }

@@ -10,6 +10,7 @@
 mod codec;
 mod election;
 mod follower;
+mod invariants;
 mod lag;
 mod leader;
 mod log;
@@ -56,7 +57,9 @@ const BROKEN_MS: u64 = 100;
 const ABANDONED_MS: u64 = 3_000;
 /// A term or an index that is further ahead than this is corrupt: after the highest one nobody could ever lead or
 /// write.
-pub(crate) const LEAP_MAX: u64 = 1 << 48;
+const LEAP_MAX: u64 = 1 << 48;
+/// No term or index above this is believed, so that even many leaps leave room to count on without an overflow.
+const NUMBER_MAX: u64 = 1 << 63;
 
 /// What a member finds on its disk.
 #[derive(Clone, Hash, Debug, Default)]
@@ -225,7 +228,7 @@ impl Raft {
         }
         // A member that was removed or cut off asks in vain, and its higher term deposes no leader.
         let is_unasked = matches!(rpc, Rpc::RequestVote { election, .. } if *election != Election::HandedOver);
-        if is_unasked && self.is_loyal(now) || term > self.ballot.term.saturating_add(LEAP_MAX) {
+        if (is_unasked && self.is_loyal(now)) || is_too_far_ahead(term, self.ballot.term) {
             return false;
         }
         if term < self.ballot.term {
@@ -387,6 +390,7 @@ impl Raft {
 
     /// Ends a step: emits the effects that follow from it.
     fn finish(&mut self, out: &mut Vec<Effect>) {
+        self.assert_invariants();
         let is_new_ballot = self.ballot != self.asked.ballot;
         if is_new_ballot || self.log.is_unsaved() {
             self.asked.saves += 1;
@@ -412,6 +416,11 @@ impl Raft {
             out.push(Effect::Committed(self.commit));
         }
     }
+}
+
+/// True if a term or index that a peer names is corrupt, judged by this member's own.
+pub(crate) fn is_too_far_ahead(claimed: u64, own: u64) -> bool {
+    claimed > own.saturating_add(LEAP_MAX).min(NUMBER_MAX)
 }
 
 /// The greatest value that a majority of the voters reaches.

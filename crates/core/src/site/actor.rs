@@ -171,10 +171,19 @@ impl Stamper {
             Lineage::Kept(Some(last)) if last.actor == actor => last.counter,
             Lineage::Kept(_) | Lineage::Record => 0,
         };
-        Dot {
+        let dot = Dot {
             actor,
             counter: seen.highest(actor).max(last) + 1,
-        }
+        };
+        assert!(
+            actor.node == self.node && actor.actor_epoch == self.actor_epoch,
+            "a node stamps only under its own current actor epoch"
+        );
+        debug_assert!(
+            !seen.covers(dot) || active(Mutant::CoversOffByOne),
+            "a new write does not count as replaced already"
+        );
+        dot
     }
 
     /// An actor that the context does not name yet. An entry for a key epoch not yet issued is forged, and would make

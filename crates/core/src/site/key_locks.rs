@@ -60,6 +60,7 @@ impl KeyLocks {
     /// Queues for a key; true if the lock is held at once.
     pub fn acquire(&mut self, group: &Bytes, op: OpId, waiting: impl FnOnce() -> WaitingUpdate) -> bool {
         if let Some(queue) = self.queues.get_mut(group) {
+            debug_assert_ne!(queue.holder, op, "an operation does not wait for its own lock");
             queue.waiters.push_back(Queued {
                 waiting: waiting(),
                 is_coalesced: false,
@@ -81,6 +82,10 @@ impl KeyLocks {
     /// committed yet. Its deadline ends the lock too, so it must not be earlier than theirs; all `HSET`s have the same
     /// timeout and begin in order.
     pub(crate) fn share(&mut self, group: Bytes, op: OpId) {
+        debug_assert!(
+            self.may_share(&group),
+            "sharing a lock displaces no reader and no waiter"
+        );
         self.queues.insert(group, Queue::of(op, true));
     }
 

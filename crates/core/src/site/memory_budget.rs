@@ -127,12 +127,17 @@ pub struct Share {
 impl Share {
     /// Absorbs another reservation from the same budget.
     pub fn join(&mut self, mut other: Self) {
+        debug_assert!(
+            Rc::ptr_eq(&self.taken, &other.taken),
+            "both reservations are of one budget"
+        );
         self.bytes += std::mem::take(&mut other.bytes);
     }
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
+        debug_assert!(self.bytes <= self.taken.get(), "no more is released than was reserved");
         self.taken.set(self.taken.get() - self.bytes);
         self.has_more.set(true);
     }

@@ -176,6 +176,11 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
                 arrival: 0,
                 node,
             };
+            // `grant` can't assert this: it also restores prepared locks, which may overlap after a rescue.
+            debug_assert!(
+                mode == LockMode::Passing || !slots.iter().any(|slot| group.locks.bars(slot, mode)),
+                "a new lock conflicts with no lock that is held"
+            );
             group.locks.grant(txn, lock);
             return Ok(ticket);
         }

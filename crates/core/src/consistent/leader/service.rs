@@ -527,6 +527,11 @@ impl Service {
         if !self.has_round(raft_log) || site.now.time < self.next_entry_at {
             return;
         }
+        assert_eq!(
+            self.term,
+            raft_log.raft.term(),
+            "jobs are logged in the term in which they ran"
+        );
         let mut round = std::mem::take(&mut self.gathering);
         if self.open_bytes() > 0 {
             self.database.table().log(|entry| {
@@ -584,12 +589,26 @@ impl Service {
 
     /// The next round whose answers may be sent.
     pub(crate) fn take_round(&mut self, raft_log: &RaftLog) -> Option<Round> {
+        if active(Mutant::FollowUpBeforeCommit)
+            && let Some(round) = self.rounds.iter_mut().find(|round| !round.jobs.is_empty())
+        {
+            return Some(Round {
+                jobs: std::mem::take(&mut round.jobs),
+                ..Round::default()
+            });
+        }
         let is_over = |round: &mut Round| round.is_over(raft_log, &self.read_index);
         let round = if self.provisional.answers.is_empty() {
             self.rounds.pop_front_if(is_over)?
         } else {
             std::mem::take(&mut self.provisional)
         };
+        // In a later term, another entry may have been committed at the round's index.
+        assert_eq!(
+            self.term,
+            raft_log.raft.term(),
+            "jobs are answered in the term in which they ran"
+        );
         round.answers.iter().for_each(|(_, call, _)| self.queue.close(*call));
         Some(round)
     }

@@ -141,6 +141,11 @@ impl Groups {
             .entry(id)
             .or_insert_with(|| BucketGroup::new(id, None, site));
         let others = self.held.minus(group.held);
+        debug_assert_eq!(
+            others.plus(group.held),
+            self.held,
+            "the node's total includes each group's memory"
+        );
         if let Some(member) = &mut group.member {
             member.raft_log.share = Share {
                 budget: self.settings.budget,

@@ -1,6 +1,7 @@
 //! Applies committed entries to the state machine: several entries go to the store as one batch.
 
 use crate::base::features;
+use crate::base::mutants::{Mutant, active};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records;
 use crate::model::storage::{Apply, StoreOp};
@@ -19,6 +20,16 @@ impl RaftLog {
     }
 
     pub(super) fn apply(&mut self, upto: u64, site: &mut Site) {
+        assert!(upto > self.applied, "entries are applied in order, and once");
+        assert!(upto <= self.raft.committed(), "only committed entries are applied");
+        assert!(
+            upto <= self.head.committed,
+            "a batch is announced on disk before it is applied"
+        );
+        debug_assert!(
+            self.raft.unloaded() <= self.applied || active(Mutant::TrimsUnstored),
+            "an entry keeps its data until it is applied"
+        );
         let mut entries = Vec::new();
         let mut records = 0;
         for index in self.applied + 1..=upto {

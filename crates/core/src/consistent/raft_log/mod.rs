@@ -389,6 +389,7 @@ impl RaftLog {
             self.commits.push_back((None, start.at.index));
             self.head.start = start;
         }
+        debug_assert!(save.after >= self.head.committed, "no applied entry is truncated");
         self.head.ballot = save.ballot;
         self.last = save.after;
         self.write(Awaited::Save(save.number), &save.entries, site);
@@ -543,6 +544,7 @@ impl RaftLog {
             return true;
         }
         while let Some((_, upto)) = self.commits.pop_front_if(|commit| commit.0.is_none()) {
+            debug_assert!(upto >= self.stored, "batches count as stored in their order");
             self.stored = upto;
         }
         match awaited {

@@ -9,7 +9,7 @@ use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX, draw_member_id};
 use crate::consistent::records;
 use crate::protocol::consistent::Status;
-use crate::raft::{Ballot, Head, LEAP_MAX};
+use crate::raft::{Ballot, Head, is_too_far_ahead};
 use crate::site::Site;
 
 impl RaftLog {
@@ -34,9 +34,8 @@ impl RaftLog {
         // Until the leader has applied an entry of its own term, `start` may name the voters of the old era.
         let serves = status.is_leading && status.era == era && start.at.term == status.term;
         let last = self.raft.last();
-        let index_leap = start.at.index.saturating_sub(last.index);
-        let term_leap = start.at.term.saturating_sub(last.term);
-        if !serves || index_leap.max(term_leap) > LEAP_MAX {
+        let is_corrupt = is_too_far_ahead(start.at.index, last.index) || is_too_far_ahead(start.at.term, last.term);
+        if !serves || is_corrupt {
             return None;
         }
         if is_needed_as_spare(part_of(self.group, site)?, start.voters.len(), site) {

@@ -7,7 +7,8 @@ use crate::base::random::Random;
 use crate::raft::tests::traps::settled;
 use crate::raft::tests::world::{World, member_id};
 use crate::raft::{
-    Ack, Append, Content, Effect, Election, Entry, Goal, MemberId, Message, Position, Raft, Refusal, Role, Rpc, Start,
+    Ack, Append, Content, Effect, Election, Entry, Goal, LEAP_MAX, MemberId, Message, NUMBER_MAX, Position, Raft,
+    Refusal, Role, Rpc, Start,
 };
 
 fn any_number(random: &mut Random) -> u64 {
@@ -86,6 +87,10 @@ fn advance(raft: &mut Raft, random: &mut Random, saves: &mut u64) {
             let voters = vec![member_id(0)];
             raft.copy(Start { at, voters }, out);
         }
+        6 if random.chance(1, 2) => {
+            let entries = (0..random.below(3)).map(|_| any_entry(random)).collect();
+            raft.learn(any_number(random), entries, out);
+        }
         _ => raft.on_saved(now, *saves, out),
     }
     for effect in out {
@@ -137,6 +142,52 @@ fn a_term_from_nowhere_is_not_believed() {
     };
     world.deliver(message);
     assert_eq!(world.hosts[0].raft.ballot.term, 0);
+}
+
+#[test]
+fn many_leaps_do_not_reach_the_last_term() {
+    let mut raft = World::new(3, 3).hosts[0].raft.clone();
+    for _ in 0..=u64::MAX / LEAP_MAX {
+        let message = Message {
+            from: member_id(1),
+            to: member_id(0),
+            term: raft.term().saturating_add(LEAP_MAX),
+            rpc: Rpc::Newer,
+        };
+        raft.on(raft.deadline(), message, &mut Vec::new());
+    }
+    assert_eq!(raft.term(), NUMBER_MAX);
+}
+
+/// A deposed leader of the cluster group may get a snapshot or entries before it hears of the new term. If it led on,
+/// it would count its followers' acknowledgements for entries that it no longer has.
+#[test]
+fn a_leader_whose_entries_are_replaced_steps_down() {
+    for is_snapshot in [true, false] {
+        let mut world = World::new(3, 3);
+        world.stand(0);
+        world.talk(&[0, 1, 2]);
+        let mut raft = world.hosts[0].raft.clone();
+        let out = &mut Vec::new();
+        for _ in 0..3 {
+            raft.propose(Bytes::new(), out).expect("it leads");
+        }
+        if is_snapshot {
+            let at = Position {
+                term: raft.term() + 1,
+                index: raft.committed() + 1,
+            };
+            let voters = raft.voters().to_vec();
+            raft.copy(Start { at, voters }, out);
+        } else {
+            let entry = Entry {
+                term: raft.term() - 1,
+                content: Content::Data(Bytes::new()),
+            };
+            raft.learn(raft.committed(), vec![entry], out);
+        }
+        assert_eq!(raft.leader(), None);
+    }
 }
 
 /// Sends an RPC from each of these nodes to node 0, which leads.

@@ -149,6 +149,7 @@ impl LockTable {
                 node,
             });
         }
+        debug_assert!(self.waiting.len() <= LOCKS_MAX, "the queue for locks is bounded");
         obstacle
     }
 

@@ -183,6 +183,17 @@ impl Writes {
 
     /// Ends the job, and returns all its writes.
     pub(crate) fn finish(&mut self) -> Vec<Write> {
+        let bytes_of = |(name, value): &Write| ITEM_BYTES + name.len() + value.as_ref().map_or(0, Bytes::len);
+        debug_assert_eq!(
+            self.bytes,
+            self.records.iter().map(bytes_of).sum::<usize>(),
+            "the limit on writes has counted exactly the writes that were not rolled back"
+        );
+        debug_assert_eq!(
+            self.positions.len(),
+            self.records.len(),
+            "each written name is indexed once"
+        );
         self.open = 0;
         self.bytes = 0;
         if !self.records.is_empty() {

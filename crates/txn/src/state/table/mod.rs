@@ -117,11 +117,16 @@ impl Table {
         assert!(self.open_bytes() > 0, "an entry has a change");
         let is_sorted = std::mem::take(&mut self.open_sorted_bytes) == self.open_bytes();
         let data = self.open.close();
-        self.logged.push_back(Logged {
+        let entry = Logged {
             last: self.open.start() - 1,
             unsorted: if is_sorted { Bytes::new() } else { data.clone() },
             index: propose(data),
-        });
+        };
+        assert!(
+            self.logged.back().is_none_or(|earlier| earlier.index < entry.index),
+            "entries are logged in order, so that no write is unpinned before it is stored"
+        );
+        self.logged.push_back(entry);
     }
 
     /// Unpins the writes of entries up to the index `stored`. The store must have applied them all, and no scan of the
