@@ -285,10 +285,13 @@ impl Calls {
         }) else {
             return;
         };
+        // Replies are delivered even after the wait was given up: they may hold an element that was popped.
         if pending.is_given_up && !matches!(&answer, Answer::Done(replies) if !replies.0.is_empty()) {
             return self.end(call.lane, given_up(), site);
         }
         match answer {
+            // Only the leader's limit on a wait has ended. The new call needs a new number, or it would get the stored
+            // answer.
             Answer::TimedOut(_) if site.now.time < pending.request.waits_until && !active(Mutant::WaitEndsEarly) => {
                 self.renew(call.lane, site.now.time)
             }
@@ -330,6 +333,7 @@ impl Calls {
             let Some(pending) = &mut self.lanes[lane as usize] else {
                 continue;
             };
+            // A write that was sent waits for its deadline, since a new leader may still know its outcome.
             if now >= pending.deadline() || (is_hopeless && pending.certainty() == Certainty::NotApplied) {
                 let cause = match (pending.certainty(), answered < needed) {
                     (Certainty::NotApplied, true) => Cause::NotEnoughReplicas { needed, answered, n },

@@ -83,6 +83,7 @@ impl Raft {
         let is_pre_vote = election == Election::PreVote;
         match self.role {
             Role::PreCandidate { .. } if is_pre_vote && is_better => self.give_up(),
+            // The vote may be split. Only the better candidate tries again early, so the next term has one.
             Role::Candidate { .. } if !is_pre_vote && !is_better => self.try_soon(now),
             // The candidate can't get this vote, and this member may be the only one that can lead.
             Role::Following(_) | Role::PreCandidate { .. } if last < self.log.last() => self.try_soon(now),
@@ -94,9 +95,11 @@ impl Raft {
             return;
         }
         if is_pre_vote {
+            // A pre-vote binds nobody, so it need not be saved first.
             self.send(from, Rpc::Vote { election }, out);
         } else if self.ballot.vote.is_none() || (active(Mutant::VotesTwice) && self.ballot.vote != Some(self.member_id))
         {
+            // `on_ballot_saved` sends the vote. If it left now, a restart could forget it and vote again.
             self.ballot.vote = Some(from);
             self.await_outcome(now);
             if active(Mutant::VoteNotDurable) {
@@ -120,6 +123,7 @@ impl Raft {
 
     pub(super) fn on_yes(&mut self, now: Time, from: MemberId, election: Election, out: &mut Vec<Effect>) {
         let is_pre_vote = election == Election::PreVote;
+        // A late pre-vote must not count as a vote: its sender may have voted for another since.
         let yes = match &mut self.role {
             Role::PreCandidate { yes } if is_pre_vote => yes,
             Role::Candidate { yes, .. } if !is_pre_vote => yes,

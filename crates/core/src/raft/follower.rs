@@ -60,6 +60,7 @@ impl Raft {
         self.rest(now);
         following.leader = Some(from);
         following.heard_at = Some(now);
+        // A reordered append may predate a snapshot transfer, and would allow trimming what that needs.
         if append.heartbeat >= following.heartbeat {
             following.heartbeat = append.heartbeat;
             following.keep_after = append.keep_after;
@@ -74,6 +75,7 @@ impl Raft {
             let upto = previous.index + append.entries.len() as u64;
             self.take(previous.index, append.entries);
             following.matched = following.matched.max(upto);
+            // Entries after `upto` were not compared with the leader's, and may be left from an earlier term.
             self.commit = self.commit.max(append.commit.min(upto));
         } else if active(Mutant::CommitWithoutTerm) {
             self.commit = self.commit.max(append.commit.min(self.log.last().index));
@@ -102,6 +104,7 @@ impl Raft {
     fn take(&mut self, previous: u64, entries: Vec<Entry>) {
         for (index, entry) in (previous + 1..).zip(entries) {
             let own = self.log.position(index).map(|position| position.term);
+            // A late or repeated append must not truncate the matching entries, which may be acknowledged.
             if index <= self.commit || (own == Some(entry.term) && !active(Mutant::LateAppendCuts)) {
                 continue;
             }
@@ -122,6 +125,7 @@ impl Raft {
     }
 
     fn refuse(&self, leader: MemberId, previous: Position, is_start: bool, out: &mut Vec<Effect>) {
+        // The leader has no earlier entry to try, so only a snapshot transfer can help.
         if is_start {
             out.push(Effect::Behind);
             return;
@@ -158,6 +162,7 @@ impl Raft {
     pub fn learn(&mut self, previous: u64, entries: Vec<Entry>, out: &mut Vec<Effect>) {
         let term = entries.last().map_or(0, |last| last.term);
         let is_valid = entries.iter().map(|entry| entry.term).is_sorted();
+        // `previous` comes without a term, so only a committed entry is known to match the sender's.
         if !is_valid || previous > self.commit || is_too_far_ahead(term, self.ballot.term) {
             return;
         }
@@ -235,6 +240,7 @@ impl Raft {
             // No leader counts on the log of a member that neither votes nor follows one.
             Role::Following(following) if following.leader.is_none() && !is_voter => u64::MAX,
             Role::Following(following) => following.keep_after,
+            // Without a leader, this member can't know which entries a snapshot transfer needs.
             Role::PreCandidate { .. } | Role::Candidate { .. } => 0,
             Role::Leading(_) => self.keep_after(),
         };

@@ -186,6 +186,7 @@ impl Raft {
 
     /// ReadIndex: asks a majority whether this member still leads, once for all reads that have come by now.
     pub fn read(&mut self, out: &mut Vec<Effect>) -> Result<Read, Refusal> {
+        // Until the term's first entry is committed, the commit index may lag behind an earlier leader's.
         let index = self.leadership()?.first.max(self.commit);
         self.heartbeat(out);
         self.confirm(out);
@@ -206,6 +207,7 @@ impl Raft {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };
+        // A new leader's followers answer only after a sync, which may take longer than an election timeout.
         let is_new = leadership.confirmed == 0 && now < leadership.began_at.plus_ms(ABANDONED_MS);
         // If this process was paused, the followers' answers may be unread in its sockets, so it waits longer.
         let is_late = now >= self.deadline.plus_ms(HEARTBEAT_MS);
@@ -218,6 +220,7 @@ impl Raft {
             return;
         }
         leadership.levels = [leadership.levels[1], self.commit];
+        // A leadership transfer blocks proposals, so it is given up if the target has not taken over.
         leadership.successor.take_if(|successor| successor.until <= now);
         self.deadline = next_heartbeat(now);
         self.heartbeat(out);
@@ -336,6 +339,7 @@ impl Raft {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };
+        // No correct follower acknowledges what was never sent. Counting it could commit a missing entry.
         if ack.upto > last || ack.heartbeat > leadership.heartbeat {
             return;
         }
@@ -383,6 +387,7 @@ impl Raft {
         let matched = |member_id| match leadership.peer(member_id) {
             Some(peer) => peer.matched,
             None if active(Mutant::CountsSelfEarly) => self.log.last().index,
+            // The one voter that is no peer is this leader. Its copy counts only once it is durable.
             None => self.log.durable(),
         };
         let mut upto = agreed(self.log.voters(), matched);

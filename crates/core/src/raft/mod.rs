@@ -203,6 +203,7 @@ impl Raft {
         if rpc == Rpc::OtherMemberId {
             self.on_other_member_id(from, out);
         } else if to != self.member_id {
+            // The addressee's votes and log were lost with its disk, so this member must not answer in its name.
             self.send(from, Rpc::OtherMemberId, out);
         } else if self.minds_term(now, from, term, &rpc, out) {
             match rpc {
@@ -254,6 +255,7 @@ impl Raft {
             self.on_ballot_saved(now, out);
         }
         match &self.role {
+            // `on_append` has left the acknowledgement of new entries until they are durable.
             Role::Following(_) if self.log.durable() != before => self.acknowledge(out),
             Role::Leading(_) => self.on_progress(now, out),
             Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
@@ -329,6 +331,7 @@ impl Raft {
 
     /// Makes a member that knows no leader start its pre-vote no later than `by`.
     pub(crate) fn hurry(&mut self, by: Time) {
+        // A candidate is left alone: a new pre-vote would discard the votes that are on their way.
         if self.leader().is_none() && !matches!(self.role, Role::Candidate { .. }) {
             self.deadline = self.deadline.min(by);
         }

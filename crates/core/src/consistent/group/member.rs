@@ -88,6 +88,7 @@ impl GroupMember {
         self.raft_log.is_fit = !settings.is_leaving && !site.health.slow && site.health.space == DiskSpace::Enough;
         self.raft_log.keep_to_share(site);
         self.loader.advance(&self.raft_log, site);
+        // The store may still remove records of a damaged file, and with them what a page has just written.
         if !settings.is_discarding {
             self.transfer.advance(&mut self.raft_log, site);
         }
@@ -99,7 +100,9 @@ impl GroupMember {
             (service.database).drain_wide_locks(self.raft_log.raft.is_about_to_hand_over(site.now.time));
             service.run(&mut self.raft_log, storage, site);
         }
-        self.wait_for_wide_locks(site);
+        if !active(Mutant::LeavesWithWideLock) {
+            self.wait_for_wide_locks(site);
+        }
         self.leadership_transfer.observe(&self.raft_log, site.now.time);
     }
 
@@ -282,6 +285,7 @@ impl GroupMember {
     pub(crate) fn on_raft(&mut self, from: NodeId, header: Header, message: raft::Message, site: &mut Site) {
         let raft_log = &mut self.raft_log;
         let is_for_this = header.era == raft_log.era && message.from.node == from && message.to.node == site.id;
+        // Terms and indexes of different eras can't be compared, and a member id must be durable before it is used.
         if !is_for_this || !raft_log.is_member() {
             return;
         }
@@ -291,6 +295,7 @@ impl GroupMember {
         let term = message.term;
         let mut commit = None;
         if let raft::Rpc::Append(append) = &message.rpc {
+            // A leader that has earlier entries may yet find a match, which would spare the snapshot transfer.
             self.is_behind &= append.is_start;
             commit = Some(append.commit);
         }

@@ -148,11 +148,13 @@ impl BucketGroup {
         if let Some(descriptor) = descriptor {
             let is_named = |member: &GroupMember| descriptor.voters.contains(&member.raft_log.member_id());
             match self.member.take_if(|member| member.raft_log.era < descriptor.era) {
+                // The new era was founded on this member's log.
                 Some(member) if is_named(&member) => {
                     let mut raft_log = member.raft_log;
                     raft_log.found(descriptor.era, descriptor.voters, site);
                     self.member = Some(GroupMember::new(raft_log));
                 }
+                // A rescue has chosen another log. This one stays, in case the survivor is lost before it serves.
                 Some(mut member) if member.raft_log.raft.last().index > 0 => {
                     member.raft_log.supersede(site);
                     self.member = Some(GroupMember::new(member.raft_log));
@@ -163,6 +165,7 @@ impl BucketGroup {
         }
         let is_empty =
             |member: &GroupMember| member.raft_log.raft.last().index == 0 || active(Mutant::LeavesUndismissed);
+        // A member with entries may still be needed for a majority, so it waits until the leader dismisses it.
         if !self.is_to_hold(site) && self.member.as_ref().is_some_and(is_empty) {
             self.remove_replica(site);
         }
@@ -264,6 +267,7 @@ impl BucketGroup {
         if self.calls.len() > 0 {
             self.check_at = self.check_at.min(now.plus_ms(CHECK_MS));
         }
+        // A local leader without a service takes no calls, so being due at once would only spin.
         let can_send = leader.filter(|leader| leader.node != site.id || self.service().is_some());
         self.due = match &self.member {
             _ if can_send.is_some_and(|leader| self.calls.has_unsent(leader)) => now,
@@ -453,6 +457,7 @@ impl BucketGroup {
         if let Some(member) = &mut self.member {
             member.on_status(&status, site);
             let epoch = part_of(self.id, site).map_or(0, |part| part.epoch);
+            // A dismissal under an older ring does not count: the node may have been a replica again since.
             if member.follows(&status) && status.dismissed_at >= Some(epoch) && !self.is_to_hold(site) {
                 self.remove_replica(site);
             }
@@ -495,6 +500,7 @@ impl BucketGroup {
                     self.calls.on_answer(call, answer, self.majority, site);
                 }
             }
+            // Calls come here only if this node does not serve. The status corrects the caller's belief.
             (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
                 let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
                 send_about_group(&[from], self.id, GroupMessage::Status(status), site);

@@ -234,6 +234,7 @@ impl Service {
 
     /// Runs jobs until one must wait for the store, or the turn's work is done.
     pub(crate) fn run(&mut self, raft_log: &mut RaftLog, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+        // Jobs wait for the earlier terms' entries, or for the memory that applying frees.
         if raft_log.applied() < self.first || !self.may_write(raft_log) {
             raft_log.apply_now(site);
         }
@@ -352,6 +353,7 @@ impl Service {
         // The expiry sweep does one piece of work in each round, extra pieces when writers outrun it, and more while no
         // client waits.
         let queued = if !self.may_write(raft_log) {
+            // Reads add nothing to the log, so they continue while writes wait for memory.
             Some(self.queue.pop_read(now)?)
         } else if self.is_sweep_due && (!self.has_swept || (now < self.owed_until && self.database.is_sweep_owed())) {
             None
@@ -543,6 +545,7 @@ impl Service {
                 self.next_entry_at = site.now.time.plus_ms(LONG_LOG_GAP_MS);
             }
         } else {
+            // No entry will prove that this member still led when the jobs ran, so a heartbeat must.
             round.heartbeat = ReadIndex::send_heartbeat(raft_log, site);
         }
         // The expiry sweep goes before clients again once some of them have had their turn.

@@ -238,6 +238,7 @@ impl RaftLog {
         let unloaded = self.raft.unloaded();
         self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
         self.raft.unload(unloaded, self.head.start.at.index);
+        // The new Raft member numbers its saves from 1, so replies to the old one's must not reach it.
         self.awaited.clear();
         self.discarded.clear();
         self.is_member = false;
@@ -317,6 +318,7 @@ impl RaftLog {
         let from = message.from;
         let term = message.term;
         let mut effects = Vec::new();
+        // Without memory for the entries, the append still counts as a heartbeat, so that no election begins.
         if let raft::Rpc::Append(append) = &mut message.rpc
             && self.share.for_entries().is_full(self.held().unstored)
             && !active(Mutant::IgnoresBackpressure)
@@ -386,6 +388,7 @@ impl RaftLog {
         if let Some(start) = save.start {
             self.applied = start.at.index;
             self.head.committed = start.at.index;
+            // `stored` jumps to the new start only after the commits of the old log that are still in flight.
             self.commits.push_back((None, start.at.index));
             self.head.start = start;
         }
@@ -543,6 +546,7 @@ impl RaftLog {
             site.on_commit_failed();
             return true;
         }
+        // A batch counts as stored only once all earlier batches are answered too.
         while let Some((_, upto)) = self.commits.pop_front_if(|commit| commit.0.is_none()) {
             debug_assert!(upto >= self.stored, "batches count as stored in their order");
             self.stored = upto;

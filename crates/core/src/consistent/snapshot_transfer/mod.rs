@@ -127,7 +127,7 @@ impl SnapshotTransfer {
     /// may not show it.
     pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
         let before = std::mem::replace(self, Self::new(raft_log));
-        if matches!(before.state, State::Writing { .. }) {
+        if matches!(before.state, State::Writing { .. }) && !active(Mutant::LastPageUnawaited) {
             self.state = before.state;
         }
     }
@@ -140,6 +140,7 @@ impl SnapshotTransfer {
         let Some(lack) = &raft_log.lack else { return };
         match &mut self.state {
             State::Resting { .. } if lack.next >= lack.end => {
+                // Pages may be ahead of this member's log. Until it catches up, they may show half a transaction.
                 if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
                     self.finish(raft_log, site);
                 }
@@ -229,6 +230,7 @@ impl SnapshotTransfer {
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
         let wanted = if may_compare { raft_log.wanted() } else { None };
         match wanted {
+            // No other member can give the record, but the failure to read it may have passed.
             _ if !raft_log.has_others() && damage::wants_one_record(raft_log) => {
                 raft_log.is_paused = true;
                 self.state = State::Rereading(None);
@@ -271,6 +273,7 @@ impl SnapshotTransfer {
         };
         let source = sources[self.failures % sources.len()];
         send_about_group(&[source], raft_log.group, message, site);
+        // An entry that was applied now could be newer than the page, which would then undo it.
         raft_log.is_paused = !active(Mutant::AppliesDuringPull);
         self.state = State::Asked {
             source,
@@ -361,6 +364,7 @@ impl SnapshotTransfer {
             let ServedPull {
                 pull, digests, reading, ..
             } = served;
+            // An older page would undo entries that the pulling member has applied, and never applies again.
             if raft_log.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
                 let range = (pull.start.clone(), pull.end.clone());
                 // The pulling member has cut the range to fit its digests, so the page must be able to hold as many
@@ -403,6 +407,7 @@ impl SnapshotTransfer {
             return self.on_lacking(has_asked_all, raft_log, site);
         }
         match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
+            // The answer to an earlier pull may predate entries that were applied since.
             _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
             Some(mut page) => {
                 self.lacking = Lacking::default();
@@ -571,6 +576,7 @@ fn replace(
     for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {
         changes.insert(records::key_of(bucket, name), Some(value.clone()));
     }
+    // The own scan may have ended before the page does, and a faulty source may send any name.
     changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
     if !active(Mutant::NotEmptied) {
         for (key, record) in own.records {
