@@ -1,6 +1,6 @@
 //! The builds of the tests: the unoptimised one of plain `cargo test`, and optimised ones of single test programs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::OnceLock;
 
@@ -8,7 +8,7 @@ use anyhow::ensure;
 use serde_json::Value;
 
 use super::aside::STEP_TIME_MAX;
-use super::programs::Program;
+use super::programs::{Kind, Program};
 use crate::children::{self, cargo};
 
 const ALL_TESTS: [&str; 3] = ["test", "--no-run", "--workspace"];
@@ -23,17 +23,46 @@ pub fn unoptimised(root: &Path) -> anyhow::Result<&'static [Program]> {
     Ok(BUILT.get_or_init(|| built.iter().filter_map(Program::read).collect()))
 }
 
+/// What is optimised in a program of integration tests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Optimise {
+    /// The libraries and programs under test. Optimising a short test's own code takes longer than running it.
+    Product,
+    /// The tests too, for those that search or check a model.
+    Everything,
+}
+
 /// Builds these test programs again, in the profile `checked`.
-pub fn optimised<'a>(root: &Path, programs: impl Iterator<Item = &'a Program>) -> anyhow::Result<Vec<Program>> {
-    let mut packages_by_target = BTreeMap::<&str, BTreeSet<&str>>::new();
-    for program in programs {
-        let packages = packages_by_target.entry(&program.target_flag).or_default();
-        packages.insert(&program.package_id);
-    }
+pub fn optimised<'a>(
+    root: &Path,
+    programs: impl Iterator<Item = &'a Program>,
+    optimise: Optimise,
+) -> anyhow::Result<Vec<Program>> {
+    let mut programs = Vec::from_iter(programs);
+    // The process tests come first: they need nearly all crates, which cargo can then compile side by side.
+    programs.sort_by_key(|&program| (program.kind != Kind::ProcessTests, &program.path));
+    programs.dedup_by_key(|program| program.path.clone());
     let mut built = Vec::new();
-    for (target_flag, packages) in packages_by_target {
-        let mut words = vec!["test", "--no-run", "--profile", "checked", target_flag];
-        words.extend(packages.into_iter().flat_map(|package| ["--package", package]));
+    for program in programs {
+        // No profile optimises the project's tasks.
+        if program.package.ends_with("xtask") {
+            built.push(program.clone());
+            continue;
+        }
+        let is_integration = program.target_flag.starts_with("--test");
+        let is_light = optimise == Optimise::Product || program.kind == Kind::ProcessTests;
+        let target = [
+            "--profile",
+            "checked",
+            "--package",
+            &program.package_id,
+            &program.target_flag,
+        ];
+        let words = if is_integration && is_light {
+            [&["rustc"], &target[..], &["--", "-Copt-level=0"]].concat()
+        } else {
+            [&["test", "--no-run"], &target[..]].concat()
+        };
         built.extend(artifacts(root, &words)?.iter().filter_map(Program::read));
     }
     Ok(built)
@@ -76,8 +105,8 @@ fn files_of(artifact: &Value) -> impl Iterator<Item = &str> {
 fn artifacts(root: &Path, words: &[&str]) -> anyhow::Result<Vec<Value>> {
     let output = tempfile::NamedTempFile::new()?;
     let mut command = cargo(root);
-    command.args(words);
-    command.args(["--locked", "--message-format", "json-render-diagnostics"]);
+    command.args([words[0], "--locked", "--message-format", "json-render-diagnostics"]);
+    command.args(&words[1..]);
     children::run(command.stdout(output.reopen()?), STEP_TIME_MAX)?;
     let text = std::fs::read_to_string(output.path())?;
     let messages = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());

@@ -19,6 +19,7 @@ pub enum Kind {
     Simulator,
 }
 
+#[derive(Clone)]
 pub struct Program {
     pub kind: Kind,
     pub path: PathBuf,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use super::aside::STEP_TIME_MAX;
-use super::builds;
+use super::builds::{self, Optimise};
 use super::programs::{Kind, Program};
 use super::testing::stamps::Stamp;
 use super::testing::{self, Limits, Test};
@@ -85,7 +85,12 @@ pub fn build_optimised(root: &Path) -> anyhow::Result<String> {
 /// Builds the programs that have tests of a step, optimised.
 pub fn programs_of(root: &Path, step: &str) -> anyhow::Result<Vec<Program>> {
     let tests = tests_of(builds::unoptimised(root)?, step)?;
-    builds::optimised(root, tests.iter().map(|test| test.program))
+    let optimise = if step == "tests" {
+        Optimise::Product
+    } else {
+        Optimise::Everything
+    };
+    builds::optimised(root, tests.iter().map(|test| test.program), optimise)
 }
 
 fn tests_of<'a>(programs: &'a [Program], step: &str) -> anyhow::Result<Vec<Test<'a>>> {
