@@ -12,6 +12,7 @@
 
 mod coordinator;
 mod database;
+mod deprecated;
 mod eviction;
 mod expiry;
 pub mod feed;
@@ -21,7 +22,6 @@ pub mod kv;
 mod language;
 mod model;
 pub mod mutants;
-mod old_paths;
 mod participant;
 mod protocol;
 pub mod scripts;
@@ -35,7 +35,7 @@ pub use database::languages::Languages;
 pub use database::memory::Memory;
 pub use language::Language;
 pub use model::answers::CallId;
-pub use model::context::{Asker, Blocking, JobContext, Split};
+pub use model::context::{Asker, Blocking, JobContext, Release, Split};
 pub use model::copy_progress::CopyProgress;
 pub use model::error::{Error, Result};
 pub use model::events::{Deleted, KeyChange, KeyEvent};
@@ -47,6 +47,7 @@ pub use model::notes::Trim;
 pub use model::page::{Direction, Page, Range};
 pub use model::size_limit::{Eviction, Size};
 pub use model::step::{Done, Ending, Given, Step};
+pub use model::sweep::{SweepError, SweepFailure, SweepProgress, SweepResult};
 pub use model::{codec, limits, names, slots};
 pub use state::background::backlog::{SweepBacklog, TimeIndex};
 pub use state::changed_keys::ChangeCursor;
@@ -55,7 +56,8 @@ pub use state::table::cache::{TableCache, TableUsage};
 pub use tx::Tx;
 pub use tx::heads::Heads;
 pub use tx::steady_calendar::SteadyDate;
+pub use tx::sweep_tasks::SweepTask;
 pub use tx::walk::Walk;
 
 #[allow(deprecated, reason = "these are the deprecated names")]
-pub use self::old_paths::*;
+pub use self::deprecated::*;

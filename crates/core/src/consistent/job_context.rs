@@ -3,11 +3,12 @@
 //! command set in which it is written, such as Redis's or DynamoDB's. The context also says whether the disk is full.
 
 use torc_txn::slots::SlotRange;
-use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Split};
+use torc_txn::{Asker, Database, JobContext, JobLimits, Languages, Release, Split};
 
 use crate::base::features;
 use crate::base::id::{BucketId, GroupId};
 use crate::base::mutants::{Mutant, active};
+use crate::cluster::Cluster;
 use crate::consistent::full_disk;
 use crate::consistent::raft_log::RaftLog;
 use crate::model::bucket::{TABLES_BUCKET_ID, language_of};
@@ -56,7 +57,7 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
     } else {
         site.catalog.databases_of(bucket)
     };
-    Some(JobContext {
+    let mut context = JobContext {
         size: bucket.size,
         events: if databases == 0 { 0 } else { site.catalog.events() },
         databases,
@@ -70,10 +71,6 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
         default_ttl_ms: bucket.ttl_seconds.map(|seconds| seconds * 1_000),
         is_full: full_disk::refuses_new_data(site),
         majority_has_room: true,
-        has_old_members: !cluster.has_feature(features::STREAM_GROUPS),
-        lacks_feed: !cluster.has_feature(features::FEED),
-        has_split_recovery: cluster.has_feature(features::SPLIT_RECOVERY),
-        has_row_nodes: cluster.has_feature(features::ROW_NODES),
         may_wait: false,
         asker: Asker::default(),
         keeps_expired: false,
@@ -83,5 +80,19 @@ pub(crate) fn bucket_context(bucket: BucketId, limits: JobLimits, site: &mut Sit
             salt: cluster.salt_of(bucket.id),
             slots: SlotRange::default(),
         }),
-    })
+        ..JobContext::default()
+    };
+    context.set_release(oldest_release(cluster));
+    Some(context)
+}
+
+/// The features of a release come on together, so one of them stands for all.
+fn oldest_release(cluster: &Cluster) -> Release {
+    if cluster.has_feature(features::RELEASE_0_4) {
+        Release::V0_4
+    } else if cluster.has_feature(features::FEED) {
+        Release::V0_3
+    } else {
+        Release::V0_2
+    }
 }

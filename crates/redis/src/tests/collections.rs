@@ -50,7 +50,6 @@ pub(super) struct Bucket {
 impl Bucket {
     pub(super) fn new() -> Self {
         let mut memory = Memory::new(None);
-        memory.context.has_split_recovery = true;
         memory.run(&["set", "k", "v"]);
         let mut names = memory.records.clone().into_keys();
         memory.run(&["del", "k"]);
@@ -72,7 +71,7 @@ impl Bucket {
     /// Reads a node, which release 0.3.0 must be able to read as long as it may be a member.
     fn node(&self, reader: &mut Reader) -> Node {
         assert!(
-            self.has_had_row_nodes || reader.left()[0] <= 48,
+            self.has_had_row_nodes || self.memory.context.has_row_nodes || reader.left()[0] <= 48,
             "a node has the row form"
         );
         Node::decode(reader).unwrap()

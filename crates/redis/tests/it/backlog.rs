@@ -13,7 +13,6 @@ fn both_kinds() -> [Memory; 2] {
     [None, Some(Split { salt: 1, slots })].map(|split| {
         let mut memory = Memory::new(None);
         memory.context.split = split;
-        memory.context.has_split_recovery = true;
         memory.sweep();
         memory
     })

@@ -72,7 +72,7 @@ fn groups_outlast_a_trim_that_rebuilds_the_stream_and_leave_no_record_behind() {
 #[test]
 fn nothing_is_stored_that_an_old_member_could_not_read() {
     let mut memory = Memory::new(None);
-    memory.context.has_old_members = true;
+    memory.context.set_release(torc_txn::Release::V0_2);
     tell(
         &mut memory,
         "XGROUP CREATE s g $ MKSTREAM; EXISTS s -> ERR consumer groups can be used once all nodes are upgraded 0

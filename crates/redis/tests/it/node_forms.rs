@@ -7,7 +7,7 @@ use torc_redis::{Memory, Reply};
 use torc_txn::codec::Reader;
 
 use crate::lines::{ask, pipeline, records_in, tell};
-use crate::trims::{assert_nothing_is_left, member, upgraded, zadd};
+use crate::trims::{assert_nothing_is_left, member, zadd};
 
 /// Reads a fixture, which has names and records, each after its length.
 pub fn records_of(fixture: &'static [u8]) -> BTreeMap<Bytes, Bytes> {
@@ -31,7 +31,7 @@ fn nodes_by_form(memory: &Memory) -> (Vec<&Bytes>, Vec<&Bytes>) {
 #[test]
 fn the_row_nodes_of_0_4_are_read() {
     for has_row_nodes in [false, true] {
-        let mut memory = upgraded();
+        let mut memory = Memory::new(None);
         memory.context.has_row_nodes = has_row_nodes;
         memory.records = records_of(include_bytes!("rows.bin"));
         assert_eq!((nodes_by_form(&memory).0.len(), records_in(&memory, b'N')), (0, 1));
@@ -53,9 +53,10 @@ fn the_row_nodes_of_0_4_are_read() {
 #[test]
 fn an_old_node_gets_the_row_form_only_when_it_changes() {
     let mut memory = Memory::new(None);
+    memory.context.set_release(torc_txn::Release::V0_3);
     ask(&mut memory, &zadd("k", 0..3_000));
     assert_eq!(nodes_by_form(&memory).1.len(), 0);
-    memory.context.has_row_nodes = true;
+    memory.context.set_release(torc_txn::Release::V0_4);
     let written = memory
         .call(&pipeline("ZRANGE k 0 -1; ZADD k 7 m7; ZREM k absent"))
         .writes;
@@ -68,7 +69,7 @@ fn an_old_node_gets_the_row_form_only_when_it_changes() {
 /// The leaves in `trimmed.bin` have up to 64 members, which is far above today's limit.
 #[test]
 fn old_leaves_that_are_too_long_shrink_as_they_are_written() {
-    let mut memory = upgraded();
+    let mut memory = Memory::new(None);
     memory.records = records_of(include_bytes!("trimmed.bin"));
     ask(&mut memory, "DEL l");
     memory.sweep();
@@ -99,7 +100,6 @@ fn dumps_and_exports_are_the_same_from_either_form() {
 fn a_separator_has_a_member_only_where_scores_are_tied() {
     let inner_bytes = |score_of: fn(u32) -> u32| {
         let mut memory = Memory::new(None);
-        memory.context.has_row_nodes = true;
         for number in 0..3_000 {
             ask(&mut memory, &format!("ZADD k {} member-{number:013}", score_of(number)));
         }
@@ -114,8 +114,7 @@ fn a_separator_has_a_member_only_where_scores_are_tied() {
 /// Redis promises ranges by name only among equal scores, but they are right there too while both rise together.
 #[test]
 fn a_range_by_name_is_exact_while_names_rise_with_scores() {
-    let mut memory = upgraded();
-    memory.context.has_row_nodes = true;
+    let mut memory = Memory::new(None);
     for number in 0..3_000 {
         ask(&mut memory, &format!("ZADD k {number} m{number:04}"));
     }

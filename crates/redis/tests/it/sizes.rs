@@ -44,7 +44,6 @@ proptest! {
     ) {
         let mut memory = cache(0, Eviction::Never);
         memory.page_records_max = 3;
-        memory.context.has_split_recovery = true;
         for (what, key, length) in steps {
             let text = format!("{key}{}", VALUE.repeat(usize::from(length % 5)));
             let other = key / 3 % 3;
@@ -76,6 +75,8 @@ proptest! {
         }
         memory.abort_after = None;
         memory.context.size.bytes_max = 1 << 30;
+        // Aborted tasks back off for up to eight seconds.
+        memory.pass(8_000);
         memory.sweep();
         assert_eq!(counted(&mut memory), Some(Reply::unsigned(stored(&memory))));
     }

@@ -11,13 +11,6 @@ use torc_txn::{Ending, Eviction, Job, Replies, Size};
 use crate::lines::{ask, pipeline, records_in, tell, transaction};
 use crate::node_forms::records_of;
 
-pub fn upgraded() -> Memory {
-    let mut memory = Memory::new(None);
-    memory.context.has_split_recovery = true;
-    memory.context.has_row_nodes = true;
-    memory
-}
-
 /// Every hundredth has a record of its own.
 pub fn member(number: usize) -> String {
     let width = if number.is_multiple_of(100) { 130 } else { 0 };
@@ -31,7 +24,7 @@ pub fn zadd(key: &str, numbers: Range<usize>) -> String {
 }
 
 fn sorted_set(length: usize) -> Memory {
-    let mut memory = upgraded();
+    let mut memory = Memory::new(None);
     for start in (0..length).step_by(1_000) {
         ask(&mut memory, &zadd("k", start..start + 1_000));
     }
@@ -39,7 +32,7 @@ fn sorted_set(length: usize) -> Memory {
 }
 
 fn list(length: usize) -> Memory {
-    let mut memory = upgraded();
+    let mut memory = Memory::new(None);
     for start in (0..length).step_by(1_000) {
         let values = Vec::from_iter((start..start + 1_000).map(member));
         ask(&mut memory, &format!("RPUSH k {}", values.join(" ")));
@@ -48,7 +41,7 @@ fn list(length: usize) -> Memory {
 }
 
 fn stream(length: usize) -> Memory {
-    let mut memory = upgraded();
+    let mut memory = Memory::new(None);
     for number in 1..=length {
         ask(&mut memory, &format!("XADD k {number} f {}", member(number)));
     }
@@ -129,7 +122,7 @@ fn a_trim_touches_only_the_paths_to_its_ends() {
                 }
             }
             assert!(swept <= 2 * before, "{trim}: {swept} writes for {before} records");
-            #[allow(clippy::disallowed_macros, reason = "`docs/benchmarks.md` shows this")]
+            #[allow(clippy::disallowed_macros, reason = "`docs/internals/counts.md` names this output")]
             {
                 println!("{trim}: reads {reads}, writes {writes}; the sweep writes {swept}");
             }
@@ -398,6 +391,7 @@ fn unswept_by_sweep(memory: &mut Memory) -> (u32, u32) {
     let mut unswept = 0;
     let mut malformed = 0;
     for _ in 0..1_000 {
+        memory.pass(100);
         let deleted = memory.sweep_once().deleted;
         unswept += deleted.unswept_trims;
         malformed += deleted.malformed;
@@ -467,7 +461,10 @@ fn a_trim_that_can_not_be_read_is_given_up_until_the_next_one() {
     let mut memory = sorted_set(3_000);
     ask(&mut memory, "ZREMRANGEBYRANK k 0 1999");
     for _ in 0..3 {
+        memory.pass(500);
         memory.abort_after = Some(4);
+        memory.sweep_once();
+        // The step after an abort runs only the other tasks.
         memory.sweep_once();
     }
     let records = records_in(&memory, b'E');
@@ -493,7 +490,7 @@ fn on_a_disk_that_is_too_slow_for_a_whole_piece_the_sweep_still_ends() {
 #[test]
 fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
     let mut memory = sorted_set(3_000);
-    memory.context.has_split_recovery = false;
+    memory.context.set_release(torc_txn::Release::V0_3);
     tell(&mut memory, "ZREMRANGEBYRANK k 0 1999 -> 2000");
     let is_body = |name: &Bytes| name[2] == b'E' && name.ends_with(&[0; 8]);
     assert!(!memory.records.keys().any(is_body) && records_in(&memory, b'N') == 0);
@@ -504,7 +501,7 @@ fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
 /// 5000. The list `l` had 0 to 599, and kept 300 on. One piece of the sweep has run.
 #[test]
 fn the_half_swept_trims_of_0_4_are_read() {
-    let mut memory = upgraded();
+    let mut memory = Memory::new(None);
     memory.records = records_of(include_bytes!("trimmed.bin"));
     assert_eq!(records_in(&memory, b'N'), 2);
     for _ in 0..2 {

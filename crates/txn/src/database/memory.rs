@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::database::Database;
 use crate::database::languages::Languages;
 use crate::model::answers::CallId;
-use crate::model::context::JobContext;
+use crate::model::context::{JobContext, Release};
 use crate::model::error::Error;
 use crate::model::job::Job;
 use crate::model::names::Name;
@@ -38,16 +38,18 @@ impl Memory {
     /// What `abort_after` ends a job with.
     pub const ABORT: Error = Error::Stopped { after_ms: 0 };
 
-    /// An empty group that takes values of 1 MiB.
+    /// An empty group of the present release, which takes values of 1 MiB.
     pub fn new(languages: Languages) -> Self {
+        let mut context = JobContext {
+            time_ms: 1_000,
+            wall_ms: 1_700_000_000_000,
+            value_bytes_max: 1 << 20,
+            ..JobContext::default()
+        };
+        context.set_release(Release::V0_4);
         Self {
             records: BTreeMap::new(),
-            context: JobContext {
-                time_ms: 1_000,
-                wall_ms: 1_700_000_000_000,
-                value_bytes_max: 1 << 20,
-                ..JobContext::default()
-            },
+            context,
             page_records_max: u32::MAX,
             reads: 0,
             pauses: 0,

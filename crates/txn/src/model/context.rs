@@ -37,7 +37,8 @@ pub struct JobContext {
     pub has_old_members: bool,
     /// Some member's release lacks the change feed, so no topic (a log within the feed) may be opened.
     pub lacks_feed: bool,
-    /// No member is of a release before 0.4.0, which would misread the newer records and requests of split buckets.
+    /// No member is of a release before 0.4.0, which would misread the trims of sorted sets, and the newer records and
+    /// requests of split buckets.
     pub has_split_recovery: bool,
     /// Every member reads the nodes of collections in their row form. Otherwise they are written in the form of 0.3.0.
     pub has_row_nodes: bool,
@@ -53,6 +54,17 @@ pub struct JobContext {
     /// The bucket may have been split without this node having heard of it. The group's own records tell.
     pub may_split: bool,
     pub asker: Asker,
+}
+
+/// The oldest release that a member of the cluster may run. A job writes and sends nothing that this release can't
+/// read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Release {
+    V0_2,
+    V0_3,
+    /// Release 0.4.0, and the later ones that add nothing to jobs.
+    V0_4,
 }
 
 /// Who has sent a job to its group's leader.
@@ -78,6 +90,15 @@ pub enum Blocking {
 }
 
 impl JobContext {
+    /// Sets the four flags that say what all members can read.
+    #[inline]
+    pub fn set_release(&mut self, oldest: Release) {
+        self.has_old_members = oldest < Release::V0_3;
+        self.lacks_feed = oldest < Release::V0_3;
+        self.has_split_recovery = oldest >= Release::V0_4;
+        self.has_row_nodes = oldest >= Release::V0_4;
+    }
+
     /// True if the group can take no writes until it frees space, so that history has to go early.
     pub fn must_free_space(&self) -> bool {
         self.is_full && !self.majority_has_room

@@ -52,7 +52,6 @@ fn a_revision_has_the_last_checkpoint_before_it_until_the_next_one_is_old() {
 #[test]
 fn a_group_asks_for_checkpoints_only_while_its_feed_has_changes_that_none_covers() {
     let mut group = group(SlotRange::ALL);
-    group.context.has_split_recovery = true;
     let asks = |group: &mut Memory| {
         group.pass(EVERY_MS);
         !group.sweep_once().jobs.is_empty()

@@ -16,8 +16,7 @@ use crate::tests::groups::{drive, equal_groups};
 #[test]
 fn whoever_needs_all_slots_locks_none_while_a_group_is_down() {
     let map = Rc::new(Map::new([(0, 0), (SLOTS / 2, 1)], false));
-    let mut context = group(SlotRange::ALL).context;
-    context.has_split_recovery = true;
+    let context = group(SlotRange::ALL).context;
     let mut task = CoordinatorTask::new(map.clone(), context, async |link| {
         let all = SlotRange::ALL.into();
         let reads = Reads::default();

@@ -7,7 +7,7 @@ use crate::coordinator::routing::map::{Map, Needs};
 use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
-use crate::fuzzing::group;
+use crate::fuzzing::{group, reply_to};
 use crate::language::Language;
 use crate::model::answers::CallId;
 use crate::model::codec::decode;
@@ -18,6 +18,7 @@ use crate::model::redirect::Need;
 use crate::model::slots::SlotRange;
 use crate::model::step::Ending;
 use crate::mutants::{ACTIVE, Mutant};
+use crate::protocol::checkpoints::Alignment;
 use crate::protocol::effects::Effects;
 use crate::protocol::locks::{LockHandle, LockMode, LockRequest};
 use crate::protocol::requests::{Reads, Reply, Request};
@@ -395,9 +396,51 @@ fn a_rescued_group_that_has_missed_a_split_grants_no_lock_on_the_slots_that_have
     assert!(matches!(ask(&mut parent, Request::Begin(100)), Reply::Begun { .. }));
 }
 
+fn keep_feed(group: &mut Memory) -> Option<Reply> {
+    let alignment = Alignment {
+        kept_ms: 60_000,
+        ..Alignment::default()
+    };
+    reply_to(&Request::Align(alignment).job(), group)
+}
+
+/// The watcher would rely on a feed that ends at its earlier time.
+#[test]
+fn a_full_disk_confirms_no_renewal_of_the_feed() {
+    let mut one = group(SlotRange::ALL);
+    assert!(matches!(keep_feed(&mut one), Some(Reply::Revisions(_))));
+    one.context.is_full = true;
+    one.context.majority_has_room = true;
+    assert_eq!(keep_feed(&mut one), Some(Reply::Busy));
+}
+
+/// The backup needs the feed from the revision of its lock on, and the beginning of a split takes a later revision.
+#[test]
+fn a_watch_does_not_turn_the_feed_on_above_the_lock_of_a_backup() {
+    let mut one = group(SlotRange::ALL);
+    let wanted = LockRequest {
+        txn: 1,
+        mode: LockMode::Exclusive,
+        slots: (0..SlotRange::ALL.end).collect(),
+        age_ms: 0,
+        round: 0,
+    };
+    held_by(ask(&mut one, Request::Lock(wanted, Reads::default())));
+    one.call(&Request::Begin(8_192).job());
+    assert_eq!(keep_feed(&mut one), Some(Reply::Busy));
+}
+
 #[test]
 fn each_planted_bug_fails_its_test() {
-    let all: [(Mutant, fn()); 10] = [
+    let all: [(Mutant, fn()); 12] = [
+        (
+            Mutant::FullDiskConfirmsRenewal,
+            a_full_disk_confirms_no_renewal_of_the_feed,
+        ),
+        (
+            Mutant::FeedBeginsAboveBackup,
+            a_watch_does_not_turn_the_feed_on_above_the_lock_of_a_backup,
+        ),
         (
             Mutant::WaitsInAnyOrder,
             a_job_over_64_groups_takes_few_rounds_and_holds_no_slot_above_a_busy_one,

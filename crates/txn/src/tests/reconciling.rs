@@ -37,7 +37,6 @@ fn rescue(group: &mut Memory) {
 fn rescued(survivors: [SharedRecords; 2]) -> Vec<Memory> {
     let mut groups = equal_groups(2);
     for (group, records) in groups.iter_mut().zip(survivors) {
-        group.context.has_split_recovery = true;
         group.records.extend(records);
         rescue(group);
         ask(group, Request::TakeMappedSlots);
@@ -93,9 +92,6 @@ fn a_record_that_one_survivor_lacks_is_not_deleted_from_the_others() {
 #[test]
 fn a_record_that_a_whole_group_has_deleted_does_not_come_back_from_a_survivor_without_a_stamp() {
     let mut groups = equal_groups(2);
-    groups
-        .iter_mut()
-        .for_each(|group| group.context.has_split_recovery = true);
     groups[0].records.extend([library("deleted", "text")]);
     rescue(&mut groups[0]);
     for group in &mut groups {
@@ -112,7 +108,6 @@ fn a_child_serves_at_once_only_if_its_parent_does() {
         groups[0].context.split.as_mut().expect("it is split").slots = SlotRange::ALL;
         for group in &mut groups {
             group.records = SharedRecords::new();
-            group.context.has_split_recovery = true;
             group.change_leader();
         }
         ask(&mut groups[0], Request::Serves);
@@ -141,7 +136,6 @@ fn nothing_is_reconciled_while_a_child_serves_that_the_map_does_not_show() {
 /// Commits a transaction over all slots, with a rescue between its phases, and says if the group then serves.
 fn serves_after(revision: u64, signals: Vec<Bytes>) -> bool {
     let mut group = equal_groups(1).remove(0);
-    group.context.has_split_recovery = true;
     let held = lock(&mut group, SlotRange::ALL);
     let primary = 2;
     let effects = Effects {
@@ -182,7 +176,6 @@ fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescu
     let child = &mut groups[1];
     let is_copied = true;
     child.records = SharedRecords::new();
-    child.context.has_split_recovery = true;
     child.change_leader();
     offer.inheritance.attempt = 0;
     assert_eq!(ask(child, Request::Resume { offer, is_copied }), Reply::Done);
@@ -195,7 +188,6 @@ fn a_group_that_replaces_a_forgotten_one_is_reconciled_although_it_was_not_rescu
 #[test]
 fn a_parent_is_reconciled_again_when_the_map_shows_a_split_that_it_has_lost() {
     let mut groups = equal_groups(1);
-    groups[0].context.has_split_recovery = true;
     rescue(&mut groups[0]);
     run_recovery(&mut groups, 0);
     assert_all_serve_with(&mut groups, &SharedRecords::new());

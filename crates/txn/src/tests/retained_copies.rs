@@ -127,7 +127,6 @@ impl Pair {
 
 fn empty_group(slots: SlotRange) -> Memory {
     let mut group = group(slots);
-    group.context.has_split_recovery = true;
     group.page_records_max = 7;
     group
 }
@@ -221,7 +220,7 @@ fn no_copy_is_retained_until_all_members_have_the_feature() {
     let mut pair = Pair::before_split();
     pair.0
         .iter_mut()
-        .for_each(|group| group.context.has_split_recovery = false);
+        .for_each(|group| group.context.set_release(crate::Release::V0_3));
     pair.split();
     assert!(pair.0.iter().all(|group| group.records[&names::GROUP][0] == 1));
     pair.0[0].sweep();

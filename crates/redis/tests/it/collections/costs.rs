@@ -1,4 +1,4 @@
-//! What a command reads and writes in a large key. `docs/benchmarks.md` shows what these tests print.
+//! What a command reads and writes in a large key. `docs/internals/counts.md` shows what these tests print.
 #![allow(clippy::disallowed_macros, reason = "the tests print what they measure")]
 
 use torc_redis::{Memory, RedisReplies, Reply};
@@ -27,7 +27,6 @@ fn filled(pattern: &str, number: usize) -> String {
 
 fn fill(command: &str, element: &str, length: usize) -> Memory {
     let mut memory = Memory::new(None);
-    memory.context.has_row_nodes = true;
     for start in (0..length).step_by(5000) {
         let elements: String = (start..start + 5000).map(|number| filled(element, number)).collect();
         assert!(run(&mut memory, &format!("{command}{elements}")).starts_with(':'));

@@ -73,7 +73,7 @@ fn a_field_keeps_its_ttl_in_a_group_with_another_time() {
 #[test]
 fn a_ttl_that_was_set_beside_an_older_release_goes_on() {
     let mut group = Bucket::of_one_group().groups.remove(0);
-    group.context.has_split_recovery = false;
+    group.context.set_release(torc_txn::Release::V0_3);
     tell(&mut group, "HSET a old 1 new 2; HPEXPIRE a 1000 FIELDS 1 old -> 2 [1]");
     let root = group.records.iter().find(|(name, _)| name[2] == b'R');
     assert_eq!(
@@ -82,7 +82,7 @@ fn a_ttl_that_was_set_beside_an_older_release_goes_on() {
         "every release reads that version"
     );
     group.pass(400);
-    group.context.has_split_recovery = true;
+    group.context.set_release(torc_txn::Release::V0_4);
     tell(&mut group, "HPEXPIRE a 1000 FIELDS 1 new -> [1]");
     group.context.wall_ms += HOUR_MS;
     tell(&mut group, "HPTTL a FIELDS 2 old new -> [600 1000]");

@@ -28,8 +28,6 @@ impl Bucket {
         let mut group = Memory::new(None);
         let slots = SlotRange::ALL;
         group.context.split = Some(Split { salt: 1, slots });
-        group.context.has_split_recovery = true;
-        group.context.has_row_nodes = true;
         group.sweep();
         Self {
             groups: vec![group],

@@ -28,7 +28,7 @@ fn an_absent_key_counts_as_changed_only_if_it_was_deleted_itself() {
 #[test]
 fn beside_an_older_release_a_deletion_is_not_missed() {
     let mut bucket = Bucket::of_two_groups();
-    bucket.change(|context| context.has_split_recovery = false);
+    bucket.change(|context| context.set_release(torc_txn::Release::V0_3));
     let revision = bucket.ask("TORC.WATCH b").parse().expect("a revision");
     ask(&mut bucket.groups[0], "SET b 1; DEL b");
     let job = job(JobBuilder::transaction(&[(Bytes::from("b"), revision)]), "SET a 1");
