@@ -15,6 +15,7 @@ mod group_messages;
 mod job_context;
 mod leader;
 mod multi_raft;
+mod pacing;
 mod placement;
 mod pubsub;
 mod raft_log;

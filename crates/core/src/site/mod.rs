@@ -51,7 +51,7 @@ use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::model::quorum::Replica;
-use crate::model::storage::{Corruption, Generation, Meta, Range, ReplicaState, StoreHealth, StoreOp};
+use crate::model::storage::{Corruption, Generation, Meta, Range, ReplicaState, StoreHealth, StoreOp, StoredHole};
 use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
@@ -186,14 +186,6 @@ pub struct Site {
     jumped_at: Option<Time>,
     /// The nodes that have last reported a lack of disk space, this one included.
     full_disks: BTreeSet<NodeId>,
-    /// No Raft snapshot transfer to this node asks for a page before this time: they all share one rate limit.
-    pub(crate) snapshots_paid_until: Time,
-    /// When the latest snapshot transfer to this node began.
-    pub(crate) snapshot_began_at: Time,
-    /// This node serves no page of a Raft snapshot before this time: all its receivers share one rate limit.
-    pub(crate) snapshots_given_until: Time,
-    /// No further page of a former Raft replica is deleted before this time: all such removals share one rate limit.
-    pub(crate) clearing_paid_until: Time,
     /// The last number that `next_attempt` gave.
     attempts: u16,
     next_token: u64,
@@ -258,10 +250,6 @@ impl Site {
             clock_error_ms: 0,
             jumped_at: None,
             full_disks: BTreeSet::new(),
-            snapshots_paid_until: Time(0),
-            snapshot_began_at: Time(0),
-            snapshots_given_until: Time(0),
-            clearing_paid_until: Time(0),
             attempts: 0,
             next_token: 0,
         }
@@ -359,7 +347,11 @@ impl Site {
     pub(crate) fn hold_with_hole(&mut self, place: Place, hole: Range) -> Token {
         self.set_replica_state(place, Some(ReplicaState::Rebuilding));
         self.replica_states.set_hole(place, hole.clone());
-        self.ask_store(StoreOp::PutMeta(Meta::Hole(place.0, Box::new(hole))))
+        let stored = StoredHole {
+            range: hole,
+            boot: self.incarnation,
+        };
+        self.ask_store(StoreOp::PutMeta(Meta::Hole(place.0, Box::new(stored))))
     }
 
     fn set_replica_state(&mut self, place: Place, replica_state: Option<ReplicaState>) {

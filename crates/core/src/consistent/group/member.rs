@@ -5,6 +5,7 @@
 //! one begins when it is founded anew after losing its majority.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::Table;
@@ -19,6 +20,7 @@ use crate::consistent::group_messages::send_about_group;
 use crate::consistent::job_context::database_of;
 use crate::consistent::leader::leadership_transfer::LeadershipTransfer;
 use crate::consistent::leader::service::Service;
+use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::part_of;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::raft_log::loader::Loader;
@@ -62,9 +64,9 @@ pub(crate) struct GroupMember {
 }
 
 impl GroupMember {
-    pub(crate) fn new(mut raft_log: RaftLog) -> Self {
+    pub(crate) fn new(mut raft_log: RaftLog, pacing: &Rc<Pacing>) -> Self {
         Self {
-            transfer: SnapshotTransfer::new(&mut raft_log),
+            transfer: SnapshotTransfer::new(&mut raft_log, Rc::clone(pacing)),
             stale_reader: StaleReader::new(&mut raft_log),
             election_term: raft_log.raft.term(),
             election_fails_at: Time(0),
@@ -348,7 +350,7 @@ impl GroupMember {
     pub(crate) fn on_status(&mut self, status: &Status, site: &mut Site) {
         if self.raft_log.is_superseded() {
             if let Some(successor) = self.raft_log.successor(status, site) {
-                *self = Self::new(successor);
+                *self = Self::new(successor, &self.transfer.pacing);
             }
             return;
         }

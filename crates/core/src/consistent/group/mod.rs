@@ -6,17 +6,16 @@
 
 pub(super) mod index_entry;
 pub(super) mod member;
+mod messages;
 mod quiescence;
 pub(super) mod replica_removal;
 pub(super) mod status_poll;
 
-use std::collections::BTreeMap;
+use std::rc::Rc;
 
-use bytes::Bytes;
 use torc_txn::Job;
 
 use crate::base::id::{GroupId, NodeId, RequestId, Token};
-use crate::base::limits::RAFT_APPEND_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster;
@@ -29,8 +28,8 @@ use crate::consistent::group::replica_removal::ReplicaRemoval;
 use crate::consistent::group::status_poll::{StatusPoll, holders};
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::leader::service::Service;
+use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::{bucket_of, part_of};
-use crate::consistent::pubsub::publish_from_job;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::settings::Settings;
 use crate::model::outcome::Answered;
@@ -54,6 +53,7 @@ pub(crate) struct BucketGroup {
     pub status_poll: StatusPoll,
     pub member: Option<GroupMember>,
     removal: Option<ReplicaRemoval>,
+    pub pacing: Rc<Pacing>,
     /// A command to propose to the cluster group.
     pub proposal: Option<cluster::Command>,
     propose_at: Time,
@@ -83,8 +83,9 @@ pub(crate) struct BucketGroup {
 
 impl BucketGroup {
     /// Starts from the log on disk, if there is one.
-    pub(crate) fn new(id: GroupId, log: Option<&GroupLog>, site: &mut Site) -> Self {
-        let member = log.and_then(|log| RaftLog::open(id, log, site)).map(GroupMember::new);
+    pub(crate) fn new(id: GroupId, log: Option<&GroupLog>, pacing: &Rc<Pacing>, site: &mut Site) -> Self {
+        let raft_log = log.and_then(|log| RaftLog::open(id, log, site));
+        let member = raft_log.map(|raft_log| GroupMember::new(raft_log, pacing));
         let mut group = Self {
             id,
             calls: Calls::new(if active(Mutant::CallerReused) {
@@ -97,6 +98,7 @@ impl BucketGroup {
                 .then(|| ReplicaRemoval::begin(id, site)),
             member,
             proposal: None,
+            pacing: Rc::clone(pacing),
             jobs: Vec::new(),
             propose_at: Time(0),
             majority: Answered::default(),
@@ -152,12 +154,12 @@ impl BucketGroup {
                 Some(member) if is_named(&member) => {
                     let mut raft_log = member.raft_log;
                     raft_log.found(descriptor.era, descriptor.voters, site);
-                    self.member = Some(GroupMember::new(raft_log));
+                    self.member = Some(GroupMember::new(raft_log, &self.pacing));
                 }
                 // A rescue has chosen another log. This one stays, in case the survivor is lost before it serves.
                 Some(mut member) if member.raft_log.raft.last().index > 0 => {
                     member.raft_log.supersede(site);
-                    self.member = Some(GroupMember::new(member.raft_log));
+                    self.member = Some(GroupMember::new(member.raft_log, &self.pacing));
                 }
                 Some(_) => self.removal = Some(ReplicaRemoval::begin(self.id, site)),
                 None => self.take_member_id(descriptor.era, site),
@@ -173,7 +175,7 @@ impl BucketGroup {
 
     fn take_member_id(&mut self, era: u64, site: &mut Site) {
         if self.member.is_none() && self.removal.is_none() && self.is_to_hold(site) && !site.out_of_service {
-            self.member = Some(GroupMember::new(RaftLog::create(self.id, era, site)));
+            self.member = Some(GroupMember::new(RaftLog::create(self.id, era, site), &self.pacing));
         }
     }
 
@@ -314,56 +316,6 @@ impl BucketGroup {
         }
     }
 
-    fn send_calls(&mut self, leader: Leader, site: &mut Site) {
-        let mut requests = Vec::new();
-        let mut bytes = 0;
-        self.calls.take_unsent(leader, site.now.time, |request| {
-            bytes += request.job.as_bytes().len() as u64;
-            requests.push(request);
-            if bytes >= RAFT_APPEND_BYTES_MAX {
-                send_about_group(
-                    &[leader.node],
-                    self.id,
-                    GroupMessage::Calls(std::mem::take(&mut requests)),
-                    site,
-                );
-                bytes = 0;
-            }
-        });
-        if !requests.is_empty() {
-            send_about_group(&[leader.node], self.id, GroupMessage::Calls(requests), site);
-        }
-    }
-
-    fn send_answers(&mut self, site: &mut Site) {
-        let Some(GroupMember {
-            service: Some(service),
-            raft_log,
-            ..
-        }) = &mut self.member
-        else {
-            return;
-        };
-        while let Some(round) = service.take_round(raft_log) {
-            self.jobs.extend(round.jobs);
-            for (channel, message) in round.published {
-                publish_from_job(channel, message, site);
-            }
-            let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-            for (node, call, answer) in round.answers {
-                by_node.entry(node).or_default().push((call, answer));
-            }
-            let own = by_node.remove(&site.id).unwrap_or_default();
-            for (node, answers) in by_node {
-                send_about_group(&[node], self.id, GroupMessage::Answers(answers), site);
-            }
-            // This node's own clients come last, so that the other nodes can write to theirs meanwhile.
-            for (call, answer) in own {
-                self.calls.on_answer(call, answer, self.majority, site);
-            }
-        }
-    }
-
     fn check(&mut self, site: &mut Site) {
         if self.check_quiescently(site) {
             return;
@@ -475,70 +427,6 @@ impl BucketGroup {
         }
     }
 
-    pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
-        match (message, &mut self.member) {
-            (
-                GroupMessage::Calls(requests),
-                Some(GroupMember {
-                    service: Some(service),
-                    raft_log,
-                    ..
-                }),
-            ) => {
-                requests
-                    .into_iter()
-                    .for_each(|request| service.take(from, request, &raft_log.share, site));
-            }
-            (
-                GroupMessage::Cancel(call),
-                Some(GroupMember {
-                    service: Some(service), ..
-                }),
-            ) => service.cancel(call),
-            (GroupMessage::Answers(answers), _) => {
-                for (call, answer) in answers {
-                    self.calls.on_answer(call, answer, self.majority, site);
-                }
-            }
-            // Calls come here only if this node does not serve. The status corrects the caller's belief.
-            (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
-                let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
-                send_about_group(&[from], self.id, GroupMessage::Status(status), site);
-            }
-            (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
-                self.on_status(from, status, site)
-            }
-            (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
-            (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
-            (GroupMessage::Pull(pull), Some(member)) => {
-                member
-                    .transfer
-                    .on_pull(from, pull, Bytes::new(), &member.raft_log, site)
-            }
-            (GroupMessage::Compare(pull, digests), Some(member)) => {
-                member.transfer.on_pull(from, pull, digests, &member.raft_log, site)
-            }
-            (GroupMessage::Pulled(nonce, page), Some(member)) => {
-                member.transfer.on_pulled(nonce, page, &[], &mut member.raft_log, site)
-            }
-            (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
-                member
-                    .transfer
-                    .on_pulled(nonce, Some(page), &bits, &mut member.raft_log, site)
-            }
-            (
-                GroupMessage::Cancel(_)
-                | GroupMessage::Status(_)
-                | GroupMessage::Raft(..)
-                | GroupMessage::Pull(_)
-                | GroupMessage::Pulled(..)
-                | GroupMessage::Compare(..)
-                | GroupMessage::Compared(..),
-                _,
-            ) => {}
-        }
-    }
-
     /// Transfers leadership to `node` for balance.
     pub(crate) fn pass_to(&mut self, node: NodeId, site: &mut Site) {
         if let Some(member) = &mut self.member {
@@ -582,7 +470,7 @@ impl BucketGroup {
             return Some(reply);
         };
         let is_done = reply == StoreReply::Done;
-        if removal.on_stored(reply, site) {
+        if removal.on_stored(reply, &self.pacing, site) {
             self.removal = None;
             self.follow_ring(site);
         } else if is_done {

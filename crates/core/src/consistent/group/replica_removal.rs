@@ -9,6 +9,7 @@ use crate::base::id::{GroupId, Token};
 use crate::base::limits::{PULL_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::bucket_of;
 use crate::consistent::records;
 use crate::model::storage::{LogChange, ScanPage, StoreOp, StoreReply};
@@ -79,12 +80,12 @@ impl ReplicaRemoval {
     }
 
     /// Handles a reply of the store; true if the removal is complete.
-    pub(crate) fn on_stored(&mut self, reply: StoreReply, site: &mut Site) -> bool {
+    pub(crate) fn on_stored(&mut self, reply: StoreReply, pacing: &Pacing, site: &mut Site) -> bool {
         self.token = None;
         if reply == StoreReply::Done {
             return self.is_ending;
         } else if let Some(page) = records::page_in(reply, site) {
-            self.charge(&page, site);
+            self.charge(&page, pacing, site);
             let keys = page.records.into_iter().map(|record| record.0).chain(page.damaged);
             self.token = Some(records::commit(keys.map(|key| (key, None)), site));
             self.next = page.next;
@@ -94,7 +95,7 @@ impl ReplicaRemoval {
 
     /// Counts a deleted page against the rate that all of the node's removals share. An operator's ceiling on transfers
     /// applies only to copying.
-    fn charge(&mut self, page: &ScanPage, site: &mut Site) {
+    fn charge(&mut self, page: &ScanPage, pacing: &Pacing, site: &mut Site) {
         let mut weight = 0;
         for (key, record) in &page.records {
             self.progress.pass(&records::name_of(key), &records::value_of(record));
@@ -103,8 +104,8 @@ impl ReplicaRemoval {
         let pause_us = microseconds_at(site.background.transfers.share(), weight / REMOVAL_PARTS);
         // An urgent page, which did not wait for the pace, does not delay later ones either.
         if self.page_began_at >= self.due && !active(Mutant::ClearingUnpaced) {
-            self.due = Time(site.clearing_paid_until.max(self.page_began_at).0 + pause_us);
-            site.clearing_paid_until = self.due;
+            self.due = Time(pacing.next_removal_at.get().max(self.page_began_at).0 + pause_us);
+            pacing.next_removal_at.set(self.due);
         }
     }
 }

@@ -15,6 +15,7 @@ pub(super) mod stored_logs;
 mod view;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::{JobLimits, Languages, TableCache};
@@ -38,6 +39,7 @@ use crate::consistent::multi_raft::quiescence_reports::{NodeConditions, Reports}
 use crate::consistent::multi_raft::router::Router;
 use crate::consistent::multi_raft::splits::Splits;
 use crate::consistent::multi_raft::stored_logs::of_buckets;
+use crate::consistent::pacing::Pacing;
 use crate::consistent::placement::{bucket_of, part_of};
 use crate::consistent::pubsub;
 use crate::consistent::records;
@@ -65,6 +67,7 @@ pub struct Groups {
     /// The starved group that is being resumed now.
     served: Option<GroupId>,
     balance: Balance,
+    pacing: Rc<Pacing>,
     router: Router,
     pipelines: Pipelines,
     tasks: CoordinatorTasks,
@@ -102,6 +105,7 @@ impl Groups {
             starved: VecDeque::new(),
             served: None,
             balance: Balance::default(),
+            pacing: Rc::default(),
             router: Router::default(),
             pipelines: Pipelines::default(),
             tasks: CoordinatorTasks::default(),
@@ -117,7 +121,7 @@ impl Groups {
 
     fn add(&mut self, id: GroupId, log: Option<&GroupLog>, site: &mut Site) {
         let before = site.last_token();
-        self.groups.insert(id, BucketGroup::new(id, log, site));
+        self.groups.insert(id, BucketGroup::new(id, log, &self.pacing, site));
         self.index.note_tokens(id, before, site.last_token());
     }
 
@@ -139,7 +143,7 @@ impl Groups {
         let group = self
             .groups
             .entry(id)
-            .or_insert_with(|| BucketGroup::new(id, None, site));
+            .or_insert_with(|| BucketGroup::new(id, None, &self.pacing, site));
         let others = self.held.minus(group.held);
         debug_assert_eq!(
             others.plus(group.held),
@@ -348,7 +352,7 @@ impl Groups {
             };
             if let Some(GroupMember { mut raft_log, .. }) = group.member.take_if(is_doubtful) {
                 raft_log.change_member_id(site);
-                group.member = Some(GroupMember::new(raft_log));
+                group.member = Some(GroupMember::new(raft_log, &group.pacing));
             }
         });
     }

@@ -8,8 +8,10 @@
 
 mod damage;
 mod digests;
+mod source;
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use torc_txn::CopyProgress;
@@ -21,6 +23,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
+use crate::consistent::pacing::Pacing;
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::records::{self, is_short};
 use crate::consistent::snapshot_transfer::damage::{Lacking, Remedy};
@@ -30,7 +33,7 @@ use crate::protocol::consistent::{GroupMessage, Pull, Pulled};
 use crate::protocol::work::Work;
 use crate::raft::Lag;
 use crate::site::Site;
-use crate::site::background::{microseconds_at, page_at};
+use crate::site::background::page_at;
 
 /// A page that has not arrived after this many milliseconds is requested from another member.
 const LOST_MS: u64 = 2_000;
@@ -106,11 +109,12 @@ pub(crate) struct SnapshotTransfer {
     last_read: Option<(Time, u64)>,
     page_began_at: Time,
     progress: CopyProgress,
+    pub pacing: Rc<Pacing>,
 }
 
 impl SnapshotTransfer {
     /// Starts with no page under way, and lets the log apply entries again.
-    pub(crate) fn new(raft_log: &mut RaftLog) -> Self {
+    pub(crate) fn new(raft_log: &mut RaftLog, pacing: Rc<Pacing>) -> Self {
         raft_log.is_paused = false;
         Self {
             state: State::Resting { until: Time(0) },
@@ -120,13 +124,15 @@ impl SnapshotTransfer {
             last_read: None,
             page_began_at: Time(0),
             progress: CopyProgress::default(),
+            pacing,
         }
     }
 
     /// Starts over, because the lacking range has changed. A page that is being written is still awaited, since reads
     /// may not show it.
     pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
-        let before = std::mem::replace(self, Self::new(raft_log));
+        let fresh = Self::new(raft_log, Rc::clone(&self.pacing));
+        let before = std::mem::replace(self, fresh);
         if matches!(before.state, State::Writing { .. }) && !active(Mutant::LastPageUnawaited) {
             self.state = before.state;
         }
@@ -212,8 +218,8 @@ impl SnapshotTransfer {
         // keep it so for hours, so one new transfer may begin every `LOST_MS` all the same.
         let now = site.now.time;
         let is_first = self.page_began_at == Time(0);
-        let is_in_debt = site.snapshots_paid_until > now.plus_ms(LOST_MS);
-        let must_wait = is_first && is_in_debt && now < site.snapshot_began_at.plus_ms(LOST_MS);
+        let is_in_debt = self.pacing.next_pull_at.get() > now.plus_ms(LOST_MS);
+        let must_wait = is_first && is_in_debt && now < self.pacing.transfer_began_at.get().plus_ms(LOST_MS);
         if !raft_log.share.for_pages().admits(0) || must_wait {
             let until = now.plus_ms(OVER_BUDGET_MS);
             self.state = State::Resting { until };
@@ -225,7 +231,7 @@ impl SnapshotTransfer {
         }
         self.page_began_at = now;
         if is_first {
-            site.snapshot_began_at = now;
+            self.pacing.transfer_began_at.set(now);
         }
         let may_compare = site.routing.ring().cluster().has_feature(features::SPLITS);
         let wanted = if may_compare { raft_log.wanted() } else { None };
@@ -309,75 +315,6 @@ impl SnapshotTransfer {
         raft_log.is_paused = false;
     }
 
-    /// Another member requests a page. Records that this one lacks are never sent.
-    pub(crate) fn on_pull(
-        &mut self,
-        from: NodeId,
-        mut pull: Pull,
-        digests: Bytes,
-        raft_log: &RaftLog,
-        site: &mut Site,
-    ) {
-        if let Some(hole) = raft_log.next_hole(&pull.start)
-            && !active(Mutant::GivesWhatItLacks)
-        {
-            if let Some(until) = raft_log.unfilled_until(&pull.start)
-                && pull.era == raft_log.era
-            {
-                let message = GroupMessage::Pulled(pull.nonce, Some(damage::lacking_page(&pull, until.clone())));
-                return send_about_group(&[from], raft_log.group, message, site);
-            }
-            pull.end = pull.end.min(hole.start.clone());
-        }
-        let (first, end) = records::bounds(raft_log.bucket());
-        let is_valid = first <= pull.start
-            && pull.start < pull.end
-            && pull.end <= end
-            && is_short(&pull.start)
-            && is_short(&pull.end)
-            && digests.len() <= 8 * PAGE_RECORDS_MAX as usize;
-        let is_reading = self.pulls.get(&from).is_some_and(|served| served.reading.is_some());
-        if is_valid && pull.era == raft_log.era && !is_reading {
-            let served = ServedPull {
-                pull,
-                digests,
-                due: if active(Mutant::SnapshotSourceNotSpared) {
-                    None
-                } else {
-                    Some(site.snapshots_given_until)
-                },
-                reading: None,
-            };
-            self.pulls.insert(from, served);
-        } else {
-            send_about_group(&[from], raft_log.group, GroupMessage::Pulled(pull.nonce, None), site);
-        }
-    }
-
-    fn serve_pulls(&mut self, raft_log: &mut RaftLog, site: &mut Site) {
-        let now = site.now.time;
-        for served in self.pulls.values_mut() {
-            served.due.take_if(|due| *due <= now);
-            if served.due.is_some() || served.reading.is_some() {
-                continue;
-            }
-            let ServedPull {
-                pull, digests, reading, ..
-            } = served;
-            // An older page would undo entries that the pulling member has applied, and never applies again.
-            if raft_log.stored() >= pull.at_least || active(Mutant::OldPageGiven) {
-                let range = (pull.start.clone(), pull.end.clone());
-                // The pulling member has cut the range to fit its digests, so the page must be able to hold as many
-                // records.
-                let records_max = page_records(&mut self.last_read, raft_log, site);
-                let records_max = records_max.max(digests.len() as u32 / 8);
-                *reading = Some((records::scan(raft_log.bucket(), range, records_max, site), now));
-            } else if (raft_log.applied() + 1..=raft_log.raft.committed()).contains(&pull.at_least) {
-                raft_log.apply_now(site);
-            }
-        }
-    }
-
     /// Takes a page, or a refusal. `bits` marks the member's own records that the source left out because they are
     /// equal.
     pub(crate) fn on_pulled(
@@ -454,13 +391,7 @@ impl SnapshotTransfer {
                 self.state = State::Resting { until: site.now.time };
             }
             Remedy::Remove => {
-                self.state = replace(
-                    own.unwrap_or_default(),
-                    (&damage::empty_page(end), 0),
-                    self.page_began_at,
-                    raft_log,
-                    site,
-                )
+                self.state = self.replace(own.unwrap_or_default(), (&damage::empty_page(end), 0), raft_log, site)
             }
             Remedy::Skip => {
                 damage::skip_hole(lacking, raft_log, site);
@@ -479,14 +410,15 @@ impl SnapshotTransfer {
         site: &mut Site,
     ) -> Option<StoreReply> {
         let is_read = |served: &ServedPull| served.reading.is_some_and(|(asked, _)| asked == token);
-        if let Some((to, served)) = self.pulls.extract_if(.., |_, served| is_read(served)).next() {
+        let served = self.pulls.extract_if(.., |_, served| is_read(served)).next();
+        if let Some((to, served)) = served {
             let ServedPull {
                 pull, digests, reading, ..
             } = served;
             let scan = records::checked_page_in(reply, site);
             let page = scan.map(|scan| damage::page_to_give(scan, &pull, raft_log, site));
             if let Some((page, (_, began_at))) = page.as_ref().zip(reading) {
-                pay_for_serving(length_of(&page.records), began_at, site);
+                self.pay_for_serving(length_of(&page.records), began_at, site);
             }
             let message = match page {
                 Some(mut page) if !digests.is_empty() => {
@@ -508,7 +440,7 @@ impl SnapshotTransfer {
                 sent,
                 token: asked,
             } if *asked == Some(token) => match records::page_in(reply, site) {
-                Some(own) => self.state = replace(own, (page, *sent), self.page_began_at, raft_log, site),
+                Some(own) => self.state = self.replace(own, (page, *sent), raft_log, site),
                 None => self.retry(raft_log, site),
             },
             State::Writing {
@@ -525,15 +457,45 @@ impl SnapshotTransfer {
         }
         None
     }
-}
 
-/// Counts a served page against this node's pace. All groups share the background rate that clients' load leaves free;
-/// an operator's limit on transfers applies only at the member that pulls. No pull waits longer than
-/// [`PULL_WAIT_MS_MAX`], so each group gets a page in that time, even beyond the rate.
-fn pay_for_serving(bytes: u64, began_at: Time, site: &mut Site) {
-    let pause_us = microseconds_at(site.background.transfers.share(), bytes);
-    let until = Time(site.snapshots_given_until.max(began_at).0.saturating_add(pause_us));
-    site.snapshots_given_until = until.min(site.now.time.plus_ms(PULL_WAIT_MS_MAX));
+    /// Makes the member's own records equal to a page, in the range that both the page and `own` cover.
+    fn replace(&self, own: ScanPage, (page, sent): (&Pulled, usize), raft_log: &mut RaftLog, site: &mut Site) -> State {
+        let bucket = raft_log.bucket();
+        let lack = raft_log.lack.as_mut().expect("a page was asked for");
+        let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
+        site.stats.repaired_records += own.damaged.len() as u64;
+        site.damage.forget_range(&range.start[..]..&range.end[..]);
+        let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
+        let bytes = length_of(&page.records[..sent]);
+        let equal_bytes = length_of(&page.records[sent..]);
+        for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {
+            changes.insert(records::key_of(bucket, name), Some(value.clone()));
+        }
+        // The own scan may have ended before the page does, and a faulty source may send any name.
+        changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
+        if !active(Mutant::NotEmptied) {
+            for (key, record) in own.records {
+                if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
+                    changes.remove(&key);
+                }
+            }
+        }
+        lack.next = range.end;
+        lack.upto = lack.upto.max(page.at_most);
+        raft_log.is_paused = false;
+        site.stats.copied_bytes += bytes;
+        let pause_us = site
+            .background
+            .pace(Work::Transfers)
+            .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
+        let until = Time(self.pacing.next_pull_at.get().max(self.page_began_at).0 + pause_us.min(LOST_MS * 1_000));
+        self.pacing.next_pull_at.set(until);
+        State::Writing {
+            token: records::commit(changes, site),
+            rest_until: until,
+            bytes,
+        }
+    }
 }
 
 fn length_of(records: &[(Bytes, Bytes)]) -> u64 {
@@ -555,49 +517,4 @@ fn page_records(last_read: &mut Option<(Time, u64)>, raft_log: &RaftLog, site: &
     let may_grow = site.routing.ring().cluster().has_feature(features::UPKEEP);
     let records_max = if may_grow { PAGE_RECORDS_MAX } else { STEP_RECORDS_MAX };
     (2 * applied).clamp(bearable.into(), records_max.into()) as u32
-}
-
-/// Makes the member's own records equal to a page, in the range that both the page and `own` cover.
-fn replace(
-    own: ScanPage,
-    (page, sent): (&Pulled, usize),
-    began_at: Time,
-    raft_log: &mut RaftLog,
-    site: &mut Site,
-) -> State {
-    let bucket = raft_log.bucket();
-    let lack = raft_log.lack.as_mut().expect("a page was asked for");
-    let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
-    site.stats.repaired_records += own.damaged.len() as u64;
-    site.damage.forget_range(&range.start[..]..&range.end[..]);
-    let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
-    let bytes = length_of(&page.records[..sent]);
-    let equal_bytes = length_of(&page.records[sent..]);
-    for (name, value) in page.records.iter().filter(|record| torc_txn::names::is_name(&record.0)) {
-        changes.insert(records::key_of(bucket, name), Some(value.clone()));
-    }
-    // The own scan may have ended before the page does, and a faulty source may send any name.
-    changes.retain(|key, _| (&range.start[..]..&range.end[..]).contains(&key.as_bytes()));
-    if !active(Mutant::NotEmptied) {
-        for (key, record) in own.records {
-            if *changes.entry(key.clone()).or_default() == Some(records::value_of(&record)) {
-                changes.remove(&key);
-            }
-        }
-    }
-    lack.next = range.end;
-    lack.upto = lack.upto.max(page.at_most);
-    raft_log.is_paused = false;
-    site.stats.copied_bytes += bytes;
-    let pause_us = site
-        .background
-        .pace(Work::Transfers)
-        .microseconds_for(bytes + equal_bytes / EQUAL_SHARE);
-    let until = Time(site.snapshots_paid_until.max(began_at).0 + pause_us.min(LOST_MS * 1_000));
-    site.snapshots_paid_until = until;
-    State::Writing {
-        token: records::commit(changes, site),
-        rest_until: until,
-        bytes,
-    }
 }

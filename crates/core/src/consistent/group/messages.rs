@@ -1,0 +1,131 @@
+//! The messages of one group: sends its calls and answers, and dispatches what other nodes send.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::base::id::NodeId;
+use crate::base::limits::RAFT_APPEND_BYTES_MAX;
+use crate::consistent::calls::Leader;
+use crate::consistent::group::BucketGroup;
+use crate::consistent::group::member::GroupMember;
+use crate::consistent::group_messages::send_about_group;
+use crate::consistent::pubsub::publish_from_job;
+use crate::protocol::consistent::GroupMessage;
+use crate::site::Site;
+
+impl BucketGroup {
+    pub(super) fn send_calls(&mut self, leader: Leader, site: &mut Site) {
+        let mut requests = Vec::new();
+        let mut bytes = 0;
+        self.calls.take_unsent(leader, site.now.time, |request| {
+            bytes += request.job.as_bytes().len() as u64;
+            requests.push(request);
+            if bytes >= RAFT_APPEND_BYTES_MAX {
+                send_about_group(
+                    &[leader.node],
+                    self.id,
+                    GroupMessage::Calls(std::mem::take(&mut requests)),
+                    site,
+                );
+                bytes = 0;
+            }
+        });
+        if !requests.is_empty() {
+            send_about_group(&[leader.node], self.id, GroupMessage::Calls(requests), site);
+        }
+    }
+
+    pub(super) fn send_answers(&mut self, site: &mut Site) {
+        let Some(GroupMember {
+            service: Some(service),
+            raft_log,
+            ..
+        }) = &mut self.member
+        else {
+            return;
+        };
+        while let Some(round) = service.take_round(raft_log) {
+            self.jobs.extend(round.jobs);
+            for (channel, message) in round.published {
+                publish_from_job(channel, message, site);
+            }
+            let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+            for (node, call, answer) in round.answers {
+                by_node.entry(node).or_default().push((call, answer));
+            }
+            let own = by_node.remove(&site.id).unwrap_or_default();
+            for (node, answers) in by_node {
+                send_about_group(&[node], self.id, GroupMessage::Answers(answers), site);
+            }
+            // This node's own clients come last, so that the other nodes can write to theirs meanwhile.
+            for (call, answer) in own {
+                self.calls.on_answer(call, answer, self.majority, site);
+            }
+        }
+    }
+
+    pub(crate) fn on_group_message(&mut self, from: NodeId, message: GroupMessage, site: &mut Site) {
+        match (message, &mut self.member) {
+            (
+                GroupMessage::Calls(requests),
+                Some(GroupMember {
+                    service: Some(service),
+                    raft_log,
+                    ..
+                }),
+            ) => {
+                requests
+                    .into_iter()
+                    .for_each(|request| service.take(from, request, &raft_log.share, site));
+            }
+            (
+                GroupMessage::Cancel(call),
+                Some(GroupMember {
+                    service: Some(service), ..
+                }),
+            ) => service.cancel(call),
+            (GroupMessage::Answers(answers), _) => {
+                for (call, answer) in answers {
+                    self.calls.on_answer(call, answer, self.majority, site);
+                }
+            }
+            // Calls come here only if this node does not serve. The status corrects the caller's belief.
+            (message @ (GroupMessage::StatusRequest { .. } | GroupMessage::Calls(_)), _) => {
+                let status = self.status(from, message == GroupMessage::StatusRequest { is_needed: true }, site);
+                send_about_group(&[from], self.id, GroupMessage::Status(status), site);
+            }
+            (GroupMessage::Status(status), _) if status.member_id.is_none_or(|member_id| member_id.node == from) => {
+                self.on_status(from, status, site)
+            }
+            (GroupMessage::Raft(header, message), Some(member)) => member.on_raft(from, header, message, site),
+            (GroupMessage::Quiesce(era, last), _) => self.on_quiesce(from, era, last, site),
+            (GroupMessage::Pull(pull), Some(member)) => {
+                member
+                    .transfer
+                    .on_pull(from, pull, Bytes::new(), &member.raft_log, site)
+            }
+            (GroupMessage::Compare(pull, digests), Some(member)) => {
+                member.transfer.on_pull(from, pull, digests, &member.raft_log, site)
+            }
+            (GroupMessage::Pulled(nonce, page), Some(member)) => {
+                member.transfer.on_pulled(nonce, page, &[], &mut member.raft_log, site)
+            }
+            (GroupMessage::Compared(nonce, page, bits), Some(member)) => {
+                member
+                    .transfer
+                    .on_pulled(nonce, Some(page), &bits, &mut member.raft_log, site)
+            }
+            (
+                GroupMessage::Cancel(_)
+                | GroupMessage::Status(_)
+                | GroupMessage::Raft(..)
+                | GroupMessage::Pull(_)
+                | GroupMessage::Pulled(..)
+                | GroupMessage::Compare(..)
+                | GroupMessage::Compared(..),
+                _,
+            ) => {}
+        }
+    }
+}
