@@ -72,7 +72,7 @@ fn alone() -> Cluster {
 
 #[test]
 fn a_lone_replica_answers_at_once_what_its_operations_answer() {
-    let mut cluster = alone();
+    let mut cluster = alone().uncached();
     let node = cluster.names[0];
     for bucket in [DEFAULT, REDIS] {
         for command in reads(bucket) {
@@ -158,12 +158,12 @@ fn puts(bucket: BucketId) -> Vec<Command> {
 #[test]
 fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read() {
     for bucket in [DEFAULT, REDIS] {
-        let mut slow = alone();
+        let mut slow = alone().uncached();
         let mut quick = alone();
         let node = slow.names[0];
         for command in puts(bucket) {
             let slowly = slow.ask(node, command.clone());
-            let quickly = quick.ask_at_hand(node, command.clone());
+            let quickly = quick.ask_within_turn(node, command.clone());
             assert_eq!(quickly, Some(slowly), "{command:?}");
         }
         assert_eq!(quick.disks[&node].records, slow.disks[&node].records);
@@ -178,14 +178,14 @@ fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read(
 #[test]
 fn a_batch_writes_with_the_records_at_hand_what_it_writes_once_they_are_read() {
     for bucket in [DEFAULT, REDIS] {
-        let mut slow = alone();
+        let mut slow = alone().uncached();
         let mut quick = alone();
         let node = slow.names[0];
         // On one key, so that both stamp in one order.
         let commands = puts(bucket)[..4].to_vec();
         let batch = Command::Batch(Batch { commands });
         let slowly = slow.ask(node, batch.clone());
-        assert_eq!(quick.ask_at_hand(node, batch), Some(slowly));
+        assert_eq!(quick.ask_within_turn(node, batch), Some(slowly));
         assert_eq!(quick.disks[&node].records, slow.disks[&node].records);
         assert_eq!(quick.nodes[&node].in_flight(), 0);
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::{Bucket, Conflict, Durability};
@@ -66,7 +67,7 @@ fn number(outcome: Option<Outcome>) -> i64 {
 
 #[test]
 fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_peer() {
-    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
+    let (mut cluster, node) = Cluster::new(3).with_first_node();
     let before = cluster.commits;
     let ids = cluster.turn(node, sets(20, Some(3)));
     let batches = cluster
@@ -87,9 +88,13 @@ fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_pe
 
 #[test]
 fn a_full_batch_does_not_wait_for_the_tick() {
-    let (mut cluster, node) = Cluster::upgraded(1, 16).lending();
+    let (mut cluster, node) = Cluster::new(1).with_first_node();
     let before = cluster.commits;
-    let ids = Vec::from_iter(sets(2 * 64 + 63, None).into_iter().map(|set| cluster.begin(node, set)));
+    let ids = Vec::from_iter(
+        sets(2 * 64 + 63, None)
+            .into_iter()
+            .map(|set| cluster.add_to_turn(node, set)),
+    );
     assert_eq!(cluster.commits - before, 2);
     assert!(ids[..128].iter().all(|id| cluster.is_answered(*id)) && !cluster.is_answered(ids[128]));
     cluster.end_turn(node);
@@ -98,9 +103,9 @@ fn a_full_batch_does_not_wait_for_the_tick() {
 
 #[test]
 fn writes_of_several_records_wait_for_a_tick_which_leaves_what_is_too_much_work_for_the_next() {
-    let (mut cluster, node) = Cluster::upgraded(1, 16).lending();
+    let (mut cluster, node) = Cluster::new(1).with_first_node();
     let hsets = (0..1_250).map(|number| hset(&format!("key {number}"), &["a", "b"]));
-    let ids = Vec::from_iter(hsets.map(|hset| cluster.begin(node, hset)));
+    let ids = Vec::from_iter(hsets.map(|hset| cluster.add_to_turn(node, hset)));
     let answered = |cluster: &Cluster| ids.iter().filter(|id| cluster.is_answered(**id)).count();
     assert_eq!(answered(&cluster), 0);
     cluster.step(node, Input::Tick);
@@ -111,7 +116,7 @@ fn writes_of_several_records_wait_for_a_tick_which_leaves_what_is_too_much_work_
 
 #[test]
 fn no_batch_is_sent_while_a_member_might_not_read_it() {
-    let (mut cluster, node) = Cluster::new(3).lending();
+    let (mut cluster, node) = Cluster::of_release(features::OF_0_3, 3, 16).with_first_node();
     let ids = cluster.turn(node, sets(5, Some(3)));
     assert!(
         cluster
@@ -125,7 +130,7 @@ fn no_batch_is_sent_while_a_member_might_not_read_it() {
 
 #[test]
 fn each_put_of_a_batch_waits_for_its_own_quorum_of_durable_copies() {
-    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
+    let (mut cluster, node) = Cluster::new(3).with_first_node();
     let last = cluster.names[2];
     cluster.stalled = vec![last];
     let ids = cluster.turn(node, [set("two", "v", Some(2)), set("all", "v", Some(3))]);
@@ -141,7 +146,7 @@ fn each_put_of_a_batch_waits_for_its_own_quorum_of_durable_copies() {
 
 #[test]
 fn a_replica_whose_store_fails_acknowledges_nothing_of_a_batch() {
-    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
+    let (mut cluster, node) = Cluster::new(3).with_first_node();
     cluster.failing = vec![cluster.names[2]];
     let ids = cluster.turn(node, sets(3, Some(3)));
     cluster.deliver();
@@ -157,9 +162,9 @@ fn a_replica_whose_store_fails_acknowledges_nothing_of_a_batch() {
 /// The peer holds a write that was acknowledged earlier, and that the coordinator has missed.
 #[test]
 fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not() {
-    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
+    let (mut cluster, node) = Cluster::new(3).with_first_node();
     assert!(matches!(
-        cluster.ask_at_hand(node, set("key 1", "earlier", Some(3))),
+        cluster.ask_within_turn(node, set("key 1", "earlier", Some(3))),
         Some(Outcome::Written(_))
     ));
     let name = cluster.name(REDIS, "key 1");
@@ -182,7 +187,7 @@ fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not()
 
 #[test]
 fn a_record_that_is_not_at_hand_takes_the_ordinary_path_at_either_end() {
-    let (mut cluster, node) = Cluster::upgraded(3, 16).lending();
+    let (mut cluster, node) = Cluster::new(3).with_first_node();
     for (at, key) in [(0, "key 0"), (1, "key 1")] {
         let name = cluster.name(REDIS, key);
         let node = cluster.names[at];
@@ -207,11 +212,15 @@ fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
         set("hash", "v", None),
         hset("", &["a"]),
     ];
-    let mut slow = Cluster::new(1);
-    let (mut quick, node) = Cluster::new(1).lending();
+    let mut slow = Cluster::new(1).uncached();
+    let (mut quick, node) = Cluster::new(1).with_first_node();
     for command in commands {
         let slowly = slow.ask(node, command.clone());
-        assert_eq!(quick.ask_at_hand(node, command.clone()), Some(slowly), "{command:?}");
+        assert_eq!(
+            quick.ask_within_turn(node, command.clone()),
+            Some(slowly),
+            "{command:?}"
+        );
     }
     assert_eq!(quick.disks[&node].records, slow.disks[&node].records);
     assert_eq!(quick.nodes[&node].in_flight(), 0);
@@ -220,7 +229,7 @@ fn a_lone_replica_computes_the_same_hsets_in_a_batch_as_one_by_one() {
 /// The `DEL` scans the store, which does not show the fields before their commit.
 #[test]
 fn hsets_build_on_each_other_before_their_commit_and_another_update_waits_for_them() {
-    let (mut cluster, node) = Cluster::new(1).lending();
+    let (mut cluster, node) = Cluster::new(1).with_first_node();
     cluster.stalled = vec![node];
     let before = cluster.commits;
     let mut ids = cluster.turn(node, [hset("hash", &["a"]), hset("hash", &["a", "b"])]);
@@ -243,7 +252,7 @@ fn lone_writes_share_an_operation_only_within_one_bucket_and_one_deadline() {
         durability: Durability::Buffered,
         ..Bucket::available(BucketId(4), "buffered", Conflict::Lww)
     });
-    let (mut cluster, node) = Cluster::with_buckets(1, 16, buckets).lending();
+    let (mut cluster, node) = Cluster::with_buckets(1, 16, buckets).with_first_node();
     let set_in = |bucket, key: &str, timeout_ms| {
         let options = Options {
             timeout_ms: Some(timeout_ms),

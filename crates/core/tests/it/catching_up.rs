@@ -190,7 +190,7 @@ fn a_batch_of_missed_writes_that_never_arrives_holds_up_no_other_repair() {
             cluster.step(node, Input::Tick);
         }
         let sent = cluster.wire.len();
-        (cluster.wire).retain(|(.., envelope)| !matches!(envelope.message, Message::Write(_)));
+        (cluster.wire).retain(|(.., envelope)| !matches!(envelope.message, Message::Write(_) | Message::WriteBatch(_)));
         lost += sent - cluster.wire.len();
         cluster.deliver();
     }
@@ -238,7 +238,7 @@ fn most_of_what_a_silent_replica_has_missed_is_sent_without_a_listing() {
 /// One disk takes long over the removal. Were it for ever, the tombstone would have to come back for another round.
 #[test]
 fn a_tombstone_that_is_being_collected_comes_back_only_if_a_replica_keeps_it_for_long() {
-    let mut cluster = Cluster::upgraded(2, 1);
+    let mut cluster = Cluster::with_partitions(2, 1);
     let [quick, slow] = <[_; 2]>::try_from(cluster.names.clone()).expect("two");
     cluster.nodes.values_mut().for_each(|node| node.set_gc_grace_ms(8_000));
     cluster.run_for_ms(61_000);

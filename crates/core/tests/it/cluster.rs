@@ -1,8 +1,11 @@
 //! The test cluster: whole nodes on a network without delay or loss, with disks that keep everything.
+//!
+//! Unless a test says otherwise, the nodes are of this release, and take the server's fast paths for cached records.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, Place, RequestId, Token};
 use torc_core::base::time::{Now, Time, Wall};
 use torc_core::cluster::ring::placement_hash;
@@ -46,7 +49,7 @@ pub struct Cluster {
     pub names: Vec<NodeId>,
     pub down: Vec<NodeId>,
     /// Nodes may use what their disks hold without asking, as they use a store's cache.
-    pub lends_disks: bool,
+    pub has_caches: bool,
     /// How many commits of records the disks have been asked for.
     pub commits: usize,
     /// Every message arrives twice.
@@ -104,15 +107,15 @@ impl Cluster {
 
     /// Nodes in data centres of these sizes: the first ones in the first.
     pub fn over_data_centres(sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
-        Self::with_features(0, sizes, partitions, buckets)
+        Self::with_features(features::ALL, sizes, partitions, buckets)
     }
 
-    /// Nodes that have all features of this release.
-    pub fn upgraded(count: usize, partitions: u32) -> Self {
-        Self::with_features(torc_core::base::features::ALL, &[count], partitions, Bucket::initial())
+    /// Nodes with the features of a release, such as `features::OF_0_3`.
+    pub fn of_release(features: u64, count: usize, partitions: u32) -> Self {
+        Self::with_features(features, &[count], partitions, Bucket::initial())
     }
 
-    pub fn with_features(features: u64, sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
+    fn with_features(features: u64, sizes: &[usize], partitions: u32, buckets: Vec<Bucket>) -> Self {
         let places = sizes.iter().enumerate();
         let dcs = places.flat_map(|(dc, &size)| std::iter::repeat_n(dc + 1, size));
         let members = (1..).zip(dcs).map(|(i, dc)| Member {
@@ -135,7 +138,7 @@ impl Cluster {
             disks: BTreeMap::new(),
             names: names.clone(),
             down: Vec::new(),
-            lends_disks: false,
+            has_caches: true,
             commits: 0,
             repeats: false,
             is_slow: false,
@@ -343,9 +346,7 @@ impl Cluster {
     }
 
     pub fn ask(&mut self, node: NodeId, command: Command) -> Outcome {
-        self.next_request += 1;
-        let id = RequestId(self.next_request);
-        self.step(node, Input::Request(Box::new(Request { id, command })));
+        let id = self.begin(node, command);
         self.deliver();
         for _ in 0..400 {
             if let Some(outcome) = self.outcomes.remove(&id) {
@@ -356,8 +357,19 @@ impl Cluster {
         panic!("no outcome within eight seconds");
     }
 
-    /// Asks without waiting for anything.
+    /// Asks without waiting for anything. A command for an available bucket has a turn to itself, so its messages are
+    /// on the wire afterwards. Calls to consistent buckets gather until the next tick.
     pub fn begin(&mut self, node: NodeId, command: Command) -> RequestId {
+        let ends_turn = self.has_caches && !matches!(command, Command::Call(_));
+        let id = self.add_to_turn(node, command);
+        if ends_turn {
+            self.end_turn(node);
+        }
+        id
+    }
+
+    /// Asks without ending the turn.
+    pub fn add_to_turn(&mut self, node: NodeId, command: Command) -> RequestId {
         self.next_request += 1;
         let id = RequestId(self.next_request);
         self.step(node, Input::Request(Box::new(Request { id, command })));
@@ -380,11 +392,9 @@ impl Cluster {
         self.wire.iter().filter(|(.., envelope)| is_read(envelope)).count()
     }
 
-    /// As [`Self::ask`], with the records that the node's disk holds at hand.
-    pub fn ask_at_hand(&mut self, node: NodeId, command: Command) -> Option<Outcome> {
-        self.lends_disks = true;
+    /// As [`Self::ask`], but no time passes.
+    pub fn ask_within_turn(&mut self, node: NodeId, command: Command) -> Option<Outcome> {
         let id = self.begin(node, command);
-        self.end_turn(node);
         self.deliver();
         self.outcomes.remove(&id)
     }
@@ -400,14 +410,21 @@ impl Cluster {
 
     /// Begins the commands within one turn, and ends it. Nothing is delivered.
     pub fn turn(&mut self, node: NodeId, commands: impl IntoIterator<Item = Command>) -> Vec<RequestId> {
-        let ids = commands.into_iter().map(|command| self.begin(node, command)).collect();
+        let ids = commands
+            .into_iter()
+            .map(|command| self.add_to_turn(node, command))
+            .collect();
         self.end_turn(node);
         ids
     }
 
-    /// The cluster with its disks lent to the nodes, and its first node.
-    pub fn lending(mut self) -> (Self, NodeId) {
-        self.lends_disks = true;
+    /// The cluster with no record in a cache, so that no request takes a fast path.
+    pub fn uncached(mut self) -> Self {
+        self.has_caches = false;
+        self
+    }
+
+    pub fn with_first_node(self) -> (Self, NodeId) {
         let first = self.names[0];
         (self, first)
     }
@@ -468,12 +485,10 @@ impl Cluster {
         let mut out = Outbox::new();
         let off_ms = self.clocks_off.get(&id).copied().unwrap_or(0);
         now.wall.0 = now.wall.0.saturating_add_signed(off_ms);
+        // A cache would hide that the disk is slow to read.
+        let has_cache = self.has_caches && !self.asleep.contains(&id) && !self.slow_to_load.contains(&id);
         let node = self.nodes.get_mut(&id).expect("a node");
-        let disk = if self.lends_disks {
-            self.disks.get_mut(&id)
-        } else {
-            None
-        };
+        let disk = if has_cache { self.disks.get_mut(&id) } else { None };
         match (input, disk) {
             (Input::Request(request), Some(disk)) => node.request(now, *request, disk, &mut out),
             (Input::Message { from, envelope }, Some(disk)) => node.message(now, from, *envelope, disk, &mut out),
@@ -551,7 +566,10 @@ impl Cluster {
             }
             let is_answer = matches!(
                 envelope.message,
-                Message::ReadReply(_) | Message::ReadBatchReply(_) | Message::WriteReply(_)
+                Message::ReadReply(_)
+                    | Message::ReadBatchReply(_)
+                    | Message::WriteReply(_)
+                    | Message::WriteBatchReply(_)
             );
             if is_answer && self.silent.contains(&from) {
                 continue;

@@ -12,7 +12,6 @@ mod stopping;
 mod turns;
 mod weather;
 
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, GroupId, NodeId, RequestId};
 use torc_core::cluster;
 use torc_core::cluster::group_view::{GroupView, MemberView};
@@ -435,16 +434,6 @@ fn reads_go_on_while_no_follower_has_disk_space_for_an_entry() {
 #[test]
 fn a_call_in_another_language_than_its_bucket_or_its_node_has_is_refused() {
     let mut cluster = Cluster::new(1);
-    let member = cluster::Member {
-        features: features::ALL,
-        dc: "dc1".into(),
-        ..cluster::Member::named("n1")
-    };
-    cluster.decide(|expected| cluster::Command::Describe {
-        expected,
-        id: N1,
-        member,
-    });
     let of_tables = |bucket| {
         let job = torc_txn::JobWriter::new(language_of(TABLES_BUCKET_ID)).finish();
         Command::Call(Call {

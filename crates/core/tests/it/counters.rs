@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::base::limits::SHARES_MAX;
 use torc_core::base::time::{Hlc, Wall};
@@ -36,7 +35,7 @@ fn cluster() -> (Cluster, [NodeId; 3]) {
         w: QuorumSize::One,
         ..Bucket::available(VOTES, "votes", Conflict::Merge)
     });
-    let mut cluster = Cluster::with_features(features::ALL, &[3], 1, buckets);
+    let mut cluster = Cluster::with_buckets(3, 1, buckets);
     (cluster.nodes.values_mut()).for_each(|node| node.set_gc_grace_ms(GRACE_MS));
     let replicas = cluster.preference_list(VOTES, "k").0.try_into();
     (cluster, replicas.expect("three replicas"))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::base::limits::{STEP_RECORDS_MAX, SUMMARY_RECORDS_MAX};
 use torc_core::base::random::Random;
@@ -34,7 +35,7 @@ struct Scanned {
 }
 
 fn quiet_cluster(nodes: usize, partitions: u32) -> Cluster {
-    let mut cluster = Cluster::upgraded(nodes, partitions);
+    let mut cluster = Cluster::with_partitions(nodes, partitions);
     for node in cluster.names.clone() {
         cluster.control(node, Work::AntiEntropy, PAUSE);
     }
@@ -345,8 +346,8 @@ fn a_replica_that_is_too_busy_for_a_summary_is_asked_for_its_records() {
 }
 
 #[test]
-fn nodes_of_the_previous_release_are_asked_for_records() {
-    let mut cluster = Cluster::with_partitions(3, 4);
+fn nodes_of_release_0_3_are_asked_for_records() {
+    let mut cluster = Cluster::of_release(features::OF_0_3, 3, 4);
     plant_strings(&mut cluster, 700);
     let count = scan(&mut cluster, REDIS, COUNT, Options::default());
     assert_eq!((count.counted, count.records_sent), (700, 1_400));

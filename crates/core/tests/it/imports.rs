@@ -1,5 +1,6 @@
 //! Imports of many records with one command.
 
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict};
 use torc_core::model::causality::Record;
@@ -86,7 +87,10 @@ fn as_bulk(records: &[(Target, Record)]) -> Command {
 #[test]
 fn beside_older_nodes_bulk_requests_are_always_paced_and_nobody_is_asked() {
     let records = exported(REDIS, REDIS);
-    for (mut cluster, is_upgraded) in [(Cluster::upgraded(3, 16), true), (Cluster::new(3), false)] {
+    for (mut cluster, is_upgraded) in [
+        (Cluster::new(3), true),
+        (Cluster::of_release(features::OF_0_3, 3, 16), false),
+    ] {
         let node = cluster.names[0];
         cluster.run_for_ms(3_000);
         let requests = Vec::from_iter(records.chunks(100).map(|batch| cluster.begin(node, as_bulk(batch))));

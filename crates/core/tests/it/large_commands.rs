@@ -59,7 +59,11 @@ fn a_small_request_is_answered_between_the_parts_of_a_large_batch() {
             let messages = messages_until_answered(&mut cluster, small);
             assert!(messages < BATCH_MESSAGES_MAX, "{messages} messages came first");
             assert!(!cluster.is_answered(large));
-            cluster.run_for_ms(100);
+            // Further parts begin at the end of each turn, for which no time need pass.
+            for _ in 0..BATCH_ITEMS_MAX {
+                cluster.deliver();
+                cluster.end_turn(node);
+            }
             let Some(Outcome::Batch(outcomes)) = cluster.outcome(large) else {
                 panic!("the batch ends")
             };

@@ -347,8 +347,11 @@ fn a_source_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
     let (mut cluster, [gives, ..], takes) = cluster();
     cluster.decide(goal(&[gives]));
     cluster.come_to_rest();
+    cluster.stalled = vec![gives];
+    assert_eq!(cluster.ask_within_turn(gives, put(REDIS, "k", "v", None, STRICT)), None);
+    // The put's commit still waits, but the disk takes the entries of the cluster group.
+    cluster.stalled.clear();
     cluster.asleep = vec![gives];
-    assert_eq!(cluster.ask_at_hand(gives, put(REDIS, "k", "v", None, STRICT)), None);
     let before = cluster.ring().epoch();
     cluster.decide(goal(&[takes]));
     cluster.run_for_ms(1_000);

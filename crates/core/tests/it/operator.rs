@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Command, Conditions, Member, RingPlan};
@@ -35,20 +36,12 @@ impl Cluster {
         panic!("nothing came of {command:?}");
     }
 
-    /// All members get the features of this release.
-    pub fn upgrade_all(&mut self) {
-        for id in self.names.clone() {
-            let member = Member {
-                features: torc_core::base::features::ALL,
-                ..self.ring().cluster().member(id).expect("a member").clone()
-            };
-            self.decide(|expected| Command::Describe { expected, id, member });
-        }
-    }
-
     /// One more node joins.
     pub fn join(&mut self) -> NodeId {
-        let member = Member::named(&format!("n{}", self.names.len() + 1));
+        let member = Member {
+            features: features::ALL,
+            ..Member::named(&format!("n{}", self.names.len() + 1))
+        };
         let Arrival::New(command) = self.ring().cluster().admit(&member) else {
             panic!("it is new")
         };

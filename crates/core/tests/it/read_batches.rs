@@ -1,5 +1,6 @@
 //! The gets of a turn share a message to each replica, and give the same answers as they do one by one.
 
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::model::command::{Clear, Command, Options, PutContext};
 use torc_core::model::outcome::{Cause, Found, Outcome};
@@ -32,9 +33,9 @@ fn write(cluster: &mut Cluster, command: Command) {
 
 /// So many nodes, of which all replicas hold `key`, and the first node.
 fn holding(nodes: usize) -> (Cluster, NodeId) {
-    let mut cluster = Cluster::upgraded(nodes, 16);
+    let mut cluster = Cluster::new(nodes);
     write(&mut cluster, put(REDIS, "key", "old", None, ALL));
-    cluster.lending()
+    cluster.with_first_node()
 }
 
 /// The reads in each batch on the wire, and the number of other reads there.
@@ -85,7 +86,7 @@ fn the_gets_of_a_turn_take_one_message_to_each_peer_up_to_the_limit() {
 
 #[test]
 fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
-    let mut cluster = Cluster::upgraded(5, 16);
+    let mut cluster = Cluster::new(5).uncached();
     let keys = Vec::from_iter((0..24).map(|number| format!("key {number}")));
     write(&mut cluster, put(REDIS, &keys[23], "cleared", None, ALL));
     let bucket = REDIS;
@@ -109,7 +110,7 @@ fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
     let node = cluster.names[0];
     let expected = Vec::from_iter(gets.iter().map(|get| Some(cluster.ask(node, get.clone()))));
 
-    cluster.lends_disks = true;
+    cluster.has_caches = true;
     let ids = cluster.turn(node, gets);
     let (batches, _) = reads(&cluster);
     assert!(
@@ -124,7 +125,7 @@ fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
 #[test]
 fn a_stale_or_damaged_replica_is_outvoted_and_repaired_whenever_it_answers() {
     for (at, is_damaged) in (0..3).flat_map(|at| [(at, false), (at, true)]) {
-        let mut cluster = Cluster::upgraded(3, 16);
+        let mut cluster = Cluster::new(3);
         let name = cluster.name(REDIS, "key");
         let odd = cluster.names[at];
         write(&mut cluster, put(REDIS, "key", "old", None, ALL));
@@ -134,7 +135,7 @@ fn a_stale_or_damaged_replica_is_outvoted_and_repaired_whenever_it_answers() {
         disk.records.insert(name.clone(), old);
         disk.damaged.extend(is_damaged.then_some(name));
 
-        let (mut cluster, node) = cluster.lending();
+        let (mut cluster, node) = cluster.with_first_node();
         let id = begin_get(&mut cluster, node, USUAL);
         cluster.deliver();
         assert_eq!(value(&mut cluster, id), "new");
@@ -277,8 +278,11 @@ fn batches_pause_after_a_reply_without_the_records() {
 #[test]
 fn no_batch_is_sent_for_a_strict_get_or_while_a_member_might_not_read_it() {
     let strict = Options { strict: true, ..USUAL };
-    for (cluster, options) in [(Cluster::upgraded(3, 16), strict), (Cluster::new(3), USUAL)] {
-        let (mut cluster, node) = cluster.lending();
+    for (cluster, options) in [
+        (Cluster::new(3), strict),
+        (Cluster::of_release(features::OF_0_3, 3, 16), USUAL),
+    ] {
+        let (mut cluster, node) = cluster.with_first_node();
         begin_get(&mut cluster, node, options);
         assert_eq!(reads(&cluster), (vec![], 2));
     }
@@ -286,9 +290,8 @@ fn no_batch_is_sent_for_a_strict_get_or_while_a_member_might_not_read_it() {
 
 #[test]
 fn a_get_that_needs_another_data_centre_is_not_batched() {
-    let features = torc_core::base::features::ALL;
     let buckets = torc_core::model::bucket::Bucket::initial();
-    let (mut cluster, node) = Cluster::with_features(features, &[2, 1], 16, buckets).lending();
+    let (mut cluster, node) = Cluster::over_data_centres(&[2, 1], 16, buckets).with_first_node();
     for (options, expected) in [(USUAL, (vec![1, 1], 0)), (ALL, (vec![], 2))] {
         begin_get(&mut cluster, node, options);
         assert_eq!(reads(&cluster), expected);

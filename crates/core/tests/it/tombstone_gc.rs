@@ -1,6 +1,7 @@
 //! Tombstone GC keeps up with steady deaths, and reads nothing where it expects none.
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::model::causality::{Record, Value};
 use torc_core::model::command::{Command, Import, Options, Put, PutAction, PutContext, Ttl, UpdateKey};
@@ -16,9 +17,8 @@ use crate::cluster::{Cluster, DEFAULT, PAUSE, REDIS, RESUME, RUN, delete, target
 const GRACE_MS: u64 = 8_000;
 
 /// Nodes with one partition, after their first walk.
-fn upgraded(nodes: usize) -> Cluster {
+fn walked(nodes: usize) -> Cluster {
     let mut cluster = Cluster::with_partitions(nodes, 1);
-    cluster.upgrade_all();
     for node in cluster.nodes.values_mut() {
         node.set_gc_grace_ms(GRACE_MS);
     }
@@ -83,7 +83,7 @@ fn most_held(cluster: &mut Cluster, rate: usize, seconds: usize, live: impl Fn(&
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn keys_that_keep_expiring_level_off() {
     for bucket in [REDIS, DEFAULT] {
-        let mut cluster = upgraded(3);
+        let mut cluster = walked(3);
         let most = most_held(&mut cluster, 100, 50, |cluster, key| {
             write(cluster, bucket, key, Ttl::AfterMs(1_000))
         });
@@ -97,7 +97,7 @@ fn keys_that_keep_expiring_level_off() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn hashes_that_keep_being_deleted_level_off() {
-    let mut cluster = upgraded(3);
+    let mut cluster = walked(3);
     let most = most_held(&mut cluster, 10, 150, |cluster, key| {
         write_hash(cluster, key);
         remove(cluster, key);
@@ -110,7 +110,7 @@ fn hashes_that_keep_being_deleted_level_off() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn more_records_than_fit_into_a_batch_go_within_a_second_or_two() {
-    let mut cluster = upgraded(1);
+    let mut cluster = walked(1);
     (0..10_000).for_each(|number| remove(&mut cluster, &format!("k{number}")));
     assert_eq!(held(&cluster), 10_000);
     cluster.run_until(|cluster| held(cluster) < 10_000);
@@ -121,7 +121,7 @@ fn more_records_than_fit_into_a_batch_go_within_a_second_or_two() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn live_keys_are_not_scanned_until_some_are_expected_to_have_died() {
-    let mut cluster = upgraded(1);
+    let mut cluster = walked(1);
     for number in 0..50 {
         write(&mut cluster, DEFAULT, &format!("k{number}"), Ttl::Never);
         write(&mut cluster, DEFAULT, &format!("brief{number}"), Ttl::AfterMs(600_000));
@@ -136,7 +136,7 @@ fn live_keys_are_not_scanned_until_some_are_expected_to_have_died() {
 
 #[test]
 fn the_fields_of_a_hash_that_a_string_has_replaced_are_collected() {
-    let mut cluster = upgraded(3);
+    let mut cluster = walked(3);
     write_hash(&mut cluster, "k");
     cluster.run_for_ms(30_000);
     write(&mut cluster, REDIS, "k", Ttl::Never);
@@ -147,7 +147,7 @@ fn the_fields_of_a_hash_that_a_string_has_replaced_are_collected() {
 /// Nothing proves the tombstone's age while older records arrive, so it waits in a list.
 #[test]
 fn a_tombstone_is_collected_beside_an_endless_import_of_older_records() {
-    let mut cluster = upgraded(3);
+    let mut cluster = walked(3);
     let node = cluster.names[0];
     write(&mut cluster, REDIS, "k", Ttl::Never);
     let name = cluster.name(REDIS, "k");
@@ -167,7 +167,7 @@ fn a_tombstone_is_collected_beside_an_endless_import_of_older_records() {
 
 #[test]
 fn what_has_expired_only_by_a_clock_that_jumped_within_the_wait_stays() {
-    let mut cluster = upgraded(1);
+    let mut cluster = walked(1);
     let node = cluster.names[0];
     write(&mut cluster, REDIS, "k", Ttl::AfterMs(600_000));
     cluster.run_for_ms(30_000);
@@ -184,7 +184,7 @@ fn what_has_expired_only_by_a_clock_that_jumped_within_the_wait_stays() {
 
 #[test]
 fn a_run_of_paused_tombstone_gc_waits_for_a_hash_that_was_just_deleted() {
-    let mut cluster = upgraded(3);
+    let mut cluster = walked(3);
     write_hash(&mut cluster, "k");
     remove(&mut cluster, "k");
     for node in cluster.names.clone() {
@@ -197,7 +197,7 @@ fn a_run_of_paused_tombstone_gc_waits_for_a_hash_that_was_just_deleted() {
 
 #[test]
 fn the_backlog_tells_of_garbage_that_is_not_collected() {
-    let mut cluster = upgraded(1);
+    let mut cluster = walked(1);
     let node = cluster.names[0];
     cluster.control(node, Work::TombstoneGc, PAUSE);
     for number in 0..100 {
@@ -230,7 +230,7 @@ fn a_run_ends_although_keys_keep_being_deleted() {
 
 #[test]
 fn a_deleted_hash_counts_with_its_fields() {
-    let mut cluster = upgraded(1);
+    let mut cluster = walked(1);
     let node = cluster.names[0];
     (0..20).for_each(|number| write_hash(&mut cluster, &format!("h{number}")));
     cluster.control(node, Work::TombstoneGc, RUN);
@@ -241,12 +241,13 @@ fn a_deleted_hash_counts_with_its_fields() {
     assert_eq!(backlog(&cluster), 60);
 }
 
-/// The answers to requests for pins are held back, so that every replica has to drop its oldest pins.
+/// The answers to requests for pins are held back, so that every replica has to drop its oldest pins. Only under the
+/// features of 0.3.0 do so many batches ask at once.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn tombstones_whose_pins_all_replicas_have_dropped_stay_until_a_later_round() {
     const PINS_MAX: usize = 64;
-    let mut cluster = Cluster::with_partitions(3, 128);
+    let mut cluster = Cluster::of_release(features::OF_0_3, 3, 128);
     for node in cluster.nodes.values_mut() {
         node.set_gc_grace_ms(GRACE_MS);
     }

@@ -14,7 +14,7 @@ const VALUE_BYTES: usize = 500;
 
 /// Nodes with the keys `a` and `0k` to `59k`, and the names of the latter.
 pub(super) fn written(nodes: usize) -> (Cluster, Vec<RecordKey>) {
-    let mut cluster = Cluster::upgraded(nodes, 4);
+    let mut cluster = Cluster::with_partitions(nodes, 4);
     let pairs: String = (0..60)
         .map(|key| format!(" {key}k {}", "v".repeat(VALUE_BYTES)))
         .collect();

@@ -1,7 +1,6 @@
 //! A group deletes entries and records only if others replace them, also while its members' disks fail.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{GroupId, NodeId};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Command, Copies};
@@ -148,7 +147,7 @@ fn splitting_with_damage(nodes: usize) -> Cluster {
         groups: 1,
         ..Bucket::consistent(STRONG, "strong")
     };
-    let mut cluster = Cluster::with_features(features::ALL, &[nodes], 4, vec![bucket]);
+    let mut cluster = Cluster::with_buckets(nodes, 4, vec![bucket]);
     fill(&mut cluster, N1);
     let nodes = cluster.names.clone();
     damage_one_key_each(&mut cluster, &nodes);

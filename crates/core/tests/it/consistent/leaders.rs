@@ -124,7 +124,6 @@ fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn each_split_bucket_spreads_its_own_leaders() {
     let mut cluster = Cluster::new(3);
-    cluster.upgrade_all();
     let names = ["first", "second", "third", "fourth"];
     for name in names {
         let bucket = Bucket {

@@ -180,7 +180,6 @@ fn writes_during_a_snapshot_transfer_outlast_the_loss_of_the_leader() {
 #[test]
 fn a_member_that_has_missed_much_copies_only_what_has_changed() {
     let (mut cluster, [leader, behind, _]) = Cluster::counting();
-    cluster.upgrade_all();
     cluster.limit_groups();
     for number in 0..100 {
         (cluster.call(leader, &format!("SET old{number} {number:0VALUE_BYTES$}"))).expect("it is stored");

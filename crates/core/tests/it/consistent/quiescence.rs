@@ -23,7 +23,6 @@ impl Idle {
     /// Three nodes with a split bucket of one group, which has run a command and is quiescent.
     fn after(line: &str) -> Self {
         let mut cluster = Cluster::new(3);
-        cluster.upgrade_all();
         let bucket = Bucket {
             groups: 1,
             ..Bucket::consistent(BucketId(0), "split")

@@ -23,7 +23,7 @@ fn set_keys(cluster: &mut Cluster, node: NodeId, keys: std::ops::Range<u64>) {
 
 /// Three nodes. The one that is returned has just begun to get so many keys of each bucket, at this rate.
 fn transferring(buckets: usize, keys: u64, bytes_per_second: u64) -> (Cluster, NodeId) {
-    let mut cluster = Cluster::upgraded(3, 16);
+    let mut cluster = Cluster::new(3);
     let away = NodeId(3);
     cluster.consistent_buckets(buckets);
     set_keys(&mut cluster, N1, 0..1);

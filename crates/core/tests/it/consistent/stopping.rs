@@ -11,7 +11,6 @@ use crate::cluster::Cluster;
 #[test]
 fn the_calls_of_a_client_that_was_blocked_on_several_groups_hold_up_no_stop() {
     let mut cluster = Cluster::new(3);
-    cluster.upgrade_all();
     let split = Bucket {
         groups: 2,
         ..Bucket::consistent(BucketId(0), "split")

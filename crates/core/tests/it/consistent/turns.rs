@@ -11,7 +11,6 @@ use crate::cluster::Cluster;
 /// `b` is in its first group, and `a` in its second.
 fn split_bucket() -> (Cluster, BucketId) {
     let mut cluster = Cluster::new(3);
-    cluster.upgrade_all();
     let bucket = Bucket {
         groups: 2,
         ..Bucket::consistent(BucketId(0), "split")
