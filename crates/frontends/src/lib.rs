@@ -14,4 +14,6 @@ pub mod requests;
 pub mod resp;
 
 #[cfg(test)]
+mod test_node;
+#[cfg(test)]
 mod tests;

@@ -18,6 +18,7 @@ use crate::http::route::{NodeRequest, Route};
 use crate::http::tests::documents::held;
 use crate::http::tests::hold::hold;
 use crate::http::tests::server::{Server, error, message};
+use crate::test_node::TestNode;
 
 fn four_nodes() -> Cluster {
     let members = ["n1", "n2", "n3", "n4"].map(Member::named);
@@ -55,10 +56,10 @@ fn put(cluster: &mut Cluster, name: &str, body: &Value) -> Result<Value, HttpRep
     ))
 }
 
-/// The test node lacks the feature `UPKEEP`, as one of release 0.3.0 does. Such a member may be on any machine.
+/// A member of release 0.3.0 names no machine, so it may be on any.
 #[test]
 fn no_machine_may_stop_during_an_upgrade() {
-    let node = Server::new().node;
+    let node = TestNode::of_release(torc_core::base::features::OF_0_3, 7, 16, Bucket::initial()).core;
     let refusal = machine_may_stop(&node);
     assert_eq!(refusal.status, 409);
     assert_eq!(message(&refusal), MACHINES_UNKNOWN);

@@ -100,7 +100,7 @@ fn a_ttl_becomes_a_moment_when_the_request_arrives() {
         },
         command => panic!("{command:?}"),
     };
-    let now = server.now.wall.0;
+    let now = server.node.now.wall.0;
     let counted = |after_ms| Ttl::Counted {
         after_ms,
         at: Wall(now + after_ms),

@@ -103,7 +103,7 @@ fn the_ring_names_replicas_then_fallbacks() {
 
 #[test]
 fn the_shells_documents_are_as_documented() {
-    let cluster = ClusterView::of("torc", &Server::new().node);
+    let cluster = ClusterView::of("torc", &Server::new().node.core);
     let body = held(&cluster, "Cluster");
     assert_eq!(
         (&body["nodes"][0]["id"], &body["nodes"][0]["liveness"]),
@@ -173,7 +173,7 @@ fn the_shells_documents_are_as_documented() {
 
 #[test]
 fn fields_and_words_of_a_later_release_are_read_though_this_one_documents_neither() {
-    let mut cluster = ClusterView::of("torc", &Server::new().node);
+    let mut cluster = ClusterView::of("torc", &Server::new().node.core);
     let now = held(&cluster, "Cluster");
     let fits = |body: &Value| schema::check(body, &json!({ "$ref": "#/components/schemas/Cluster" })).is_ok();
     let mut later = now.clone();

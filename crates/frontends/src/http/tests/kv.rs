@@ -191,7 +191,8 @@ fn a_head_is_a_get_without_its_body() {
 fn a_ttl_is_shown_and_ends_the_value() {
     let mut server = Server::new();
     server.put("/v1/kv/default/k?ttl=10", b"v");
-    let expires_at = crate::http::encoding::dates::rfc3339(torc_core::base::time::Wall(server.now.wall.0 + 10_000));
+    let expires_at =
+        crate::http::encoding::dates::rfc3339(torc_core::base::time::Wall(server.node.now.wall.0 + 10_000));
     let got = server.get("/v1/kv/default/k");
     assert_eq!(header(&got, "torc-expires"), Some(&expires_at[..]));
     let got = server.ask("GET", "/v1/kv/default/k", &[("accept", "application/json")], b"");
@@ -395,7 +396,7 @@ fn request_ids_have_their_alphabet() {
             bytes::Bytes::new(),
             &server.catalog,
             &server.seals,
-            server.now.wall,
+            server.node.now.wall,
             &torc_core::access::Rights::Open,
         );
         let crate::http::route::Route::Answer(reply) = route else {

@@ -1,31 +1,22 @@
 //! The test server: one node with an in-memory disk, reached through the frontend.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method};
 use serde_json::Value;
-use torc_core::base::id::{BucketId, NodeId, RequestId};
-use torc_core::base::time::{Now, Time, Wall};
+use torc_core::base::id::BucketId;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{self, Cluster, Member};
-use torc_core::consistent::records;
+use torc_core::cluster::{Cluster, Member};
 use torc_core::model::bucket::{Bucket, Catalog, Conflict};
-use torc_core::model::causality::Record;
-use torc_core::model::command::Request;
-use torc_core::model::key::RecordKey;
-use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
-use torc_core::model::storage::{BootState, ScanPage, StoreOp, StoreReply};
-use torc_core::node::Node;
-use torc_core::protocol::effect::{Effect, Input, Outbox};
 
 use crate::http::data::rendering::Planned;
 use crate::http::reply::HttpReply;
 use crate::http::route::{NodeRequest, Route, route};
 use crate::http::tests::hold::hold;
+use crate::test_node::TestNode;
 
 /// `default`, `redis`, `strong` as in every cluster, `small` (values to 64 bytes), `session` (a ttl of a minute) and
 /// the etcd bucket `k8s`.
@@ -63,49 +54,24 @@ pub(crate) struct Server {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) ring: Arc<Ring>,
     pub(crate) seals: Seals,
-    pub(crate) now: Now,
-    pub(crate) node: Node,
-    records: BTreeMap<RecordKey, Arc<Record>>,
-    outcome: Option<Outcome>,
+    pub(crate) node: TestNode,
 }
 
 impl Server {
     pub(crate) fn new() -> Self {
         let catalog = catalog();
-        let ring = Arc::new(ring(1, &catalog));
-        let now = Now {
-            time: Time(1_000_000),
-            wall: Wall(1_700_000_000_000),
-        };
-        let mut boot = BootState {
-            incarnation: 1,
-            ..BootState::default()
-        };
-        boot.change_log(&cluster::Snapshot::founding(Cluster::clone(ring.cluster()), NodeId(1), 1).log_of_founder());
-        let mut out = Outbox::new();
-        let node = Node::new(7, boot, torc_redis::Redis::default().into(), now, &mut out);
-        let mut server = Self {
+        let buckets = catalog.iter().map(|bucket| Bucket::clone(bucket)).collect();
+        let node = TestNode::new(7, 16, buckets);
+        Self {
             catalog,
-            ring,
+            ring: Arc::clone(node.core.ring()),
             seals: Seals::new("a long and secret text", ""),
-            now,
             node,
-            records: BTreeMap::new(),
-            outcome: None,
-        };
-        server.perform(out);
-        server.sleep_ms(2_000);
-        server
+        }
     }
 
     pub(crate) fn sleep_ms(&mut self, ms: u64) {
-        for _ in 0..ms.div_ceil(20) {
-            self.now.time = self.now.time.plus_ms(20);
-            self.now.wall.0 += 20;
-            if self.node.next_deadline() <= self.now.time {
-                self.step(Input::Tick);
-            }
-        }
+        self.node.pass_ms(ms);
     }
 
     /// The route of a request.
@@ -119,7 +85,7 @@ impl Server {
             body,
             &self.catalog,
             &self.seals,
-            self.now.wall,
+            self.node.now.wall,
             &torc_core::access::Rights::Open,
         )
     }
@@ -161,81 +127,8 @@ impl Server {
     }
 
     pub(crate) fn run(&mut self, planned: Planned) -> HttpReply {
-        let request = Request {
-            id: RequestId(1),
-            command: planned.command,
-        };
-        self.step(Input::Request(Box::new(request)));
-        for _ in 0..400 {
-            if let Some(outcome) = self.outcome.take() {
-                let ring = Arc::clone(&self.ring);
-                return planned.rendering.reply(outcome, &*ring);
-            }
-            self.sleep_ms(20);
-        }
-        panic!("no outcome within eight seconds");
-    }
-
-    fn step(&mut self, input: Input) {
-        let mut out = Outbox::new();
-        self.node.step(self.now, input, &mut out);
-        self.perform(out);
-    }
-
-    fn perform(&mut self, mut out: Outbox) {
-        while let Some(effect) = out.pop() {
-            match effect {
-                Effect::Store { token, op } => {
-                    let reply = self.store(op);
-                    self.step(Input::Stored { token, reply });
-                }
-                Effect::Reply { outcome, .. } => self.outcome = Some(outcome),
-                Effect::Send { .. }
-                | Effect::Reconnect { .. }
-                | Effect::Published { .. }
-                | Effect::Presence(_)
-                | Effect::Topology(_)
-                | Effect::Notice(_)
-                | Effect::Ring(_) => {}
-            }
-        }
-    }
-
-    fn store(&mut self, op: StoreOp) -> StoreReply {
-        match op {
-            StoreOp::Get { key, .. } => StoreReply::Record(self.records.get(&key).cloned()),
-            StoreOp::Summarize(ask) => ask.reduce(self.store(ask.scan())),
-            StoreOp::HashRange(ask) => ask.reduce(self.store(ask.scan())),
-            StoreOp::Scan { range, records_max, .. } => {
-                let mut page = ScanPage::default();
-                for (key, record) in &self.records {
-                    let name = key.as_bytes();
-                    let is_past = range.end.as_ref().is_some_and(|end| name >= &end[..]);
-                    if name < &range.start[..] || is_past || key.bucket() != range.bucket {
-                        continue;
-                    }
-                    if page.records.len() >= records_max as usize {
-                        page.next = Some(key.to_bytes());
-                        break;
-                    }
-                    page.records.push((key.clone(), Arc::clone(record)));
-                }
-                StoreReply::Page(page)
-            }
-            StoreOp::Apply(apply) => self.store(records::commit_of(&apply)),
-            StoreOp::Commit { writes, .. } => {
-                for write in writes {
-                    match write.record {
-                        Some(record) => self.records.insert(write.key, record),
-                        None => self.records.remove(&write.key),
-                    };
-                }
-                StoreReply::Done
-            }
-            StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
-            StoreOp::ReadLog { .. } => unreachable!("no member lags"),
-            StoreOp::Scrub { .. } | StoreOp::Discard(_) => unreachable!("it is over before a scrub begins"),
-        }
+        let outcome = self.node.run(planned.command);
+        planned.rendering.reply(outcome, &*self.ring)
     }
 }
 

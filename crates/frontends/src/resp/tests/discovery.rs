@@ -228,7 +228,7 @@ fn only_go_redis_at_a_host_that_has_asked_for_the_topology_is_redirected() {
     let mut python = client_at("10.0.0.1:3", "redis-py", &shared);
     let mut remote_python = client_at("10.0.0.2:1", "redis-py", &shared);
     let mut plain = client_at("10.0.0.2:2", GO_REDIS, &shared);
-    let now = asker.world.now.wall;
+    let now = asker.world.node.now.wall;
     let begin = |primary| shared.redirects.begin(Arc::new(discovery(primary, ADDRESSES)), now);
     remote_python.ask("CLUSTER SHARDS");
     assert!(!begin(Some(2)));
@@ -259,7 +259,7 @@ fn a_transaction_is_redirected_as_a_whole_unless_it_watches_keys() {
         "TORC.USE strong => +OK
          WATCH n => +OK",
     );
-    let now = queuing.world.now.wall;
+    let now = queuing.world.node.now.wall;
     assert!(shared.redirects.begin(Arc::new(discovery(Some(2), ADDRESSES)), now));
     queuing.script(
         "SET 123456789 1 => -MOVED 12739 ::2:7013

@@ -23,12 +23,12 @@ fn with_hash() -> Client {
 
 /// The next cursor, the names, and how many records the node has read for them.
 fn page(client: &mut Client, cursor: u64) -> (u64, Vec<String>, usize) {
-    let before = client.world.scanned;
+    let before = client.world.node.scanned;
     let answer = client.ask(&format!("HSCAN h {cursor} COUNT 100"));
     let mut lines = answer.split("\r\n");
     let next = lines.nth(2).and_then(|line| line.parse().ok()).expect(&answer);
     let names = lines.filter(|line| line.starts_with("field:")).map(str::to_owned);
-    (next, names.collect(), client.world.scanned - before)
+    (next, names.collect(), client.world.node.scanned - before)
 }
 
 /// All names in the order shown, and the most records that a page after the first has read.

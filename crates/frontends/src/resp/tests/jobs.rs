@@ -292,7 +292,7 @@ fn large_waiters_leave_memory_for_usual_ones() {
     let mut wait = |key: &str, count: usize| {
         let mut job = torc_redis::JobBuilder::pipeline();
         job.push([&["BLPOP"][..], &vec![key; count], &["0"]].concat());
-        let id = client.world.begin(Command::Call(Call {
+        let id = client.world.node.begin(Command::Call(Call {
             bucket,
             job: job.finish(),
             wait_ms: u64::MAX,
@@ -308,7 +308,7 @@ fn large_waiters_leave_memory_for_usual_ones() {
     let usual: Vec<_> = (0..30).map(|_| wait("q", 1)).collect();
     client.ask(&format!("RPUSH q{}", " x".repeat(usual.len())));
     client.world.pass_ms(20);
-    assert!(usual.into_iter().all(|id| client.world.has_answered(id)));
+    assert!(usual.into_iter().all(|id| client.world.node.has_answered(id)));
 }
 
 #[test]

@@ -1,23 +1,16 @@
 //! The test harness: one node with an in-memory store, and a client of it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use torc_core::access::{Identity, Rights};
-use torc_core::base::id::{BucketId, NodeId, RequestId};
-use torc_core::base::time::{Now, Time, Wall};
-use torc_core::cluster::{self, Cluster, Member};
-use torc_core::consistent::records;
-use torc_core::model::bucket::{Bucket, Catalog, StorageClass};
-use torc_core::model::causality::Record;
-use torc_core::model::command::{Command, Options, Request};
-use torc_core::model::key::RecordKey;
+use torc_core::base::id::BucketId;
+use torc_core::base::time::Wall;
+use torc_core::model::bucket::{Bucket, Catalog};
+use torc_core::model::command::{Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::seal::Seals;
-use torc_core::model::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
-use torc_core::node::Node;
-use torc_core::protocol::effect::{Effect, Input, Outbox};
 
 use crate::resp::connection::Connection;
 use crate::resp::host::discovery::Discovery;
@@ -25,26 +18,21 @@ use crate::resp::host::hash_cursors::HashCursors;
 use crate::resp::host::request::HostRequest;
 use crate::resp::host::scope::Scope;
 use crate::resp::host::{Host, ServerFacts, Ticket};
+use crate::test_node::TestNode;
 
 /// A cluster of one node, which is also the connection's `Host`. Submitted commands wait until the test runs them.
 pub(crate) struct World {
-    node: Node,
+    pub node: TestNode,
     pub catalog: Arc<Catalog>,
     seals: Seals,
-    records: BTreeMap<RecordKey, Arc<Record>>,
-    pub now: Now,
     /// Reads are answered inline where they can be, as in a running node.
     pub answers_now: bool,
     /// Commands in the order in which they were submitted.
     pub submitted: Vec<(Ticket, Command)>,
     waiting: VecDeque<(Ticket, Command)>,
-    outcomes: BTreeMap<RequestId, Outcome>,
-    next_request: u64,
     random: u64,
     /// Commands that ran in parts.
     pub run_in_parts: Vec<&'static str>,
-    /// Records that scans of the store have given.
-    pub scanned: usize,
     pub hash_cursors: HashCursors,
     pub discovery: Arc<Discovery>,
     /// Some member is of release 0.2.
@@ -63,28 +51,13 @@ impl World {
     /// A node with these buckets.
     pub(crate) fn of(buckets: Vec<Bucket>) -> Self {
         let catalog = Arc::new(Catalog::new(buckets.clone()));
-        let cluster = Cluster::found(1, 4, vec![Member::named("n1")], buckets);
-        let now = Now {
-            time: Time(1_000_000),
-            wall: Wall(1_700_000_000_000),
-        };
-        let mut boot = BootState {
-            incarnation: 1,
-            ..BootState::default()
-        };
-        boot.change_log(&cluster::Snapshot::founding(cluster, NodeId(1), 1).log_of_founder());
-        let mut out = Outbox::new();
-        let node = Node::new(1, boot, torc_redis::Redis::default().into(), now, &mut out);
-        let mut world = Self {
-            node,
+        Self {
+            node: TestNode::new(1, 4, buckets),
             catalog,
             seals: Seals::new("a long and secret text", ""),
-            records: BTreeMap::new(),
-            now,
-            answers_now: false,
+            answers_now: true,
             submitted: Vec::new(),
             run_in_parts: Vec::new(),
-            scanned: 0,
             hash_cursors: HashCursors::default(),
             discovery: Arc::default(),
             has_old_member: false,
@@ -92,93 +65,12 @@ impl World {
             audited: Vec::new(),
             host_requests: Vec::new(),
             waiting: VecDeque::new(),
-            outcomes: BTreeMap::new(),
-            next_request: 0,
             random: 1,
-        };
-        world.perform(out);
-        world.pass_ms(2_000);
-        world
+        }
     }
 
     pub(crate) fn pass_ms(&mut self, ms: u64) {
-        for _ in 0..ms.div_ceil(20) {
-            self.now.time = self.now.time.plus_ms(20);
-            self.now.wall.0 += 20;
-            if self.node.next_deadline() <= self.now.time {
-                self.step(Input::Tick);
-            }
-        }
-    }
-
-    fn step(&mut self, input: Input) {
-        let mut out = Outbox::new();
-        self.node.step(self.now, input, &mut out);
-        self.perform(out);
-    }
-
-    fn perform(&mut self, mut out: Outbox) {
-        let mut answers = VecDeque::new();
-        loop {
-            while let Some(effect) = out.pop() {
-                match effect {
-                    Effect::Send { .. }
-                    | Effect::Reconnect { .. }
-                    | Effect::Published { .. }
-                    | Effect::Presence(_)
-                    | Effect::Topology(_)
-                    | Effect::Notice(_)
-                    | Effect::Ring(_) => {}
-                    Effect::Store { token, op } => {
-                        let reply = self.store(op);
-                        answers.push_back(Input::Stored { token, reply });
-                    }
-                    Effect::Reply { request, outcome } => {
-                        self.outcomes.insert(request, outcome);
-                    }
-                }
-            }
-            let Some(answer) = answers.pop_front() else { return };
-            self.node.step(self.now, answer, &mut out);
-        }
-    }
-
-    fn store(&mut self, op: StoreOp) -> StoreReply {
-        match op {
-            StoreOp::Get { key, .. } => StoreReply::Record(self.records.get(&key).cloned()),
-            StoreOp::Summarize(ask) => ask.reduce(self.store(ask.scan())),
-            StoreOp::HashRange(ask) => ask.reduce(self.store(ask.scan())),
-            StoreOp::Scan { range, records_max, .. } => {
-                let mut page = ScanPage::default();
-                for (key, record) in &self.records {
-                    let name = key.as_bytes();
-                    let past_end = range.end.as_ref().is_some_and(|end| name >= &end[..]);
-                    if name < &range.start[..] || past_end || key.bucket() != range.bucket {
-                        continue;
-                    }
-                    if page.records.len() >= records_max as usize {
-                        page.next = Some(key.to_bytes());
-                        break;
-                    }
-                    page.records.push((key.clone(), Arc::clone(record)));
-                }
-                self.scanned += page.records.len();
-                StoreReply::Page(page)
-            }
-            StoreOp::Apply(apply) => self.store(records::commit_of(&apply)),
-            StoreOp::Commit { writes, .. } => {
-                for write in writes {
-                    match write.record {
-                        Some(record) => self.records.insert(write.key, record),
-                        None => self.records.remove(&write.key),
-                    };
-                }
-                StoreReply::Done
-            }
-            StoreOp::PutMeta(_) | StoreOp::ChangeLog(_) => StoreReply::Done,
-            StoreOp::ReadLog { .. } => unreachable!("no member lags"),
-            StoreOp::Scrub { .. } | StoreOp::Discard(_) => unreachable!("it is over before a scrub begins"),
-        }
+        self.node.pass_ms(ms);
     }
 
     /// Runs the oldest command that waits; its outcome.
@@ -189,40 +81,12 @@ impl World {
     /// Runs one of the commands that wait, whatever came before it.
     pub(crate) fn run_nth(&mut self, nth: usize) -> Option<(Ticket, Outcome)> {
         let (ticket, command) = self.waiting.remove(nth)?;
-        let id = self.begin(command);
-        for _ in 0..1_000 {
-            if let Some(outcome) = self.outcomes.remove(&id) {
-                return Some((ticket, outcome));
-            }
-            self.pass_ms(20);
-        }
-        panic!("no outcome within twenty seconds");
-    }
-
-    /// Gives the node a command of another client.
-    pub(crate) fn begin(&mut self, command: Command) -> RequestId {
-        self.next_request += 1;
-        let id = RequestId(self.next_request);
-        self.step(Input::Request(Box::new(Request { id, command })));
-        id
-    }
-
-    /// True if such a command has its outcome.
-    pub(crate) fn has_answered(&self, id: RequestId) -> bool {
-        self.outcomes.contains_key(&id)
+        Some((ticket, self.node.run(command)))
     }
 
     /// How many commands wait.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.len()
-    }
-}
-
-struct InMemory<'a>(&'a BTreeMap<RecordKey, Arc<Record>>);
-
-impl AtHand for InMemory<'_> {
-    fn at_hand(&mut self, key: &RecordKey, _: StorageClass) -> Option<Option<&Arc<Record>>> {
-        Some(self.0.get(key))
     }
 }
 
@@ -235,7 +99,9 @@ impl Host for World {
         if !self.answers_now {
             return None;
         }
-        self.node.answer_now(self.now, command, &mut InMemory(&self.records))
+        self.node
+            .core
+            .answer_now(self.node.now, command, &mut self.node.records)
     }
 
     fn show_now(
@@ -248,8 +114,8 @@ impl Host for World {
         if !self.answers_now {
             return false;
         }
-        let mut at_hand = InMemory(&self.records);
-        let found = self.node.string_now(self.now, bucket, key, options, &mut at_hand);
+        let TestNode { core, records, now, .. } = &mut self.node;
+        let found = core.string_now(*now, bucket, key, options, records);
         found.map(show).is_some()
     }
 
@@ -301,7 +167,7 @@ impl Host for World {
     }
 
     fn now(&self) -> Wall {
-        self.now.wall
+        self.node.now.wall
     }
 
     fn facts(&self) -> ServerFacts {

@@ -33,7 +33,6 @@ fn commands_on_different_keys_overlap_and_on_the_same_key_wait() {
 #[test]
 fn what_is_answered_on_the_spot_overtakes_neither_its_key_nor_the_replies_before_it() {
     let mut client = Client::new();
-    client.world.answers_now = true;
     give(&mut client, &["SET a 1", "HSET h f v"]);
     client.settle();
     assert_eq!(client.taken(), "+OK\r\n:1\r\n");
@@ -264,7 +263,6 @@ fn commands_that_the_port_answers_itself_leave_others_their_turn() {
         format!("*1000\r\n{}+PONG\r\n", "$0\r\n\r\n".repeat(1_000))
     );
 
-    client.world.answers_now = true;
     client.give(&b"GET k\r\n".repeat(10_000));
     assert!(!client.connection.must_pause(), "a usual pipeline is one turn");
 }

@@ -339,7 +339,7 @@ fn info_estimates_the_keys_of_a_large_available_bucket() {
         let expiry = if number % 3 == 0 { "EX 100" } else { "" };
         client.ask(&format!("SET key:{number} v {expiry}"));
     }
-    client.world.scanned = 0;
+    client.world.node.scanned = 0;
     let info = client.ask("INFO");
     let line = info.split_once("db0:").expect("a line").1;
     let numbers: Vec<u32> = line.split(['=', ',']).filter_map(|word| word.parse().ok()).collect();
@@ -347,7 +347,7 @@ fn info_estimates_the_keys_of_a_large_available_bucket() {
         (2_700..3_300).contains(&numbers[0]) && (800..1_200).contains(&numbers[1]),
         "{line}"
     );
-    assert!(client.world.scanned < 2_000, "{}", client.world.scanned);
+    assert!(client.world.node.scanned < 2_000, "{}", client.world.node.scanned);
 }
 
 /// redis-py and go-redis send a command again after 5 s.
