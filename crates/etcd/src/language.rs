@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use prost::Message;
-use torc_txn::{Job, Language, LanguageId, Tx};
+use torc_txn::{Job, Language, LanguageId, SweepTask, Tx};
 
-use crate::commands::{compaction, events, leases, load, range, report_damage, sweep, txn, writes};
+use crate::commands::{compaction, events, leases, load, range, report_damage, txn, writes};
 use crate::job::{self, Kind, LANGUAGE, Summary, put_failure, put_success};
 use crate::protocol::error::{Error, Result};
 use crate::protocol::messages::kv::CompactionRequest;
@@ -49,8 +49,13 @@ impl Language for Etcd {
         put_failure(replies, &error.into());
     }
 
-    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
-        sweep::run_piece(&tx).await
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
+        vec![
+            SweepTask::new("expiry of leases", async |tx| leases::sweep(tx).await),
+            SweepTask::new("compaction of the history", async |tx| {
+                tx.operation(compaction::sweep(tx)).await
+            }),
+        ]
     }
 }
 

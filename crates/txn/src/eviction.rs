@@ -15,6 +15,7 @@ use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
 use crate::model::names::{self, ExpiryEntry, NameRange};
 use crate::model::size_limit::Eviction;
 use crate::model::slots::SLOTS;
+use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::state::background::sweep::ExpiryCursor;
 use crate::state::job::write_set::Traces;
 use crate::tx::Tx;
@@ -73,8 +74,9 @@ pub(crate) async fn make_room(tx: &Tx) -> bool {
 }
 
 /// Like [`make_room`], but for the sweep, which can wait until trimmed elements are deleted.
-pub(crate) async fn make_room_in_background(tx: &Tx) -> bool {
-    unchecked(tx, async { evict_to_fit(tx).await == EvictionOutcome::Done }).await
+pub(crate) async fn make_room_in_background(tx: &Tx) -> SweepResult {
+    let is_done = unchecked(tx, async { evict_to_fit(tx).await == EvictionOutcome::Done }).await;
+    Ok(SweepProgress::more_if(!is_done))
 }
 
 /// Runs an eviction without the usual checks of slots and locks. Does nothing if this job may not evict.

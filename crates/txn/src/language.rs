@@ -13,6 +13,7 @@ use crate::model::names::Name;
 use crate::model::notes::Trim;
 use crate::model::page::Write;
 use crate::tx::Tx;
+use crate::tx::sweep_tasks::{SweepTask, run_tasks};
 
 /// Which page of a listing a job reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,10 +91,17 @@ pub trait Language: 'static {
     /// Appends the reply for the operations that an error or an abort has rolled back.
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
 
-    /// Does a bounded piece of the language's background work, after each piece of the expiry sweep; true if more is
-    /// due at once. It should read nothing while nothing is due, and keeps its progress in [`Tx::memo`].
-    fn sweep(self: Rc<Self>, _tx: Rc<Tx>) -> impl Future<Output = bool> {
-        std::future::ready(false)
+    /// Lists the language's background work. A leader runs these tasks in this order, after the expiry of keys.
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
+        Vec::new()
+    }
+
+    /// Does a bounded slice of the language's background work; true if more is due at once. The database calls it only
+    /// if the language lists no tasks.
+    #[deprecated = "use `sweep_tasks`, whose tasks can report errors"]
+    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> impl Future<Output = bool> {
+        let tasks = self.sweep_tasks();
+        async move { run_tasks(&tx, &tasks).await }
     }
 
     /// Deletes some of the records of a [noted](Tx::note_trim) trim, and stops soon after [`Tx::work_done`] has reached

@@ -37,6 +37,10 @@ crate::planted_bugs! {
     ReaddedMemberSwept: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
     /// A trim gets one piece of the sweep, however much is left.
     TrimSweptOnce: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
+    /// An error that a task of the sweep returns is not recorded.
+    SweepErrorUnreported: UnitTest,
+    /// A task that has aborted the sweep runs again before the tasks behind it.
+    AbortedTaskHoldsUpOthers: UnitTest,
 
     [OF_SPLIT_BUCKETS]
     /// A group sends a repeated call on to its slot's new group, although it has its answer.
@@ -154,6 +158,15 @@ crate::planted_bugs! {
     OldTransactionAligns: UnitTest,
     /// A group that replaces a forgotten one serves without being reconciled.
     ResumedServesAtOnce: UnitTest,
+
+    // Real bugs that a search has found, planted again.
+    [REGRESSIONS]
+    /// A page of a scan reads groups of which only some have applied a flush.
+    ScanIgnoresFlush: Run("flushes"),
+    /// A leader with a full disk confirms a renewal of the feed that it has not stored.
+    FullDiskConfirmsRenewal: UnitTest,
+    /// The feed is turned on above the revision at which a backup has locked the group.
+    FeedBeginsAboveBackup: UnitTest,
 }
 
 impl Mutant {

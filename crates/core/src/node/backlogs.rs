@@ -1,7 +1,10 @@
 //! The backlogs of background work, as operators see them. All estimates of remaining time that a node reports come
 //! from here. The *expiry sweep* is the deletion of expired keys by the leaders of consistent buckets.
 
+use torc_txn::SweepFailure;
+
 use super::Node;
+use crate::base::id::BucketId;
 use crate::protocol::work::Work;
 use crate::site::background::Backlog;
 
@@ -26,6 +29,12 @@ impl Node {
     #[must_use]
     pub fn sweep_backlog(&self) -> Backlog {
         self.site.background.sweep.backlog(self.site.now.time)
+    }
+
+    /// The failing tasks of the sweep, in the groups that this node leads.
+    #[must_use]
+    pub fn sweep_failures(&self) -> Vec<(BucketId, SweepFailure)> {
+        self.consistent.sweep_failures()
     }
 
     /// The backlogs of all kinds of work and of the expiry sweep, by their names.

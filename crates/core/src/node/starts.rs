@@ -7,6 +7,7 @@ use crate::available::coordinator::{Operation, put_checks, validate};
 use crate::available::eligibility::{can_stamp, is_able_to_stamp, rank};
 use crate::base::id::OpId;
 use crate::base::limits::{OPERATIONS_MAX, TIMEOUT_MS_DEFAULT};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::ShareLimits;
 use crate::model::command::Command;
@@ -24,6 +25,11 @@ impl Node {
             return self.consistent.call(origin, call, deadline, &mut self.site);
         }
         if runs_at == RunsAt::Anywhere && self.waits_for_ring(&command) {
+            let deadline = if active(Mutant::PostponedPastDeadline) {
+                Time::NEVER
+            } else {
+                deadline
+            };
             return self.postponed.push((origin, Box::new(command), deadline));
         }
         let operations_max = match origin {
@@ -57,6 +63,11 @@ impl Node {
 
     /// Some of the counters that this node has lately failed to fold.
     pub fn failed_folds(&self) -> impl Iterator<Item = FailedFold> {
+        self.fold_errors().map(|(failed, _)| failed)
+    }
+
+    /// Like [`Self::failed_folds`], with the cause of each counter's last failure.
+    pub fn fold_errors(&self) -> impl Iterator<Item = (FailedFold, impl std::fmt::Display)> {
         self.site.failed_folds.recent(self.site.now.time)
     }
 

@@ -2,6 +2,7 @@
 //! reach `SHARES_MAX` and refuse increments. No protocol acts on this.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use crate::base::id::BucketId;
 use crate::base::time::Time;
@@ -22,8 +23,30 @@ pub struct FailedFold {
     pub last_at: Time,
 }
 
+/// Why a fold has failed. The counter is unchanged.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum FoldError {
+    Moving,
+    Unreachable,
+    Incomplete,
+    NothingClosed,
+    TimedOut,
+}
+
+impl fmt::Display for FoldError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Moving => "its partition was moving",
+            Self::Unreachable => "a replica or fallback was unreachable",
+            Self::Incomplete => "a replica was rebuilding, or could not read all of the counter",
+            Self::NothingClosed => "a replica was behind the others",
+            Self::TimedOut => "a replica or fallback did not answer in time",
+        })
+    }
+}
+
 #[derive(Debug, Default)]
-pub(crate) struct FailedFolds(BTreeMap<RecordKey, FailedFold>);
+pub(crate) struct FailedFolds(BTreeMap<RecordKey, (FailedFold, FoldError)>);
 
 impl FailedFold {
     fn is_recent(&self, now: Time) -> bool {
@@ -32,9 +55,12 @@ impl FailedFold {
 }
 
 impl FailedFolds {
-    pub(crate) fn note(&mut self, key: &RecordKey, shares: usize, now: Time) {
-        self.0.retain(|_, failed| failed.is_recent(now));
-        if let Some(failed) = self.0.get_mut(key) {
+    /// Takes the result of a fold.
+    pub(crate) fn report(&mut self, key: &RecordKey, result: Result<(), FoldError>, shares: usize, now: Time) {
+        let Err(error) = result else { return self.forget(key) };
+        self.0.retain(|_, (failed, _)| failed.is_recent(now));
+        if let Some((failed, last_error)) = self.0.get_mut(key) {
+            *last_error = error;
             failed.shares = failed.shares.max(shares);
             failed.last_at = now;
         } else if self.0.len() < COUNTERS_MAX {
@@ -44,7 +70,7 @@ impl FailedFolds {
                 first_at: now,
                 last_at: now,
             };
-            self.0.insert(key.clone(), failed);
+            self.0.insert(key.clone(), (failed, error));
         }
     }
 
@@ -56,7 +82,10 @@ impl FailedFolds {
         }
     }
 
-    pub(crate) fn recent(&self, now: Time) -> impl Iterator<Item = FailedFold> {
-        self.0.values().copied().filter(move |failed| failed.is_recent(now))
+    pub(crate) fn recent(&self, now: Time) -> impl Iterator<Item = (FailedFold, FoldError)> {
+        self.0
+            .values()
+            .copied()
+            .filter(move |(failed, _)| failed.is_recent(now))
     }
 }

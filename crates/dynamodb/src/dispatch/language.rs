@@ -7,7 +7,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use torc_txn::feed::Write;
 use torc_txn::groups::AccessPlan;
-use torc_txn::{Job, Language, LanguageId, Name, Tx};
+use torc_txn::{Job, Language, LanguageId, Name, SweepTask, Tx};
 
 use crate::command::Command;
 use crate::dispatch::attempts;
@@ -71,9 +71,7 @@ impl Language for DynamoDb {
         replies.extend_from_slice(&EncodedReply::from(&Err(error.into())).0);
     }
 
-    async fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> bool {
-        let bucket = Bucket::new(tx);
-        let submit = |request| bucket.tx.run_apart(Call::new(Request::Sweep(request), None).job);
-        sweep::run_piece(&bucket, submit).await
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
+        sweep::sweep_tasks(|request| Call::new(Request::Sweep(request), None).job)
     }
 }

@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 use torc_txn::codec::{Reader, put_number};
 use torc_txn::limits::PAGE_RECORDS_MAX;
-use torc_txn::{Name, Range};
+use torc_txn::{Name, Range, SweepProgress, SweepResult};
 
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, HashPrefix, REPLIES, SYSTEM, Slot};
@@ -55,7 +55,7 @@ pub(crate) fn store(bucket: &Bucket, name: Name, encode: impl FnOnce(&mut Vec<u8
 
 /// Tells the sweep that a reply has been stored.
 pub(crate) fn on_record(bucket: &Bucket) {
-    let memo = bucket.tx.memo::<RefCell<SweepProgress>>();
+    let memo = bucket.tx.memo::<RefCell<Pass>>();
     let now_ms = bucket.tx.context().time_ms;
     let mut progress = memo.borrow_mut();
     progress.first_expiry_ms = progress.first_expiry_ms.min(now_ms.saturating_add(KEPT_MS));
@@ -64,7 +64,7 @@ pub(crate) fn on_record(bucket: &Bucket) {
 
 /// The leader's progress in deleting expired replies (the sweep). A new leader begins with a pass.
 #[derive(Clone, Default)]
-struct SweepProgress {
+struct Pass {
     /// The name at which the running pass continues; `None` between passes.
     from: Option<Name>,
     /// The earliest expiry among the records that the running or last pass has left, and those stored since it began.
@@ -75,18 +75,18 @@ struct SweepProgress {
     reads_owed: usize,
 }
 
-/// Deletes the expired records of one page. Returns true if the sweep must continue at once to keep up with the
+/// Deletes the expired records of one page. The sweep continues at once only to keep up with the
 /// writers. It reads nothing while no record has expired.
-pub(crate) async fn sweep(bucket: &Bucket) -> bool {
-    let memo = bucket.tx.memo::<RefCell<SweepProgress>>();
+pub(crate) async fn sweep(bucket: &Bucket) -> SweepResult {
+    let memo = bucket.tx.memo::<RefCell<Pass>>();
     let now_ms = bucket.tx.context().time_ms;
     // An abort rolls the deletions back, so this works on a copy of the progress and saves it only at the end.
     let mut progress = memo.borrow().clone();
     if progress.from.is_none() {
         if now_ms < progress.first_expiry_ms.max(progress.rests_until_ms) {
-            return false;
+            return Ok(SweepProgress::Done);
         }
-        progress = SweepProgress {
+        progress = Pass {
             from: None,
             first_expiry_ms: u64::MAX,
             rests_until_ms: now_ms.saturating_add(PASS_GAP_MS),
@@ -107,5 +107,5 @@ pub(crate) async fn sweep(bucket: &Bucket) -> bool {
     bucket.tx.settle();
     let is_behind = progress.from.is_some() && progress.reads_owed >= PAGE_RECORDS_MAX as usize;
     memo.replace(progress);
-    is_behind
+    Ok(SweepProgress::more_if(is_behind))
 }

@@ -10,13 +10,14 @@
 use std::cell::RefCell;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use torc_txn::Name;
 use torc_txn::groups::AccessPlan;
 use torc_txn::limits::PAGE_RECORDS_MAX;
 use torc_txn::names::{end_of, is_name};
+use torc_txn::{Name, SweepError, SweepProgress, SweepResult};
 
 use crate::command::{Command, Mode};
 use crate::indexes::entries::entry;
@@ -24,12 +25,13 @@ use crate::mutants::{Mutant, active};
 use crate::protocol::caller::Need;
 use crate::protocol::error::Result;
 use crate::protocol::fingerprint::fingerprint;
+use crate::protocol::job_errors::damaged;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::counts::CountsRecord;
 use crate::storage::names::{self, BACKFILL_QUEUE, Bounds, Slot, TableNumber, WRITE_QUEUE};
 use crate::storage::schema::{Scope, Table};
-use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, table_of};
+use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, run_search, table_of};
 use crate::value::StoredItem;
 
 /// The most entries in one delivery, which locks two slots for each.
@@ -72,7 +74,18 @@ struct Queues {
     schemas_from: Name,
     /// True once that search has read all schemas.
     knows_indexes: bool,
-    search_due_ms: u64,
+    /// Those of `names` whose last try within this group has failed.
+    failed: BTreeSet<Name>,
+}
+
+/// What one run of the sweep has made of the queue records that it has read.
+#[derive(Default)]
+struct Handled {
+    /// The table of each index.
+    tables: BTreeMap<TableNumber, Result<Option<Rc<Table>>>>,
+    /// The entries that need a transaction.
+    apart: Vec<Queued>,
+    bytes: usize,
 }
 
 /// Writes or deletes an index entry of the given item. That happens at once if the job can write in the entry's slot,
@@ -216,6 +229,9 @@ impl Queues {
             true => isize::from(self.names.insert(key)),
             false => -isize::from(self.names.remove(&key)),
         };
+        if !is_there {
+            self.failed.remove(name);
+        }
         if name[2] == BACKFILL_QUEUE {
             let count = self.of_backfills.entry(index).or_default();
             *count = count.saturating_add_signed(change);
@@ -279,58 +295,92 @@ pub(crate) fn of_backfill(bucket: &Bucket, index: TableNumber) -> Option<usize> 
     is_known.then(|| queues.of_backfills.get(&index).copied().unwrap_or(0))
 }
 
-/// Delivers the entries that lie within the group, and submits a transaction for the rest. Returns true if more is due
-/// at once.
-pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
-    let queues = bucket.tx.memo::<RefCell<Queues>>();
-    let now_ms = bucket.tx.context().time_ms;
-    let is_searching = search(bucket, &queues).await;
-    if queues.borrow().names.is_empty() || now_ms < queues.borrow().busy_until_ms {
-        return is_searching;
+impl Handled {
+    /// Delivers the entry of one queue record, or keeps it for a transaction. Reads that tolerate damage are slower, so
+    /// they are used only with `suspects_damage`.
+    async fn handle(&mut self, bucket: &Bucket, name: &Name, suspects_damage: bool) -> Result<()> {
+        let Some(queued) = self.read(bucket, name, suspects_damage).await? else {
+            bucket.tx.memo::<RefCell<Queues>>().borrow_mut().note(name, false);
+            return Ok(());
+        };
+        if suspects_damage && peek(bucket, &queued.item).await.is_some_and(|item| item.is_empty()) {
+            return Err(damaged());
+        }
+        if bucket.tx.may_clean(&queued.item) && bucket.tx.may_clean(&queued.entry) {
+            self.bytes += bucket.tx.operation(queued.deliver(bucket)).await?;
+        } else {
+            self.bytes += queued.item.len() + queued.entry.len();
+            self.apart.push(queued);
+        }
+        Ok(())
     }
-    // A damaged record may be why the last delivery has failed. Reads that tolerate damage are slower, so they are used
-    // only then.
-    let has_failed = queues.borrow_mut().begin_delivery(now_ms);
-    let next = queues.borrow_mut().next_names();
-    let mut tables = BTreeMap::new();
-    let mut apart = Vec::new();
-    let mut bytes = 0;
-    for name in next {
-        let number = TableNumber::of(&name).expect("it was noted");
-        if let Entry::Vacant(unread) = tables.entry(number) {
+
+    /// Reads a queue record; `None` if nothing can ever be delivered for it.
+    async fn read(&mut self, bucket: &Bucket, name: &Name, suspects_damage: bool) -> Result<Option<Queued>> {
+        let number = TableNumber::of(name).expect("only the queues of indexes are known");
+        if let Entry::Vacant(unread) = self.tables.entry(number) {
             unread.insert(table_of(bucket, number).await);
         }
-        let Ok(table) = &tables[&number] else { continue };
-        let is_live = |table: &&_| Table::global_indexes(table).any(|(own, _)| own == number);
-        let table = table.as_deref().filter(is_live);
-        let own_table = if bucket.tx.slots().contains(Slot::of(&name).0) {
-            table
-        } else {
-            None
+        let Some(table) = self.tables[&number].clone()? else {
+            return Ok(None);
         };
-        let record = match own_table {
-            Some(_) if has_failed => peek(bucket, &name).await,
-            Some(_) => bucket.tx.get(&name).await,
-            None => None,
-        };
-        match table
-            .zip(record)
-            .and_then(|(table, record)| Queued::of(table, name.clone(), &record))
-        {
-            None => queues.borrow_mut().note(&name, false),
-            Some(queued) if has_failed && peek(bucket, &queued.item).await.is_some_and(|item| item.is_empty()) => {}
-            Some(queued) if bucket.tx.may_clean(&queued.item) && bucket.tx.may_clean(&queued.entry) => {
-                bytes += bucket.tx.operation(queued.deliver(bucket)).await.unwrap_or(0);
-            }
-            Some(queued) => {
-                bytes += queued.item.len() + queued.entry.len();
-                apart.push(queued);
-            }
+        let is_live = table.global_indexes().any(|(own, _)| own == number);
+        if !is_live || !bucket.tx.slots().contains(Slot::of(name).0) {
+            return Ok(None);
         }
-        if bytes >= TURN_BYTES {
+        let record = if suspects_damage {
+            peek(bucket, name).await
+        } else {
+            bucket.tx.get(name).await
+        };
+        let Some(record) = record else { return Ok(None) };
+        let queued = Queued::of(&table, name.clone(), &record);
+        if queued.is_none() {
+            bucket.tx.note_malformed();
+        }
+        Ok(queued)
+    }
+}
+
+/// Delivers the entries that lie within the group, and submits a transaction for the rest.
+pub(crate) async fn sweep(bucket: &Bucket, submit: impl Fn(Delivery)) -> SweepResult {
+    let queues = bucket.tx.memo::<RefCell<Queues>>();
+    let now_ms = bucket.tx.context().time_ms;
+    let progress = SweepProgress::more_if(run_search(bucket, search(bucket, &queues)).await);
+    let is_empty = queues.borrow().names.is_empty();
+    if !is_empty && now_ms < queues.borrow().busy_until_ms {
+        return Ok(progress);
+    }
+    // A delivery runs outside the sweep, which learns of its failure only because its queue records are still there.
+    let last_delivery = async {
+        if !is_empty && queues.borrow_mut().begin_delivery(now_ms) {
+            return Err(SweepError::Other(
+                "a transaction with other groups has not ended".to_owned(),
+            ));
+        }
+        Ok(())
+    };
+    let has_failed = bucket
+        .tx
+        .sweep_item(&Bytes::from_static(b"delivery"), last_delivery)
+        .await
+        .is_err();
+    if is_empty {
+        return Ok(progress);
+    }
+    let next = queues.borrow_mut().next_names();
+    let mut handled = Handled::default();
+    for name in next {
+        let suspects_damage = queues.borrow_mut().failed.remove(&name) || has_failed;
+        let handling = handled.handle(bucket, &name, suspects_damage);
+        if bucket.tx.sweep_item(&name, handling).await.is_err() {
+            queues.borrow_mut().failed.insert(name);
+        }
+        if handled.bytes >= TURN_BYTES {
             break;
         }
     }
+    let apart = handled.apart;
     bucket.tx.set_behind(queues.borrow().names.len() > QUEUED_MAX);
     if apart.is_empty() {
         queues.borrow_mut().busy_until_ms = 0;
@@ -341,28 +391,19 @@ pub(crate) async fn turn(bucket: &Bucket, submit: impl Fn(Delivery)) -> bool {
     for delivery in [own, foreign].into_iter().filter(|all: &Vec<_>| !all.is_empty()) {
         submit(Delivery(delivery));
     }
-    is_searching
+    Ok(progress)
 }
 
-/// Reads a page of the schemas, or of a queue that earlier leaders or a restore have left; true if there is more.
-async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
-    let now_ms = bucket.tx.context().time_ms;
-    let (knows_indexes, next) = {
-        let queues = &mut *queues.borrow_mut();
-        let next = queues
-            .unsearched
-            .first_key_value()
-            .map(|(index, from)| (*index, from.clone()));
-        let is_idle = queues.knows_indexes && (next.is_none() || queues.names.len() > QUEUED_MAX);
-        if is_idle || now_ms < queues.search_due_ms {
-            return false;
+/// Reads a page of the schemas, or of a queue that earlier leaders or a restore have left.
+async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> SweepResult {
+    if queues.borrow().knows_indexes {
+        if queues.borrow().names.len() > QUEUED_MAX {
+            return Ok(SweepProgress::Done);
         }
-        queues.search_due_ms = now_ms + RETRY_MS;
-        (queues.knows_indexes, next)
-    };
-    if let Some((index, from)) = next
-        && knows_indexes
-    {
+        let (index, from) = match queues.borrow().unsearched.first_key_value() {
+            Some((index, from)) => (*index, from.clone()),
+            None => return Ok(SweepProgress::Done),
+        };
         let start = names::bounds(&names::space(index, BACKFILL_QUEUE)).start.max(from);
         let page = page(
             bucket,
@@ -386,7 +427,8 @@ async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> bool {
         queues.knows_indexes = page.next.is_none();
         queues.schemas_from = page.next.unwrap_or_default();
     }
-    let queues = &mut *queues.borrow_mut();
-    queues.search_due_ms = 0;
-    !queues.knows_indexes || !queues.unsearched.is_empty()
+    let queues = queues.borrow();
+    Ok(SweepProgress::more_if(
+        !queues.knows_indexes || !queues.unsearched.is_empty(),
+    ))
 }

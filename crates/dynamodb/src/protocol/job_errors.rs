@@ -61,3 +61,13 @@ impl From<torc_txn::Error> for Error {
         refused(error)
     }
 }
+
+impl From<Error> for torc_txn::SweepError {
+    fn from(error: Error) -> Self {
+        if error == damaged() {
+            Self::Damaged
+        } else {
+            Self::Other(error.message)
+        }
+    }
+}

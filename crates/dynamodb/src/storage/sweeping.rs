@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use torc_txn::{Name, Page, Range, Walk};
+use torc_txn::{Name, Page, Range, SweepProgress, SweepResult, Walk};
 
 use crate::protocol::error::Result;
 use crate::protocol::job_errors::damaged;
@@ -18,10 +18,16 @@ use crate::storage::schema::Table;
 pub(crate) const TURN_BYTES: usize = 1 << 20;
 /// The items that a turn handles. Each costs a read, and clients wait meanwhile.
 pub(crate) const TURN_ITEMS: u32 = 128;
-/// The delay before aborted work is tried again.
+/// The delay before work that has failed or met a lock is tried again.
 pub(crate) const RETRY_MS: u64 = 500;
 /// How long to wait for a damaged record. Repairing it from another node, if one has it, takes far less.
 pub(crate) const REPAIR_MS: u64 = 60_000;
+
+/// Runs a task's search for the work that earlier leaders have left; true if there is more to search. A search that
+/// fails is reported, and does not hold up the work that is already known.
+pub(crate) async fn run_search(bucket: &Bucket, search: impl Future<Output = SweepResult>) -> bool {
+    bucket.tx.sweep_item(&Bytes::from_static(b"search"), search).await == Ok(SweepProgress::More)
+}
 
 /// Reads one record with a scan, which shows the sweep a damaged record as an empty one. A get would abort the sweep.
 pub(crate) async fn peek(bucket: &Bucket, name: &Name) -> Option<Bytes> {

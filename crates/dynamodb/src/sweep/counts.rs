@@ -7,8 +7,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use torc_txn::Name;
+use torc_txn::{Name, SweepProgress, SweepResult};
 
+use crate::protocol::error::Result;
+use crate::protocol::job_errors::damaged;
 use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
@@ -46,8 +48,8 @@ pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
     }
 }
 
-/// Handles the records of counts that were written since the last turn. Returns true if more is due at once.
-pub(super) async fn turn(bucket: &Bucket) -> bool {
+/// Handles the records of counts that were written since the last turn.
+pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
     let written = bucket.tx.memo::<RefCell<Written>>();
     if !bucket.tx.is_split() {
         let Written { records, bytes, sum } = &mut *written.borrow_mut();
@@ -66,33 +68,39 @@ pub(super) async fn turn(bucket: &Bucket) -> bool {
             *sum = sum.wrapping_add(new.unwrap_or(0)).wrapping_sub(old.unwrap_or(0));
         }
         bucket.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
-        return false;
+        return Ok(SweepProgress::Done);
     }
     for _ in 0..TURN_ITEMS {
         let Some((name, _)) = written.borrow_mut().records.pop_first() else {
-            return false;
+            return Ok(SweepProgress::Done);
         };
-        gather(bucket, name).await;
+        // A record that can't be merged still counts where it is, so it is retried only when it is written again.
+        drop(bucket.tx.sweep_item(&name, gather(bucket, &name)).await);
     }
-    true
+    Ok(SweepProgress::More)
 }
 
 /// Merges a record of counts into the one in the group's first slot. A locked record is skipped: it will either be
 /// written again, or can stay as it is.
-async fn gather(bucket: &Bucket, name: Name) -> Option<()> {
-    let number = TableNumber::of(&name)?;
+async fn gather(bucket: &Bucket, name: &Name) -> Result<()> {
+    let number = TableNumber::of(name).ok_or_else(damaged)?;
     let first = names::counts(number, Slot(bucket.tx.slots().first));
-    (name != first && bucket.tx.may_clean(&name) && bucket.tx.may_clean(&first)).then_some(())?;
+    if *name == first || !bucket.tx.may_clean(name) || !bucket.tx.may_clean(&first) {
+        return Ok(());
+    }
     // A dropped table is skipped: its records are being deleted in name order, so a merged record could be left behind.
-    table_of(bucket, number)
-        .await
-        .ok()?
-        .filter(|table| table.number == number)?;
-    let mut counts = Counts::decode(&peek(bucket, &name).await?)?;
+    let table = table_of(bucket, number).await?;
+    if table.is_none_or(|table| table.number != number) {
+        return Ok(());
+    }
+    let Some(record) = peek(bucket, name).await else {
+        return Ok(());
+    };
+    let mut counts = Counts::decode(&record).ok_or_else(damaged)?;
     if let Some(record) = peek(bucket, &first).await {
-        counts.add(Counts::decode(&record)?);
+        counts.add(Counts::decode(&record).ok_or_else(damaged)?);
     }
     bucket.put_counts(first, &counts);
-    bucket.tx.delete(name);
-    Some(())
+    bucket.tx.delete(name.clone());
+    Ok(())
 }

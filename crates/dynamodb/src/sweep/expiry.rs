@@ -5,14 +5,16 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use torc_txn::{Name, TimeIndex};
+use torc_txn::{Name, SweepError, SweepProgress, SweepResult, TimeIndex};
 
 use crate::items::write::delete;
 use crate::protocol::error::Result;
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{Slot, TableNumber};
 use crate::storage::schema::Table;
-use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::storage::sweeping::{
+    REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, run_search, table_of,
+};
 use crate::ttl::schedule::{ExpiryCursor, ExpirySchedule, PAGE_RECORDS, search};
 use crate::ttl::{self, Expiry};
 use crate::value::StoredItem;
@@ -20,14 +22,14 @@ use crate::value::StoredItem;
 /// As at AWS, a date that is more than five years old is taken for a mistake, and the item stays.
 const AGE_SECONDS_MAX: u64 = 1_826 * 86_400;
 
-/// Deletes a bounded number of expired items. Returns true if more is due at once.
-pub(super) async fn turn(bucket: &Bucket) -> bool {
+/// Deletes a bounded number of expired items.
+pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
     let schedule = bucket.tx.memo::<RefCell<ExpirySchedule>>();
     let context = bucket.tx.context();
-    schedule.borrow_mut().recover(context.time_ms);
-    let is_searching = search(bucket, &schedule).await;
+    schedule.borrow_mut().resume_postponed(context.time_ms);
+    let is_searching = run_search(bucket, search(bucket, &schedule)).await;
     if context.is_wall_clock_skewed {
-        return is_searching;
+        return Ok(SweepProgress::more_if(is_searching));
     }
     let mut turn = Turn {
         bucket,
@@ -39,15 +41,20 @@ pub(super) async fn turn(bucket: &Bucket) -> bool {
     };
     let records_max = turn.records_left;
     while !turn.is_over() {
-        let Some((slot, from)) = schedule.borrow_mut().visit(turn.now) else {
+        let Some((slot, from)) = schedule.borrow().first_due(turn.now) else {
             break;
         };
-        let next = turn.expire_slot(slot, from).await;
+        let second = from.second;
+        let expiring = async { Result::Ok(turn.expire_slot(slot, from).await) };
+        let next = bucket.tx.sweep_item(&ttl::slot_end(slot), expiring).await;
+        // An abort rolls the deletions back, so the slot's position changes only now.
         bucket.tx.settle();
         let mut schedule = schedule.borrow_mut();
-        schedule.visiting = None;
-        if let Some(next) = next {
-            schedule.note(slot, next);
+        schedule.remove(slot);
+        match next {
+            Ok(Some(next)) => schedule.note(slot, next),
+            Ok(None) => {}
+            Err(_) => schedule.postpone(slot, second, context.time_ms + RETRY_MS),
         }
     }
     let swept = u64::from(records_max - turn.records_left);
@@ -56,7 +63,9 @@ pub(super) async fn turn(bucket: &Bucket) -> bool {
         Some(lag_ms) => bucket.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
         None => bucket.tx.note_swept(TimeIndex::OfLanguage, swept, None),
     }
-    is_searching || schedule.borrow().is_due(turn.now)
+    Ok(SweepProgress::more_if(
+        is_searching || schedule.borrow().is_due(turn.now),
+    ))
 }
 
 /// One bounded run of deletions, with the budget that it has left and the schemas that it has read.
@@ -95,11 +104,20 @@ impl Turn<'_> {
                 break;
             }
             self.records_left -= 1;
-            if self.expire(second, &name.slice_ref(item)).await.is_ok() {
-                self.bucket.tx.delete(name);
-            } else {
-                let until_ms = self.bucket.tx.context().time_ms + REPAIR_MS;
-                self.schedule.borrow_mut().postpone(slot, second, until_ms);
+            let tx = &self.bucket.tx;
+            let result = tx.sweep_item(&name, self.expire(second, &name.slice_ref(item))).await;
+            match result {
+                Ok(()) => tx.delete(name),
+                Err(error) => {
+                    let delay_ms = if error == SweepError::Damaged {
+                        REPAIR_MS
+                    } else {
+                        RETRY_MS
+                    };
+                    self.schedule
+                        .borrow_mut()
+                        .postpone(slot, second, tx.context().time_ms + delay_ms);
+                }
             }
         }
         // A page without work costs a read too.

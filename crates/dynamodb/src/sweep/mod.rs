@@ -4,7 +4,7 @@
 //! due. In a split bucket each Raft group sweeps its own slots (ranges of key hashes), and skips locked ones.
 //!
 //! An abort may end a piece at any read. So work is made permanent with `Tx::settle` before it counts as done in
-//! memory. Aborted work is postponed for a while, so that what aborts every time does not hold up the rest.
+//! memory.
 
 mod backfill;
 mod clear;
@@ -17,9 +17,8 @@ pub(crate) mod tasks;
 
 pub(crate) use tasks::on_rescue;
 
-use std::cell::Cell;
-
 use torc_txn::feed::Write;
+use torc_txn::{Job, SweepResult, SweepTask};
 
 use crate::command::commands;
 use crate::idempotency;
@@ -29,8 +28,6 @@ use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, SYSTEM, Slot, TableNumber};
 use crate::ttl::{self, schedule};
 
-const TURNS: u8 = 5;
-
 commands! {
     /// The jobs that a group's sweep submits for work that involves other groups.
     Request {
@@ -39,27 +36,26 @@ commands! {
     }
 }
 
-/// Which kind of work has the first turn. It rotates with each piece, since an abort cancels the turns that follow.
-#[derive(Default)]
-struct First(Cell<u8>);
+/// Lists the sweep's work. `job_of` encodes the requests that involve other groups.
+pub(crate) fn sweep_tasks(job_of: fn(Request) -> Job) -> Vec<SweepTask> {
+    vec![
+        task("expiry of items", expiry::sweep),
+        task("backfill or deletion of tables", async move |bucket| {
+            task_runner::sweep(bucket, |report| bucket.tx.run_apart(job_of(Request::Report(report)))).await
+        }),
+        task("expiry of stored replies", idempotency::records::sweep),
+        task("delivery of index entries", async move |bucket| {
+            queues::sweep(bucket, |delivery| {
+                bucket.tx.run_apart(job_of(Request::Deliver(delivery)))
+            })
+            .await
+        }),
+        task("merging of item counts", counts::sweep),
+    ]
+}
 
-/// Runs one piece of the sweep, and hands jobs that involve other groups to `submit`. Returns true if more is due at
-/// once.
-pub(crate) async fn run_piece(bucket: &Bucket, submit: impl Fn(Request)) -> bool {
-    let memo = bucket.tx.memo::<First>();
-    let first = memo.0.replace((memo.0.get() + 1) % TURNS);
-    let mut is_more = false;
-    for turn in first..first + TURNS {
-        is_more |= match turn % TURNS {
-            0 => expiry::turn(bucket).await,
-            1 => task_runner::turn(bucket, |report| submit(Request::Report(report))).await,
-            2 => idempotency::records::sweep(bucket).await,
-            3 => queues::turn(bucket, |delivery| submit(Request::Deliver(delivery))).await,
-            _ => counts::turn(bucket).await,
-        };
-        bucket.tx.settle();
-    }
-    is_more
+fn task(name: &'static str, run: impl AsyncFn(&Bucket) -> SweepResult + 'static) -> SweepTask {
+    SweepTask::new(name, async move |tx| run(&Bucket::new(tx.clone())).await)
 }
 
 /// Implements [`Language::on_writes`](torc_txn::Language::on_writes). A job tells the sweep directly of the expiry

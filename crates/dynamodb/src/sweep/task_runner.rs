@@ -5,12 +5,13 @@
 use std::cell::RefCell;
 
 use torc_txn::limits::PAGE_RECORDS_MAX;
+use torc_txn::{SweepError, SweepProgress, SweepResult};
 
 use crate::indexes::queues;
 use crate::mutants::{Mutant, active};
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds};
-use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, page, peek};
+use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, page, peek, run_search};
 use crate::sweep::completion::CompletionReport;
 use crate::sweep::tasks::{BackgroundTask, Delay, StepOutcome, TaskKind, TaskProgress, TaskSchedule, is_live};
 use crate::sweep::{backfill, clear, repair};
@@ -18,34 +19,40 @@ use crate::sweep::{backfill, clear, repair};
 /// The longest pause between a Raft group's repeated reports that its part of a task is done, in milliseconds.
 const REPORT_MS_MAX: u64 = 10_000;
 
-/// Works on the next task that is due. Returns true if more is due at once.
-pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> bool {
+/// Works on the next task that is due.
+pub(super) async fn sweep(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> SweepResult {
     let schedule = bucket.tx.memo::<RefCell<TaskSchedule>>();
     let context = bucket.tx.context();
-    let is_searching = search(bucket, &schedule).await;
+    let is_searching = run_search(bucket, search(bucket, &schedule)).await;
     let Some((task, delay)) = schedule.borrow().next(&context) else {
-        return is_searching;
+        return Ok(SweepProgress::more_if(is_searching));
     };
     let due_ms = context.time_ms + RETRY_MS;
     schedule.borrow_mut().last = Some(task);
-    schedule.borrow_mut().tasks.insert(task, Delay { due_ms, ..delay });
     let since_ms = delay.damaged_since_ms.unwrap_or(context.time_ms);
-    let outcome = work(bucket, task, context.time_ms >= since_ms + REPAIR_MS, submit).await;
+    let working = async {
+        match work(bucket, task, context.time_ms >= since_ms + REPAIR_MS, submit).await {
+            StepOutcome::Damaged(_) => Err(SweepError::Damaged),
+            outcome => Ok(outcome),
+        }
+    };
+    let outcome = bucket.tx.sweep_item(&task.name(), working).await;
     bucket.tx.settle();
     let mut schedule = schedule.borrow_mut();
     let next = match outcome {
-        StepOutcome::Done => None,
-        StepOutcome::More(_) => Some(Delay::default()),
-        StepOutcome::Waits => Some(Delay {
+        Ok(StepOutcome::Done) => None,
+        Ok(StepOutcome::More(_)) => Some(Delay::default()),
+        Ok(StepOutcome::Waits) => Some(Delay {
             due_ms: context.time_ms + 1,
             ..delay
         }),
-        StepOutcome::Damaged(_) => Some(Delay {
+        Ok(StepOutcome::Damaged(_)) | Err(SweepError::Damaged) => Some(Delay {
             due_ms,
             damaged_since_ms: Some(since_ms),
             ..delay
         }),
-        StepOutcome::Reported => {
+        Err(_) => Some(Delay { due_ms, ..delay }),
+        Ok(StepOutcome::Reported) => {
             let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
             Some(Delay {
                 due_ms: context.time_ms + report_ms,
@@ -56,17 +63,17 @@ pub(super) async fn turn(bucket: &Bucket, submit: impl Fn(CompletionReport)) -> 
     };
     schedule.tasks.remove(&task);
     schedule.tasks.extend(next.map(|next| (task, next)));
-    is_searching || schedule.next(&context).is_some()
+    Ok(SweepProgress::more_if(
+        is_searching || schedule.next(&context).is_some(),
+    ))
 }
 
-/// Reads a page of the tasks that earlier leaders have left; true if there are more.
-async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
-    let now_ms = bucket.tx.context().time_ms;
-    let from = schedule.borrow().search_from.clone();
-    if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
-        return false;
+/// Reads a page of the tasks that earlier leaders have left.
+async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> SweepResult {
+    if schedule.borrow().is_complete {
+        return Ok(SweepProgress::Done);
     }
-    schedule.borrow_mut().search_due_ms = now_ms + RETRY_MS;
+    let from = schedule.borrow().search_from.clone();
     let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::TASKS));
     let page = page(bucket, start.max(from), end, PAGE_RECORDS_MAX).await;
     let mut schedule = schedule.borrow_mut();
@@ -74,9 +81,8 @@ async fn search(bucket: &Bucket, schedule: &RefCell<TaskSchedule>) -> bool {
         schedule.tasks.entry(task).or_default();
     }
     schedule.is_complete = page.next.is_none();
-    schedule.search_due_ms = 0;
     schedule.search_from = page.next.unwrap_or_default();
-    !schedule.is_complete
+    Ok(SweepProgress::more_if(!schedule.is_complete))
 }
 
 /// Does one page of a task. With `skips_damage`, the task passes over damaged records instead of waiting for their

@@ -87,7 +87,6 @@ pub(super) struct TaskSchedule {
     pub search_from: Name,
     /// True once that search has found all tasks.
     pub is_complete: bool,
-    pub search_due_ms: u64,
 }
 
 /// When a task is next worked on.

@@ -7,11 +7,11 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use torc_txn::limits::PAGE_RECORDS_MAX;
-use torc_txn::{JobContext, Name};
+use torc_txn::{JobContext, Name, SweepProgress, SweepResult};
 
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, Slot};
-use crate::storage::sweeping::{RETRY_MS, TURN_ITEMS, page};
+use crate::storage::sweeping::{TURN_ITEMS, page};
 use crate::ttl::names::{parse_record_name, slot_end};
 
 /// The records in one scan. It is small, because most slots have few records that are due.
@@ -20,7 +20,7 @@ pub(crate) const PAGE_RECORDS: u32 = 16;
 const SEARCH_PAGES: usize = 64;
 
 /// A position among the expiry records of a slot. An empty item name stands for the start of the second.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ExpiryCursor {
     pub second: u64,
     pub item: Name,
@@ -40,8 +40,6 @@ pub(crate) struct ExpirySchedule {
     firsts: BTreeMap<Slot, ExpiryCursor>,
     /// The slots of `firsts`, ordered by the second of their position.
     queue: BTreeSet<(u64, Slot)>,
-    /// The slot that the running turn works on. If the next turn finds one here, the last turn was aborted.
-    pub visiting: Option<(Slot, u64)>,
     /// The slots whose work was aborted or met a lock or damage, each with its first second. They are tried again at
     /// `retry_ms`.
     postponed: BTreeMap<Slot, u64>,
@@ -49,7 +47,6 @@ pub(crate) struct ExpirySchedule {
     /// The name at which a new leader's search for expiry records continues; empty at first.
     search_from: Name,
     is_complete: bool,
-    search_due_ms: u64,
     /// The expiry records written since the last turn. The next turn handles that many more, to keep up with the
     /// writers.
     pub added: u32,
@@ -90,11 +87,16 @@ impl ExpirySchedule {
         Some(lag_ms.min(context.time_ms.saturating_sub(since_ms)))
     }
 
-    /// Takes the slot that has been due longest out of the schedule. `now` is in seconds since 1970.
-    pub(crate) fn visit(&mut self, now: u64) -> Option<(Slot, ExpiryCursor)> {
-        let (second, slot) = self.is_due(now).then(|| self.queue.pop_first())??;
-        self.visiting = Some((slot, second));
-        self.firsts.remove_entry(&slot)
+    /// The slot that has been due longest, with its position. `now` is in seconds since 1970.
+    pub(crate) fn first_due(&self, now: u64) -> Option<(Slot, ExpiryCursor)> {
+        let (_, slot) = self.queue.first().filter(|(second, _)| *second <= now)?;
+        Some((*slot, self.firsts[slot].clone()))
+    }
+
+    pub(crate) fn remove(&mut self, slot: Slot) {
+        if let Some(first) = self.firsts.remove(&slot) {
+            self.queue.remove(&(first.second, slot));
+        }
     }
 
     pub(crate) fn postpone(&mut self, slot: Slot, second: u64, until_ms: u64) {
@@ -103,11 +105,8 @@ impl ExpirySchedule {
         self.retry_ms = Some(self.retry_ms.unwrap_or(u64::MAX).min(until_ms));
     }
 
-    /// Postpones the slot of an aborted turn, and puts the postponed slots back once their retry is due.
-    pub(crate) fn recover(&mut self, now_ms: u64) {
-        if let Some((slot, second)) = self.visiting.take() {
-            self.postpone(slot, second, now_ms + RETRY_MS);
-        }
+    /// Puts the postponed slots back once their retry is due.
+    pub(crate) fn resume_postponed(&mut self, now_ms: u64) {
         if self.retry_ms.take_if(|retry_ms| *retry_ms <= now_ms).is_some() {
             for (slot, second) in std::mem::take(&mut self.postponed) {
                 self.note(slot, ExpiryCursor::start_of(second));
@@ -124,14 +123,12 @@ pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
     schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - TURN_ITEMS);
 }
 
-/// Searches for each slot's first record among those that earlier leaders have left. Returns true if there may be more.
-pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) -> bool {
-    let now_ms = bucket.tx.context().time_ms;
+/// Searches for each slot's first record among those that earlier leaders have left.
+pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) -> SweepResult {
     for _ in 0..SEARCH_PAGES {
-        if schedule.borrow().is_complete || now_ms < schedule.borrow().search_due_ms {
-            return false;
+        if schedule.borrow().is_complete {
+            return Ok(SweepProgress::Done);
         }
-        schedule.borrow_mut().search_due_ms = now_ms + RETRY_MS;
         let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::EXPIRIES));
         let start = start.max(schedule.borrow().search_from.clone());
         let page = page(bucket, start, end, PAGE_RECORDS).await;
@@ -142,8 +139,7 @@ pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) 
         }
         let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));
         schedule.is_complete = page.next.is_none();
-        schedule.search_due_ms = 0;
         schedule.search_from = page.next.max(next_slot).unwrap_or_default();
     }
-    true
+    Ok(SweepProgress::More)
 }

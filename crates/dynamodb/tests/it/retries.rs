@@ -189,6 +189,7 @@ fn the_sweep_deletes_old_replies_despite_short_pages_aborts_and_new_leaders() {
         if round == 9 {
             db.bucket.0.change_leader();
         }
+        db.bucket.0.pass(1_000);
         db.bucket.0.abort_after = Some(round % 8);
         db.bucket.0.sweep_once();
     }

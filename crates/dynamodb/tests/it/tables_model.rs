@@ -155,6 +155,7 @@ impl Run {
     fn check(&mut self) {
         self.db.bucket.0.abort_after = None;
         (0..2).for_each(|_| wait(&mut self.db, 500));
+        await_backoff(&mut self.db);
         self.follow_expiry();
         assert!(!self.items.values().any(|item| self.is_expired(item)));
         let shown = describe(&mut self.db);
@@ -184,6 +185,7 @@ fn run(events: &[Event], page_records_max: u32, is_dropped_midway: bool) {
     run.db.bucket.0.abort_after = None;
     run.db.ok("DeleteTable", orders(json!({})));
     wait(&mut run.db, 500);
+    await_backoff(&mut run.db);
     assert!(
         remaining_records(&run.db).is_empty(),
         "{:?}",
@@ -225,5 +227,12 @@ fn the_planted_bugs_of_backfills_are_caught() {
             result.is_err_and(|error| error.to_string().contains("filtered scan")),
             "{mutant:?}"
         );
+    }
+}
+
+/// A task that was aborted several times in a row backs off for up to eight seconds.
+fn await_backoff(db: &mut Db) {
+    if !db.bucket.0.database().sweep_failures().is_empty() {
+        wait(db, 8_000);
     }
 }

@@ -1,5 +1,7 @@
 //! The sweep: expiry, backfills and drops, and what must not hold them up.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde_json::{Value, json};
 
@@ -67,6 +69,12 @@ fn damage(db: &mut Db, prefix: &[u8], position: usize) -> (Bytes, Bytes) {
     let name = names_under(db, prefix).remove(position);
     let record = db.bucket.0.records.insert(name.clone(), Bytes::new());
     (name, record.unwrap())
+}
+
+/// The names of the sweep's tasks that fail.
+fn failing(db: &Db) -> Vec<&'static str> {
+    let failures = db.bucket.0.database().sweep_failures();
+    failures.iter().map(|failure| failure.task).collect()
 }
 
 #[test]
@@ -256,11 +264,13 @@ fn a_backfill_waits_a_minute_for_the_repair_of_an_item() {
         add_index(&mut db);
         (0..59).for_each(|_| wait(&mut db, 1_000));
         assert_eq!(shown_index(&mut db), ("CREATING".into(), 4));
+        assert_eq!(failing(&db), ["backfill or deletion of tables"]);
         if is_repaired {
             db.bucket.0.records.insert(name, record);
         }
         wait(&mut db, 2_000);
         assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 9 + u64::from(is_repaired)));
+        assert!(failing(&db).is_empty());
     }
 }
 
@@ -285,9 +295,37 @@ fn damage_holds_up_only_the_items_that_it_concerns_and_only_until_its_repair() {
             (count(&mut db, "other"), names_under(&db, b"\0\x02I").len()),
             (json!(0), left)
         );
+        assert_eq!(failing(&db), ["expiry of items"]);
         db.bucket.0.records.insert(name, record);
         wait(&mut db, 60_000);
+        assert!(failing(&db).is_empty());
         assert_eq!(count(&mut db, "Orders"), 0);
+    }
+}
+
+#[test]
+fn an_abort_at_any_read_is_reported_for_its_task_until_that_succeeds() {
+    let mut reported = BTreeSet::new();
+    for steps in 0..50 {
+        let mut db = Db::default();
+        fill(&mut db, "Orders", 1, NOW + 100);
+        db.ok("UpdateTimeToLive", ttl("Orders", "until", true));
+        put(&mut db, "Orders", "expired", until(NOW));
+        add_index(&mut db);
+        db.bucket.0.abort_after = Some(steps);
+        db.bucket.0.sweep_once();
+        reported.extend(failing(&db));
+        wait(&mut db, 0);
+        assert!(failing(&db).is_empty(), "after {steps} steps");
+        assert_eq!(shown_index(&mut db), ("ACTIVE".into(), 1));
+    }
+    for task in [
+        "expiry of items",
+        "backfill or deletion of tables",
+        "expiry of stored replies",
+        "delivery of index entries",
+    ] {
+        assert!(reported.contains(task), "{task}");
     }
 }
 

@@ -4,9 +4,9 @@
 use std::cell::Cell;
 
 use torc_txn::names::end_of;
-use torc_txn::{Range, Tx};
+use torc_txn::{Range, SweepProgress, SweepResult, Tx};
 
-use crate::commands::sweep::Swept;
+use crate::commands::sweep::{Swept, Task};
 use crate::limits::HISTORY_MS;
 use crate::protocol::error::{Error, Result};
 use crate::storage::history::History;
@@ -57,10 +57,13 @@ pub(crate) fn compact(history: &mut History<'_>, revision: i64) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn sweep(tx: &Tx) -> Result<Swept> {
+pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     let term = tx.memo::<Term>();
     let now_ms = tx.context().time_ms;
     let mut history = History::open(tx).await?;
+    if history.state.is_loading {
+        return Ok(SweepProgress::Done);
+    }
     let mut swept = Swept::default();
     if tx.context().must_free_space() {
         // A deletion frees nothing until it is compacted, and Kubernetes compacts only after a put, which is refused.
@@ -90,7 +93,7 @@ pub(crate) async fn sweep(tx: &Tx) -> Result<Swept> {
     if term.aging_due_ms.get() <= now_ms && !tx.context().must_free_space() {
         swept.lag_ms.get_or_insert(0);
     }
-    Ok(swept)
+    Ok(swept.report(tx, Task::Compaction))
 }
 
 /// Raises the floor over a page of events that are older than [`HISTORY_MS`]. Returns when to look again.

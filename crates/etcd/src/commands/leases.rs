@@ -5,9 +5,9 @@ use std::cell::{Cell, RefCell};
 use bytes::Bytes;
 use torc_txn::limits::{ITEM_BYTES, PAGE_RECORDS_MAX};
 use torc_txn::names::end_of;
-use torc_txn::{Name, Range, Tx, Walk};
+use torc_txn::{Name, Range, SweepProgress, SweepResult, Tx, Walk};
 
-use crate::commands::sweep::{RETRY_MS, Swept, attempt};
+use crate::commands::sweep::{Swept, Task};
 use crate::limits::{LEASE_SECONDS_MAX, LEASE_SECONDS_MIN};
 use crate::mutants::{Mutant, active};
 use crate::protocol::error::{Error, Result};
@@ -25,6 +25,8 @@ const DEADLINES_PER_PIECE: u32 = 64;
 const STALL_MS: u64 = 1_500;
 /// After a stall no lease is revoked for so long, since its renewal may be waiting in the leader's queue.
 const AFTER_STALL_MS: u64 = 500;
+/// A revocation that has failed is tried again after this time.
+const RETRY_MS: u64 = 10_000;
 
 /// What a leader knows of the leases, for its term.
 struct Term {
@@ -35,8 +37,6 @@ struct Term {
     /// The group's time of the last sweep, and of the first one after a stall while that has yet to be got over.
     swept_ms: Cell<Option<u64>>,
     resumed_ms: Cell<Option<u64>>,
-    /// The lease that the sweep is at. If the next piece finds it set, that lease has aborted the last one.
-    under_way: Cell<Option<i64>>,
 }
 
 impl Term {
@@ -56,7 +56,6 @@ impl Default for Term {
             first_deadline: RefCell::new(names::deadline(0, 0)),
             swept_ms: Cell::new(None),
             resumed_ms: Cell::new(None),
-            under_way: Cell::new(None),
         }
     }
 }
@@ -180,39 +179,40 @@ pub(crate) async fn list(tx: &Tx) -> Result<LeaseLeasesResponse> {
 }
 
 /// Revokes some of the leases that have ended, each in a revision of its own.
-pub(crate) async fn sweep(tx: &Tx) -> Swept {
+pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
+    // No lease can be revoked without the bucket's state, so its failure is the whole task's.
+    if History::open(tx).await?.state.is_loading {
+        return Ok(SweepProgress::Done);
+    }
     term_began_ms(tx);
     let term = tx.memo::<Term>();
     let now_ms = tx.context().time_ms;
+    let may_revoke = term.may_revoke(now_ms);
     let lag_ms = |name: &Name| names::time_in(name).and_then(|at_ms| now_ms.checked_sub(at_ms));
     let start = term.first_deadline.borrow().clone();
-    let end = end_of(names::DEADLINES);
-    if !term.may_revoke(now_ms) || lag_ms(&start).is_none() {
-        return Swept::default();
+    if lag_ms(&start).is_none() {
+        return Ok(Swept::default().report(tx, Task::Leases));
     }
+    if !may_revoke {
+        return Ok(SweepProgress::Waiting);
+    }
+    let end = end_of(names::DEADLINES);
     let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_PIECE)).await;
     let mut first = page.next.unwrap_or(end);
     let mut records = 0;
     for (name, _) in page.records {
-        let due = if lag_ms(&name).is_some() {
-            names::lease_in(&name)
-        } else {
-            None
+        let has_time = records == 0 || !tx.should_yield();
+        let id = match names::lease_in(&name) {
+            Some(id) if has_time && lag_ms(&name).is_some() => id,
+            _ => {
+                first = first.min(name);
+                break;
+            }
         };
-        let id = if records == 0 || !tx.should_yield() { due } else { None };
-        let Some(id) = id else {
-            first = first.min(name);
-            break;
-        };
-        let was_aborted = term.under_way.replace(Some(id)) == Some(id);
-        let outcome = if was_aborted {
-            None
-        } else {
-            attempt(tx, on_due(tx, id)).await
-        };
-        term.under_way.set(None);
+        let item = Bytes::copy_from_slice(&id.to_be_bytes());
+        let outcome = tx.sweep_item(&item, tx.operation(on_due(tx, id))).await;
         tx.delete(name);
-        if let Some(moved) = outcome.unwrap_or_else(|| Some(postpone(tx, id))) {
+        if let Some(moved) = outcome.unwrap_or_else(|_| Some(postpone(tx, id))) {
             first = first.min(moved);
         }
         tx.settle();
@@ -221,7 +221,7 @@ pub(crate) async fn sweep(tx: &Tx) -> Swept {
     // An abort rolls deletions back, so the cursor is saved only now.
     let lag_ms = lag_ms(&first);
     term.first_deadline.replace(first);
-    Swept { records, lag_ms }
+    Ok(Swept { records, lag_ms }.report(tx, Task::Leases))
 }
 
 /// Revokes a lease whose deadline record is due. If it was renewed, returns the name of its new deadline record.

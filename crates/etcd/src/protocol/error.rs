@@ -160,6 +160,16 @@ impl From<torc_txn::Error> for Error {
     }
 }
 
+impl From<Error> for torc_txn::SweepError {
+    fn from(error: Error) -> Self {
+        if error.code == Code::DataLoss {
+            Self::Damaged
+        } else {
+            Self::Other(error.message.into_owned())
+        }
+    }
+}
+
 impl std::fmt::Display for Error {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str(&self.message)

@@ -142,6 +142,10 @@ table! {
         "several replicas of a partition are on one machine, and fail together",
         "Wait if partitions are moving. Otherwise add machines, so that each data centre and rack has one for each of \
          its replicas. Nodes of one machine must name the same dc and rack.";
+    UPGRADE_HELD = "upgrade_held", Warning, Cluster, "operations/upgrades.md#hold-an-upgrade",
+        alert "TorcUpgradeHeld" after "15m":
+        "an upgrade has been held for over a week, so the new release's features are still off",
+        "If the new release works, run `torc cluster upgrade finalize`. Otherwise go back to the previous release.";
     SINGLE_NODE = "single_node", Notice, Cluster, "operations/cluster-changes.md#grow":
         "the cluster has one node, so each record has one copy",
         "Add two nodes. Until then, only a backup survives the loss of this disk.";
@@ -250,6 +254,11 @@ table! {
         alert "TorcBacklogGrows" after "10m":
         "the backlog of background work has grown for an hour",
         "Bring back nodes that are down, and lift a pause or --rate of `torc admin WORK`. Otherwise add nodes.";
+    SWEEP_FAILS = "sweep_fails", Warning, Node, "internals/transactions.md#failures-of-the-sweep",
+        alert "TorcSweepFails" after "5m":
+        "background work of a consistent bucket, such as expiry, has kept failing at its leader for half a minute",
+        "The finding names the task and the cause. Follow the findings about corrupt records, slow disks or stopped \
+         groups. The leader tries again by itself.";
     WORK_PAUSED = "work_paused", Warning, Node, "reference/cli.md#background-work",
         alert "TorcBackgroundWorkPaused" after "6h":
         "background work is paused",

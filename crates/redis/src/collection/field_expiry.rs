@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use bytes::Bytes;
 use torc_txn::codec::Reader;
 use torc_txn::names::{Name, TIMED_KEYS, end_of, lasting};
-use torc_txn::{Expiry, Kind, Range, TimeIndex};
+use torc_txn::{Expiry, Kind, Range, SweepProgress, SweepResult, TimeIndex};
 
 use crate::collection::Collection;
 use crate::collection::rows::packed;
@@ -26,6 +26,8 @@ use crate::protocol::reserved_keys::STAGING_PREFIX;
 const BY_FIELD: u64 = 0;
 /// Hashes that one step of the sweep opens. Each may lose many fields, and clients wait meanwhile.
 const HASHES_PER_PIECE: u32 = 64;
+/// The sweep returns to a hash that it could not open after this time.
+const RETRY_MS: u64 = 10_000;
 
 /// Where the sweep resumes: the index has no record below this name. A new leader begins at the start of the index.
 #[derive(Default)]
@@ -251,7 +253,10 @@ impl<'a> Collection<'a> {
                 return self.set_expiry(field, Some(row.expiry(self.tx, clock))).await;
             }
         }
-        self.remove(field).await?.then_some(()).ok_or(Error::DAMAGED)
+        if !self.remove(field).await? {
+            return Err(Error::DAMAGED);
+        }
+        Ok(())
     }
 
     async fn reopened(mut self, length_before: u64) -> Result<Self> {
@@ -282,8 +287,8 @@ impl<'a> Collection<'a> {
     }
 }
 
-/// Does one bounded step of the sweep of expired fields. Returns true if more is due.
-pub(crate) async fn sweep(tx: &Tx) -> bool {
+/// Does one bounded step of the sweep of expired fields.
+pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     let prefix = lasting(TIMED_KEYS, b"");
     let swept = tx.memo::<Swept>();
     if let Some(brought) = tx.take_lowest_timed_key() {
@@ -294,7 +299,7 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
     let now = name_of(due_ms, b"");
     if from >= now || tx.keeps_expired() {
         tx.note_swept(TimeIndex::OfLanguage, 0, None);
-        return false;
+        return Ok(SweepProgress::Done);
     }
     let mut page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_PIECE)).await;
     page.records.retain(|(name, _)| !tx.has_left(name));
@@ -314,20 +319,29 @@ pub(crate) async fn sweep(tx: &Tx) -> bool {
         .take_while(|(name, _)| *name < now && !tx.should_yield())
     {
         if !tx.may_clean(&name) {
-            return false;
+            return Ok(SweepProgress::Done);
         }
         let key = name.slice(name.len().min(now.len())..);
         tx.delete(name);
         tx.note_swept(TimeIndex::OfLanguage, 1, lag_ms);
-        if !key.starts_with(STAGING_PREFIX) {
-            // A key of another type, or a damaged one, must not hold up the others.
-            if let Ok(hash) = tx.operation(Collection::open(tx, &key, Kind::Hash)).await {
-                // More of its fields may be due at the same time.
-                hash.enter_in_index();
-            }
+        if !key.starts_with(STAGING_PREFIX) && tx.sweep_item(&key, expire_fields(tx, &key)).await.is_err() {
+            // The hash gets a later entry in the index, so that it does not hold up the others.
+            tx.put(name_of(due_ms + RETRY_MS, &key), Bytes::new());
         }
     }
-    from < now
+    Ok(SweepProgress::more_if(from < now))
+}
+
+/// Opens a hash, which removes its due fields.
+async fn expire_fields(tx: &Tx, key: &Bytes) -> Result<()> {
+    match tx.operation(Collection::open(tx, key, Kind::Hash)).await {
+        // More of its fields may be due at the same time.
+        Ok(hash) => hash.enter_in_index(),
+        // The index may name a key that has since become another type.
+        Err(error) if error == Error::WRONG_TYPE => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
 }
 
 /// Converts a time from one clock to another, given that they now show `from_ms` and `to_ms`.

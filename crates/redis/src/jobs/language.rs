@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use torc_txn::kv::ListedPage;
-use torc_txn::{Job, Language, LanguageId, Languages, Trim};
+use torc_txn::{Job, Language, LanguageId, Languages, SweepProgress, SweepTask, Trim};
 
 use crate::collection::{field_expiry, trims};
 use crate::commands::collections::additions::Additions;
@@ -86,12 +86,19 @@ impl Language for Redis {
         }
     }
 
-    async fn sweep(self: Rc<Self>, tx: Rc<torc_txn::Tx>) -> bool {
-        let tx = self.tx(tx);
-        notify_of_deletions(&tx);
-        let is_more = field_expiry::sweep(&tx).await;
-        notify_of_deletions(&tx);
-        is_more
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
+        let redis = self.clone();
+        let notifications = SweepTask::new("notification of deleted keys", async move |tx| {
+            notify_of_deletions(&redis.tx(tx.clone()));
+            Ok(SweepProgress::Done)
+        });
+        let field_expiry = SweepTask::new("expiry of hash fields", async move |tx| {
+            let tx = self.tx(tx.clone());
+            let progress = field_expiry::sweep(&tx).await?;
+            notify_of_deletions(&tx);
+            Ok(progress)
+        });
+        vec![notifications, field_expiry]
     }
 
     async fn sweep_trim(self: Rc<Self>, tx: Rc<torc_txn::Tx>, trim: Trim, work_max: usize) -> bool {

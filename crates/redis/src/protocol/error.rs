@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use torc_txn::SweepError;
 use torc_txn::limits::{HELD_BYTES_MAX, KEY_BYTES_MAX};
 
 use crate::limits::{REPLY_DEPTH_MAX, REPLY_ITEMS_MAX};
@@ -62,6 +63,16 @@ impl Error {
     /// The line that the client sees, without the leading `-`.
     pub fn into_text(self) -> Cow<'static, str> {
         self.0
+    }
+}
+
+impl From<Error> for SweepError {
+    fn from(error: Error) -> Self {
+        if error == Error::DAMAGED {
+            Self::Damaged
+        } else {
+            Self::Other(error.0.into_owned())
+        }
     }
 }
 

@@ -151,6 +151,10 @@ proptest! {
             }
         }
         memory.abort_after = None;
+        while !memory.database().sweep_failures().is_empty() {
+            memory.sweep();
+            memory.pass(250);
+        }
         memory.sweep();
         let records = b"HXN".map(|space| records_in(&memory, space));
         compare(&mut memory, &mut model, &["keys *".to_owned()], false);

@@ -91,6 +91,18 @@ fn expiry_and_eviction_are_published_once_whoever_deletes_the_key() {
 }
 
 #[test]
+fn an_expiry_is_published_once_wherever_the_sweep_is_aborted() {
+    for steps in 0..10 {
+        let mut memory = notifying("Ex");
+        ask(&mut memory, "SET a 1 PX 5");
+        memory.pass(6);
+        memory.abort_after = Some(steps);
+        let published = String::from_iter((0..3).map(|_| told(&memory.sweep_once())));
+        assert_eq!(published, "expired a", "after {steps} steps");
+    }
+}
+
+#[test]
 fn a_reader_of_changes_gets_each_key_or_is_told_that_it_has_lost_the_thread() {
     let mut memory = Memory::new(None);
     let mut cursor = ChangeCursor::default();

@@ -1,7 +1,11 @@
 //! The expiry sweep deletes all that is dead, in bounded pieces, and nothing else.
 
+use std::collections::BTreeSet;
+
 use torc_redis::Memory;
+use torc_txn::feed::Call;
 use torc_txn::limits::ANSWER_KEPT_MS;
+use torc_txn::{Ending, Eviction, Size};
 
 use crate::lines::{ask, records_in, tell};
 
@@ -98,4 +102,85 @@ fn randomkey_makes_do_with_the_keys_of_a_few_short_pages() {
     memory.reads = 0;
     ask(&mut memory, "randomkey");
     assert!((1..=6).contains(&memory.reads), "{} reads", memory.reads);
+}
+
+/// The names of the sweep's tasks that fail.
+fn failing(memory: &Memory) -> Vec<&'static str> {
+    let failures = memory.database().sweep_failures();
+    failures.iter().map(|failure| failure.task).collect()
+}
+
+/// One unreadable key aborted every step of the sweep, so that nothing expired any more.
+#[test]
+fn an_unreadable_key_holds_up_no_other_expiry_and_expires_after_its_repair() {
+    for (bad, good, task) in [
+        ("set bad v px 5", "set good v px 6", "expiry of keys"),
+        (
+            "hsetex bad px 5 fields 1 f v",
+            "hsetex good px 6 fields 1 f v",
+            "expiry of hash fields",
+        ),
+    ] {
+        let mut memory = Memory::new(None);
+        ask(&mut memory, bad);
+        memory.corrupt = memory.records.keys().filter(|name| name[2] == b'H').cloned().collect();
+        ask(&mut memory, good);
+        for _ in 0..200 {
+            memory.pass(1_000);
+            memory.sweep();
+            assert_eq!(records_in(&memory, b'H'), 1);
+            assert_eq!(failing(&memory), [task]);
+        }
+        memory.corrupt.clear();
+        memory.pass(11_000);
+        memory.sweep();
+        assert_eq!(b"HX".map(|space| records_in(&memory, space)), [0, 0]);
+        assert!(failing(&memory).is_empty());
+    }
+}
+
+#[test]
+fn an_abort_at_any_read_is_reported_for_its_task_until_that_succeeds() {
+    let mut reported = BTreeSet::new();
+    for steps in 0..40 {
+        for evicts in [false, true] {
+            let mut memory = Memory::new(None);
+            memory.call(&Call::Mark { kept_ms: 1_000 }.job());
+            ask(
+                &mut memory,
+                "set a v; flushdb; set b v px 5; hsetex h px 5 fields 1 f v; set c v",
+            );
+            memory.pass(10);
+            memory.context.size = Size {
+                bytes_max: 1 << 30,
+                eviction: Eviction::AllKeysLru,
+            };
+            if evicts {
+                memory.sweep();
+                memory.context.size.bytes_max = 1;
+            }
+            memory.abort_after = Some(steps);
+            let ending = memory.sweep_once().ending;
+            let tasks = failing(&memory);
+            assert!(steps == 0 || tasks.is_empty() || ending == Ending::Swept { is_more: true });
+            reported.extend(tasks);
+            memory.sweep();
+            assert!(failing(&memory).is_empty(), "after {steps} steps");
+            assert_eq!(
+                b"HXN".map(|space| records_in(&memory, space)),
+                [usize::from(!evicts), 0, 0]
+            );
+        }
+    }
+    let all = [
+        "reading of the bucket's state",
+        "count of the size",
+        "expiry of keys",
+        "cleanup of deleted keys",
+        "expiry of stored answers",
+        "eviction",
+        "expiry of hash fields",
+        "trimming of the change feed",
+    ];
+    assert_eq!(reported, all.into());
 }

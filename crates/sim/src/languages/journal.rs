@@ -14,7 +14,7 @@ use bytes::Bytes;
 use torc_dynamodb::{DynamoDb, Response};
 use torc_txn::codec::put_number;
 use torc_txn::names::lasting;
-use torc_txn::{Error, Job, JobWriter, Language, LanguageId, Name, Replies, Result, Tx};
+use torc_txn::{Error, Job, JobWriter, Language, LanguageId, Name, Replies, Result, SweepTask, Tx};
 
 /// Stands for the journal's length in the reply of a job that failed, and whose writes were undone.
 const TAKEN_BACK: u64 = u64::MAX;
@@ -51,8 +51,8 @@ impl Language for Journaling {
         replies.extend(TAKEN_BACK.to_be_bytes());
     }
 
-    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> impl Future<Output = bool> {
-        Rc::new(DynamoDb).sweep(tx)
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
+        Rc::new(DynamoDb).sweep_tasks()
     }
 }
 

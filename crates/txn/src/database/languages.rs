@@ -17,7 +17,9 @@ use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId};
 use crate::model::names::Name;
 use crate::model::notes::Trim;
 use crate::model::page::Write;
+use crate::model::sweep::SweepProgress;
 use crate::participant::language::GroupLanguage;
+use crate::tx::sweep_tasks::SweepTask;
 use crate::tx::{TrimSweeper, Tx};
 
 /// The languages of a node.
@@ -75,13 +77,14 @@ impl Languages {
         self.0.first()?.key_prefix
     }
 
-    pub(crate) async fn sweep(&self, tx: &Rc<Tx>) -> bool {
-        let mut is_more = false;
-        for Registered { language, .. } in &self.0 {
-            tx.settle();
-            is_more |= language.clone().sweep(tx.clone()).await;
-        }
-        is_more
+    pub(crate) fn sweep_tasks(&self) -> Vec<SweepTask> {
+        let of_clients = self
+            .0
+            .iter()
+            .filter(|known| ![FEED_LANGUAGE, GROUP_LANGUAGE].contains(&known.id));
+        of_clients
+            .flat_map(|known| known.language.clone().sweep_tasks())
+            .collect()
     }
 
     pub(crate) fn trim_sweepers(&self) -> Vec<Rc<dyn TrimSweeper>> {
@@ -130,7 +133,7 @@ pub(crate) trait DynLanguage: TrimSweeper {
     fn on_rescue(&self, shared: &mut BTreeMap<Name, Bytes>, id: u64);
     fn begin(self: Rc<Self>, tx: Rc<Tx>, call: CallId, job: Job) -> Coroutine;
     fn refuse(&self, error: Error, replies: &mut Vec<u8>);
-    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>>;
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask>;
 }
 
 impl<L: Language> DynLanguage for L {
@@ -178,8 +181,16 @@ impl<L: Language> DynLanguage for L {
         Language::refuse(self, error, replies);
     }
 
-    fn sweep(self: Rc<Self>, tx: Rc<Tx>) -> Pin<Box<dyn Future<Output = bool>>> {
-        Box::pin(Language::sweep(self, tx))
+    fn sweep_tasks(self: Rc<Self>) -> Vec<SweepTask> {
+        let tasks = Language::sweep_tasks(self.clone());
+        if !tasks.is_empty() {
+            return tasks;
+        }
+        vec![SweepTask::new("background work of the language", async move |tx| {
+            #[allow(deprecated, reason = "a language without tasks may implement this instead")]
+            let is_more = Language::sweep(self.clone(), tx.clone()).await;
+            Ok(SweepProgress::more_if(is_more))
+        })]
     }
 }
 

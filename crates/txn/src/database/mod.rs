@@ -6,6 +6,7 @@ pub(crate) mod languages;
 pub(crate) mod memory;
 pub(crate) mod run;
 pub(crate) mod status;
+pub(crate) mod sweep;
 
 use std::cell::RefMut;
 use std::collections::BTreeMap;
@@ -14,25 +15,23 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use crate::database::languages::Languages;
-use crate::database::run::{Coroutine, open};
-use crate::eviction;
-use crate::expiry::sweep;
-use crate::feed::trimming;
+use crate::database::run::Coroutine;
+use crate::database::sweep::Sweep;
 use crate::model::answers::{Answer, AnswerKind, CallId};
 use crate::model::context::{Blocking, JobContext};
-use crate::model::error::{Error, Result};
+use crate::model::error::Error;
 use crate::model::feed::records::FEED_SIGNAL;
-use crate::model::job::{GROUP_LANGUAGE, Job, LanguageId, Replies};
+use crate::model::job::{FEED_LANGUAGE, GROUP_LANGUAGE, Job, LanguageId, Replies};
 use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::names::{self, Name};
 use crate::model::redirect::{Obstacle, Redirect};
 use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
-use crate::participant::{checkpoints, orphaned_ranges};
+use crate::participant::checkpoints;
 use crate::state::group::recovery_action::RecoveryAction;
 use crate::state::table::Table;
+use crate::tx::Tx;
 use crate::tx::changed_keys::CHANGED_KEYS_SIGNAL;
-use crate::tx::{Tx, size};
 
 /// The size limit of the cache `Database::numbers`. A lane (a caller's sequence of calls, one in flight at a time) that
 /// is dropped from it costs one read.
@@ -44,6 +43,8 @@ const RESERVED_REPLIES_BYTES_MAX: usize = 2 << 10;
 /// driver must log every [`Done`], or drop the database.
 pub struct Database {
     languages: Languages,
+    /// Built at the first sweep, since each transaction has a temporary database that never sweeps.
+    sweep: Option<Rc<Sweep>>,
     pub(crate) tx: Rc<Tx>,
     running: Option<Coroutine>,
     /// The running call and its language; `None` for the expiry sweep.
@@ -77,6 +78,7 @@ impl Database {
     pub fn new(languages: Languages) -> Self {
         Self {
             tx: Tx::new(languages.trim_sweepers()),
+            sweep: None,
             languages: languages.with_builtin(),
             running: None,
             call: None,
@@ -140,7 +142,10 @@ impl Database {
 
     /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
     pub fn begin_sweep(&mut self, context: JobContext) {
-        self.start(None, context, Box::pin(sweep(self.tx.clone(), self.languages.clone())));
+        let sweep = self.sweep.get_or_insert_with(|| Rc::new(Sweep::new(&self.languages)));
+        let step = Rc::clone(sweep).step(self.tx.clone());
+        self.start(None, context, Box::pin(step));
+        sweep::on_begin(&self.tx);
         self.tx.state().write_set.access.is_unchecked = true;
     }
 
@@ -184,11 +189,10 @@ impl Database {
         self.running = None;
         let is_stopped = self.tx.state().write_set.access.obstacle.is_some();
         let result = if is_stopped { Err(Error::OutOfReach) } else { result };
-        let ending = result.unwrap_or_else(|error| {
-            self.refuse(error);
-            None
-        });
-        Step::Done(self.finish(ending))
+        Step::Done(match result {
+            Ok(ending) => self.finish(ending),
+            Err(error) => self.finish_aborted(error),
+        })
     }
 
     /// Ends the job: what it has not settled is rolled back, and answered with this error. The driver then calls
@@ -243,6 +247,19 @@ impl Database {
         state.context = context;
         state.write_set.writes.begin(context.seed);
         state.scratch.renew();
+    }
+
+    fn finish_aborted(&mut self, error: Error) -> Done {
+        self.refuse(error);
+        if self.call.is_some() {
+            return self.finish(None);
+        }
+        // Earlier tasks of the sweep may have deleted keys, of which the language has yet to notify clients.
+        let events = std::mem::take(&mut self.tx.state().write_set.events);
+        let ending = sweep::on_abort(&self.tx, error);
+        let done = self.finish(Some(ending));
+        self.tx.state().write_set.events = events;
+        done
     }
 
     fn refuse(&self, error: Error) {
@@ -336,8 +353,9 @@ impl Database {
             state.keep_turn(call.id, &job, &ending, &self.languages, &mut signals);
         }
         let are_adopted = self.call.is_some_and(|call| call.language == GROUP_LANGUAGE);
-        // Only the bucket's language can tell clients of the keys that a coordinator's request has evicted.
-        let has_untold = are_adopted && !write_set.events.is_empty();
+        // Only the bucket's language can notify clients of deleted keys, so jobs in other languages pass the events on.
+        let is_of_feed = self.call.is_some_and(|call| call.language == FEED_LANGUAGE);
+        let has_untold = (are_adopted || is_of_feed) && !write_set.events.is_empty();
         if has_untold {
             state.write_set.events = write_set.events;
         }
@@ -366,26 +384,4 @@ impl fmt::Debug for Database {
             .field("call", &self.call)
             .finish_non_exhaustive()
     }
-}
-
-async fn sweep(tx: Rc<Tx>, languages: Languages) -> Result<Option<Ending>> {
-    open(&tx).await?;
-    let now_ms = tx.context().time_ms;
-    tx.state().backlog.now_ms = now_ms;
-    tx.state().check_locks();
-    if tx.state().root.restored.is_loading() || tx.state().awaits_slots() || tx.state().has_lost_split() {
-        return Ok(None);
-    }
-    let mut is_more = size::count(&tx).await | sweep::sweep(&tx).await;
-    is_more |= !eviction::make_room_in_background(&tx).await;
-    // A language's background work depends on the shared records, which say for instance which items expire. After a
-    // rescue (the refounding of a group that has lost its majority) they may be out of date.
-    if !tx.state().awaits_reconciling() {
-        is_more |= languages.sweep(&tx).await;
-    }
-    tx.settle();
-    is_more |= trimming::trim(&tx).await;
-    checkpoints::ask_for_checkpoint(&tx);
-    is_more |= orphaned_ranges::delete_orphaned_range(&tx).await;
-    Ok(Some(Ending::Swept { is_more }))
 }

@@ -2,14 +2,27 @@
 
 use crate::database::Database;
 use crate::model::slots::SlotRange;
-use crate::state::background::backlog::{CREDIT_MIN, SweepBacklog};
+use crate::model::sweep::SweepFailure;
+use crate::state::background::backlog::{BEHIND_MS_MIN, CREDIT_MIN, SweepBacklog};
 use crate::state::group::Group;
 
 impl Database {
-    /// The backlog as of the last piece of the sweep.
+    /// The backlog as of the last step of the sweep. Work that keeps failing counts as at least one record.
     pub fn sweep_backlog(&self) -> SweepBacklog {
         let state = self.tx.state();
-        state.backlog.estimate(&state.root)
+        let mut backlog = state.backlog.estimate(&state.root);
+        for failure in state.sweep_failures.longest() {
+            if failure.failing_ms >= BEHIND_MS_MIN {
+                backlog.records = backlog.records.max(1);
+                backlog.lag_ms = backlog.lag_ms.max(failure.failing_ms);
+            }
+        }
+        backlog
+    }
+
+    /// The tasks of the sweep that fail.
+    pub fn sweep_failures(&self) -> Vec<SweepFailure> {
+        self.tx.state().sweep_failures.longest().collect()
     }
 
     /// True if a piece of the sweep should go before the next job, even if the sweep has had its turn.

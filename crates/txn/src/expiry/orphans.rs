@@ -8,11 +8,34 @@ use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::notes::{Note, Trim, rest_under};
 use crate::model::root::GENERATIONS;
+use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::state::background::trims::PIECE_WORK_MIN;
 use crate::tx::Tx;
 
 /// How many notes a piece follows. Each costs two reads.
 const NOTES_PER_PIECE: usize = 32;
+
+/// The sweep's task: deletes some records of deleted keys and of trims.
+pub(crate) async fn clean_up(tx: &Tx) -> SweepResult {
+    let trims_work = tx.state().trims.take_work();
+    if !tx.is_split() {
+        follow_notes(tx, trims_work).await;
+        return Ok(SweepProgress::more_if(has_notes(tx)));
+    }
+    // An abort rolls the deletions back, so the cursor is saved only at the end.
+    let mut from = tx.state().sweep.notes_from.clone();
+    let is_more = follow_slotted_notes(tx, &mut from, trims_work).await;
+    tx.state().sweep.notes_from = from;
+    Ok(SweepProgress::more_if(is_more))
+}
+
+/// Tells the backlog estimate whether orphaned records are left.
+pub(crate) fn update_backlog(tx: &Tx) {
+    let has_notes = has_notes(tx);
+    let state = &mut *tx.state();
+    let has_flushes = state.root.flushes_swept < state.root.flushes;
+    state.backlog.on_orphans(has_notes, has_flushes);
+}
 
 /// True if records of deleted keys or of trims may be left.
 pub(crate) fn has_notes(tx: &Tx) -> bool {
@@ -76,6 +99,8 @@ pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
                 return;
             }
             tx.state().root.flushes_swept += u64::from(is_of_flush);
+        } else if !record.is_empty() {
+            tx.note_malformed();
         }
         tx.delete(name);
         tx.state().root.notes_swept += 1;
@@ -107,10 +132,12 @@ pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims
             }
             continue;
         }
-        if let Some(note) = Note::decode(&record)
-            && follow_note(tx, &name, note, &mut records_left).await
-        {
-            return true;
+        if let Some(note) = Note::decode(&record) {
+            if follow_note(tx, &name, note, &mut records_left).await {
+                return true;
+            }
+        } else {
+            tx.note_malformed();
         }
         delete_slotted_note(tx, name);
     }
@@ -143,16 +170,17 @@ fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
     backlog.flushed_keys = backlog.flushed_keys.saturating_sub(heads as u64);
 }
 
-/// Deletes a page of the group's oldest flushed generation, for which a split bucket has no note. True if more is due.
-pub(crate) async fn empty_flushed(tx: &Tx, from: &mut Name) -> bool {
+/// Deletes a page of the group's oldest flushed generation, for which a split bucket has no note.
+pub(crate) async fn empty_flushed(tx: &Tx) -> SweepResult {
     let root = tx.state().root;
-    if root.flushes_swept >= root.flushes {
-        return false;
+    if !tx.is_split() || root.flushes_swept >= root.flushes {
+        return Ok(SweepProgress::Done);
     }
+    let from = tx.state().sweep.flushed_from.clone();
     let generation = (root.flushes_swept % GENERATIONS) as u16 + 1;
-    let page = (tx.scan(rest_under(&generation.to_be_bytes(), from, PAGE_RECORDS_MAX))).await;
+    let page = (tx.scan(rest_under(&generation.to_be_bytes(), &from, PAGE_RECORDS_MAX))).await;
     delete_orphans(tx, page.records);
     tx.state().root.flushes_swept += u64::from(page.next.is_none());
-    *from = page.next.unwrap_or_default();
-    true
+    tx.state().sweep.flushed_from = page.next.unwrap_or_default();
+    Ok(SweepProgress::More)
 }

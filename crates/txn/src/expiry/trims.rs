@@ -12,8 +12,8 @@ use crate::model::notes::Trim;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
-/// A read that fails aborts the whole piece. After this many aborts the trim's note is dropped, or nothing would expire
-/// any more. The key's next trim tries again.
+/// A read that fails aborts the whole piece. After this many aborts the trim's note is dropped, or no later one
+/// would be followed. The key's next trim tries again.
 const ABORTS_MAX: u8 = 3;
 
 impl Trim {

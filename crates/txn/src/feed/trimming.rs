@@ -11,6 +11,7 @@ use crate::model::feed::records::{Position, Record, TOPIC_KEPT_MS, Topic, TopicS
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::page::Range;
+use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::mutants::{Mutant, active};
 use crate::state::background::backlog::TimeIndex;
 use crate::state::background::sweep::FeedTrimCursor;
@@ -19,8 +20,8 @@ use crate::tx::Tx;
 /// The longest pause after the sweep has visited all topics, in milliseconds.
 const REST_MS_MAX: u64 = 60_000;
 
-/// Trims one topic; true if more is due.
-pub(crate) async fn trim(tx: &Tx) -> bool {
+/// Trims one topic.
+pub(crate) async fn trim(tx: &Tx) -> SweepResult {
     let now_ms = tx.context().time_ms;
     let feed = tx.state().root.feed;
     let FeedTrimCursor {
@@ -35,16 +36,18 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
     };
     if feed.topics == 0 || (rested_from_ms > 0 && now_ms < rested_from_ms.saturating_add(rest_ms)) {
         tx.note_swept(TimeIndex::Changes, 0, None);
-        return false;
+        return Ok(SweepProgress::Done);
     }
-    // Start a pause now, so that a piece which is aborted here does not keep the rest of the sweep from running.
-    tx.state().trimming.rested_from_ms = now_ms;
     let range = Range::forwards(names::topic(from), names::topic(u64::MAX), 1);
     let page = tx.scan(range).await;
     let next = match page.records.first() {
         Some((name, record)) => {
             let topic = Topic(names::split_topic(name).unwrap_or(from));
-            let is_more = trim_topic(tx, topic, TopicState::decode(record)).await;
+            let trimmed = tx
+                .sweep_item(name, trim_topic(tx, topic, TopicState::decode(record)))
+                .await;
+            // A topic that fails waits for the next pass over all topics.
+            let is_more = trimmed == Ok(SweepProgress::More);
             Some(topic.0 + u64::from(!is_more))
         }
         None => page.next.and_then(|name| names::split_topic(&name)),
@@ -53,10 +56,10 @@ pub(crate) async fn trim(tx: &Tx) -> bool {
         topic: next.unwrap_or(0),
         rested_from_ms: if next.is_some() { 0 } else { now_ms },
     };
-    next.is_some()
+    Ok(SweepProgress::more_if(next.is_some()))
 }
 
-async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
+async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepResult {
     let context = tx.context();
     let feed = tx.state().root.feed;
     // If the topic's record is damaged, any change so far may be missing, so the floor is the last revision.
@@ -135,7 +138,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> bool {
     }
     is_more &= !is_empty;
     tx.note_swept(TimeIndex::Changes, swept, is_more.then_some(lag_ms));
-    is_more
+    Ok(SweepProgress::more_if(is_more))
 }
 
 impl Tx {

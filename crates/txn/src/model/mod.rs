@@ -22,4 +22,5 @@ pub(crate) mod size_limit;
 pub mod slots;
 pub(crate) mod statistics;
 pub(crate) mod step;
+pub(crate) mod sweep;
 pub(crate) mod transfer;

@@ -1,16 +1,17 @@
 //! Deletes the records of slots that a split has moved to another group.
 
 use crate::model::names::{self, Owner};
+use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::model::transfer::slotted_from;
 use crate::tx::Tx;
 
 /// Deletes one page of the records whose slots have moved away, except those that the group retains until their new
-/// group is fully replicated; true if more is due. It must be the last part of its job, because it keeps the job's
+/// group is fully replicated. It must be the last part of its job, because it keeps the job's
 /// further writes out of the change feed.
-pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
+pub(crate) async fn delete_orphaned_range(tx: &Tx) -> SweepResult {
     let (slots, from) = match tx.state().scope.group() {
         Some(group) if group.stored.has_orphaned_range => (group.slots(), group.orphaned_from.clone()),
-        _ => return false,
+        _ => return Ok(SweepProgress::Done),
     };
     let (mut range, after) = slotted_from(from);
     range.records_max = tx.context().background_page(range.records_max);
@@ -43,5 +44,5 @@ pub(crate) async fn delete_orphaned_range(tx: &Tx) -> bool {
     if keys > 0 || !group.stored.has_orphaned_range {
         state.save_group();
     }
-    true
+    Ok(SweepProgress::More)
 }

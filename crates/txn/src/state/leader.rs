@@ -7,6 +7,7 @@ use crate::model::context::JobContext;
 use crate::model::root::Root;
 use crate::state::background::backlog::Backlog;
 use crate::state::background::counts::{ExpiringKeys, SizeCount};
+use crate::state::background::failures::SweepFailures;
 use crate::state::background::key_uses::KeyUses;
 use crate::state::background::sweep::{FeedTrimCursor, SweepCursors};
 use crate::state::background::trims::Trims;
@@ -29,6 +30,7 @@ pub(crate) struct State {
     pub deletions: Deletions,
     /// Where the sweep, the background job that deletes expired and unused records, stands.
     pub sweep: SweepCursors,
+    pub sweep_failures: SweepFailures,
     /// What the leader remembers of trims: removals from collections whose records the sweep deletes later.
     pub trims: Trims,
     /// Counts from which the sweep's outstanding work is estimated.

@@ -1,4 +1,4 @@
-//! Tests of split buckets that drive whole groups in memory, and so need all layers of the crate.
+//! Tests that drive whole groups in memory, and so need all layers of the crate.
 
 mod checkpoints;
 mod claims;
@@ -10,3 +10,4 @@ mod reconciling;
 mod retained_copies;
 mod script_copies;
 mod split;
+mod sweep;

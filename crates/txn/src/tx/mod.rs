@@ -13,6 +13,7 @@ pub(crate) mod scope;
 pub(crate) mod size;
 pub(crate) mod statistics;
 pub(crate) mod steady_calendar;
+pub(crate) mod sweep_tasks;
 pub(crate) mod walk;
 pub(crate) mod watch;
 

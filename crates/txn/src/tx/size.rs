@@ -11,6 +11,7 @@ use crate::model::names::{self, Name};
 use crate::model::page::Range;
 use crate::model::size_limit::Eviction;
 use crate::model::slots::slot_of;
+use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::state::background::counts::SizeCount;
 use crate::state::background::key_uses::Use;
 use crate::state::scope::Scope;
@@ -103,12 +104,12 @@ impl Tx {
     }
 }
 
-/// Counts one more page, if the size is needed and unknown; true if it has. The job must not have written yet.
-pub(crate) async fn count(tx: &Tx) -> bool {
+/// Counts one more page, if the size is needed and unknown. The job must not have written yet.
+pub(crate) async fn count(tx: &Tx) -> SweepResult {
     let (from, end, before) = {
         let state = tx.state();
         if !state.counts_bytes() || state.root.bytes.is_some() {
-            return false;
+            return Ok(SweepProgress::Done);
         }
         let counted = state.counted();
         match &state.count {
@@ -128,5 +129,5 @@ pub(crate) async fn count(tx: &Tx) -> bool {
         from: page.next.map_or(end.clone(), |next| next.min(end)),
         bytes: before + bytes as u64,
     });
-    true
+    Ok(SweepProgress::More)
 }

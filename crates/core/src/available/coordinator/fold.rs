@@ -23,6 +23,7 @@ use crate::model::storage::Space;
 use crate::protocol::message::{Attempt, HINTS_ATTEMPT, ReadAnswer};
 use crate::site::Site;
 use crate::site::event::Event;
+use crate::site::failed_folds::FoldError;
 use crate::site::local::Local;
 
 /// Most folds that a node runs at a time. A counter that is left out asks again at its next increment.
@@ -34,7 +35,7 @@ enum Round {
     Hints,
     Confirming,
     /// The fold has failed. It keeps its place until its deadline, so that a busy counter does not try without a pause.
-    Resting,
+    Resting(FoldError),
 }
 
 #[derive(Debug)]
@@ -68,13 +69,21 @@ pub(crate) fn ask_if_long(key: &RecordKey, record: &Record, site: &mut Site) {
         return;
     }
     let place = site.routing.place_of(key);
-    let is_possible =
-        site.routing.is_at_rest(place) && hint_keepers(place, site).iter().all(|&node| site.is_reachable(node));
-    if !is_possible {
-        site.failed_folds.note(key, shares, site.now.time);
+    if let Err(error) = check_possible(place, site) {
+        site.failed_folds.report(key, Err(error), shares, site.now.time);
     } else if site.folding.insert(key.clone()) {
         site.local.push_back(Local::Fold(key.clone()));
     }
+}
+
+fn check_possible(place: Place, site: &Site) -> Result<(), FoldError> {
+    if !site.routing.is_at_rest(place) {
+        return Err(FoldError::Moving);
+    }
+    if !hint_keepers(place, site).iter().all(|&node| site.is_reachable(node)) {
+        return Err(FoldError::Unreachable);
+    }
+    Ok(())
 }
 
 /// No healthy clock is below this reading, so a replica that has lost its disk begins no share within a fold.
@@ -117,23 +126,28 @@ impl Folding {
         folding
     }
 
+    /// Every fold ends here, with its result reported.
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
-        let progress = match event {
-            Event::Read(from, attempt, answer) if attempt == self.attempt && self.waiting.contains(&from) => {
+        let result = match (event, self.round) {
+            (Event::Deadline, Round::Resting(error)) => Err(error),
+            (Event::Deadline, _) => Err(FoldError::TimedOut),
+            (Event::Read(from, attempt, answer), _) if attempt == self.attempt && self.waiting.contains(&from) => {
                 self.waiting.retain(|node| *node != from);
-                self.on_answer(&answer, site)
+                match self.on_answer(&answer, site) {
+                    Ok(OperationProgress::Done) => Ok(()),
+                    Ok(progress) => return progress,
+                    Err(error) => {
+                        self.round = Round::Resting(error);
+                        return OperationProgress::Continue;
+                    }
+                }
             }
-            Event::Deadline => {
-                let shares = self.record.shares.as_slice().len();
-                site.failed_folds.note(&self.key, shares, site.now.time);
-                OperationProgress::Done
-            }
-            _ => OperationProgress::Continue,
+            _ => return OperationProgress::Continue,
         };
-        if progress == OperationProgress::Done {
-            site.folding.remove(&self.key);
-        }
-        progress
+        let shares = self.record.shares.as_slice().len();
+        site.failed_folds.report(&self.key, result, shares, site.now.time);
+        site.folding.remove(&self.key);
+        OperationProgress::Done
     }
 
     fn ask(&mut self, round: Round, site: &mut Site) {
@@ -154,21 +168,26 @@ impl Folding {
         site.ask_reads(&self.waiting, attempt, &want);
     }
 
-    fn on_answer(&mut self, answer: &ReadAnswer, site: &mut Site) -> OperationProgress {
-        let is_whole = !answer.rebuilding && answer.damaged.is_empty() && answer.withheld_bytes == 0;
-        if !is_whole || site.routing.epoch_at(self.place) != self.epoch || !site.routing.is_at_rest(self.place) {
-            self.round = Round::Resting;
-        }
+    fn on_answer(&mut self, answer: &ReadAnswer, site: &mut Site) -> Result<OperationProgress, FoldError> {
         self.absorb(answer, site);
+        if answer.rebuilding || !answer.damaged.is_empty() || answer.withheld_bytes > 0 {
+            return Err(FoldError::Incomplete);
+        }
+        if site.routing.epoch_at(self.place) != self.epoch || !site.routing.is_at_rest(self.place) {
+            return Err(FoldError::Moving);
+        }
         match self.round {
             _ if !self.waiting.is_empty() => {}
             Round::Closing if active(Mutant::FoldMissesHints) => self.ask(Round::Confirming, site),
             Round::Closing => self.ask(Round::Hints, site),
             Round::Hints => self.ask(Round::Confirming, site),
-            Round::Confirming => return self.send_fold(site),
-            Round::Resting => {}
+            Round::Confirming => {
+                self.send_fold(site)?;
+                return Ok(OperationProgress::Done);
+            }
+            Round::Resting(_) => {}
         }
-        OperationProgress::Continue
+        Ok(OperationProgress::Continue)
     }
 
     fn absorb(&mut self, answer: &ReadAnswer, site: &Site) {
@@ -189,16 +208,13 @@ impl Folding {
         }
     }
 
-    fn send_fold(&mut self, site: &mut Site) -> OperationProgress {
+    fn send_fold(&mut self, site: &mut Site) -> Result<(), FoldError> {
         let mut record = self.record.without_hidden(self.cleared_at);
-        let Some(fold) = record.shares.fold_below(self.below) else {
-            return OperationProgress::Continue;
-        };
+        let fold = record.shares.fold_below(self.below).ok_or(FoldError::NothingClosed)?;
         record.shares.merge(&Shares::of(fold));
         let records = vec![(self.key.clone(), Arc::new(Record::Lww(record)))];
         site.ask_merge(&replicas(self.place, site), None, records, Space::NotNeeded);
         site.stats.folded_counters += 1;
-        site.failed_folds.forget(&self.key);
-        OperationProgress::Done
+        Ok(())
     }
 }

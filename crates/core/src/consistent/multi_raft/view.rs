@@ -1,6 +1,6 @@
 //! Status views of a node's consistent buckets.
 
-use torc_txn::SweepBacklog;
+use torc_txn::{SweepBacklog, SweepFailure};
 
 use crate::base::id::{BucketId, GroupId, NodeId};
 use crate::cluster::group_view::{GroupView, MemberView};
@@ -16,8 +16,13 @@ impl Groups {
     #[must_use]
     pub fn views(&self, site: &Site) -> Vec<GroupView> {
         let buckets = site.catalog.iter().filter(|bucket| bucket.mode == Mode::Consistent);
-        let whole = buckets.filter(|bucket| bucket.groups == 0);
-        let of_split = site.routing.ring().cluster().slot_groups();
+        let cluster = site.routing.ring().cluster();
+        // An old node's backup or export founds a group for the marker of a hold. That group may need a rescue too.
+        let whole = buckets.filter(|bucket| {
+            let is_unused = cluster.descriptor(GroupId::of(bucket.id)).is_none();
+            bucket.groups == 0 && !(is_unused && cluster.is_upgrade_marker(bucket))
+        });
+        let of_split = cluster.slot_groups();
         let all = whole.map(|bucket| (bucket.id, GroupId::of(bucket.id)));
         let all = all.chain(of_split.map(|(id, group)| (group.bucket, id)));
         let mut views = Vec::from_iter(all.map(|(bucket, id)| self.view(bucket, id, site)));
@@ -47,6 +52,18 @@ impl Groups {
             sum.lag_ms = sum.lag_ms.max(backlog.lag_ms);
         }
         sum
+    }
+
+    /// The failing tasks of the sweep, in all groups that this node leads.
+    pub(crate) fn sweep_failures(&self) -> Vec<(BucketId, SweepFailure)> {
+        let mut failures = Vec::new();
+        for member in self.groups.values().filter_map(|group| group.member.as_ref()) {
+            let Some(service) = &member.service else { continue };
+            for failure in service.database.sweep_failures() {
+                failures.push((member.raft_log.bucket(), failure));
+            }
+        }
+        failures
     }
 
     /// The views of the known groups in which this node is not a voter with all records. This is called often, so it

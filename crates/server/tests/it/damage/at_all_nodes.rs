@@ -4,8 +4,10 @@ use std::path::Path;
 
 use torc_frontends::findings::table;
 
-use super::{CONSISTENT_COUNT, COUNT, REPAIR_TIME_MAX, files_with, flip, metric, read_all, value, written};
-use crate::harness::{Cluster, eventually, torc_with};
+use super::{
+    CONSISTENT_COUNT, COUNT, REPAIR_TIME_MAX, files_with, flip, metric, newest_segment, read_all, value, written,
+};
+use crate::harness::{Cluster, Settings, eventually, torc_with};
 use crate::health::come;
 
 /// Flips a bit in each copy of a value that a stopped node has in its tables or value files.
@@ -77,6 +79,47 @@ fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_re
         });
         cluster[0].ask("PUT", target, &[], b"new").expect(204);
     }
+}
+
+/// The unreadable key aborted every step of the sweep, so that no other key expired, and no finding said so.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_lost_key_that_cannot_expire_is_a_finding_and_holds_up_no_other_key() {
+    let mut cluster = Cluster::start(&Settings {
+        nodes: 1,
+        top: "partitions = 16\nmemory_max = \"32MiB\"",
+        ..Settings::default()
+    });
+    let mut redis = cluster[0].database(1);
+    redis.insist(&[b"TORC.HOLDEXPIRY", b"600000"]);
+    redis.insist(&[b"SET", b"{a}lost", &value(40), b"PX", b"1"]);
+    redis.insist(&[b"SET", b"{a}sound", b"v", b"PX", b"50"]);
+    // Only a full segment of the log is written to tables, and then released.
+    let first_segment = newest_segment(&cluster[0].dir);
+    let filler = vec![0; 500_000];
+    for _ in 0..140 {
+        cluster[0].ask("PUT", "/v1/kv/redis/filler", &[], &filler).expect(204);
+    }
+    eventually("the first segment is released", REPAIR_TIME_MAX, || {
+        cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v");
+        !first_segment.exists()
+    });
+    cluster.stop_all();
+    flip_value(&cluster[0].dir, 40);
+    cluster.start_all();
+    cluster.await_ready();
+    let node = &cluster[0];
+    node.faults(r#"{"age_seconds":60}"#);
+    node.database(1).insist(&[b"TORC.HOLDEXPIRY", b"0"]);
+    eventually("the sound key expires", REPAIR_TIME_MAX, || {
+        metric(&cluster, 0, "torc_expired_keys_total") == 1.0
+    });
+    let failing = come(node, &[&table::SWEEP_FAILS]);
+    assert_eq!(
+        failing.findings[0]["cause"],
+        "in bucket 'strong', the expiry of keys keeps failing: the store can't read a record"
+    );
+    failing.go_while(node, || drop(node.ask("DELETE", "/v1/admin/lost", &[], b"")));
 }
 
 /// The consistent bucket's values that are in no value file, in their stored order. That differs between clusters.

@@ -26,7 +26,7 @@ fn with_votes(nodes: u16) -> Cluster {
     })
 }
 
-fn using(node: &Node, bucket: &str) -> Resp {
+pub fn using(node: &Node, bucket: &str) -> Resp {
     let mut redis = node.resp();
     assert_eq!(redis.call(&format!("TORC.USE {bucket}")), Reply::ok());
     redis
@@ -187,6 +187,8 @@ fn counters_that_cannot_be_folded_are_found() {
     let mut count = || keys.iter().for_each(|key| drop(redis.call(&format!("INCR {key}"))));
     let failing = come_while(&cluster[0], &[&table::FOLD_FAILS], &mut count);
     assert_eq!(failing.findings[0]["subject"]["bucket"], "votes");
+    let cause = failing.findings[0]["cause"].to_string();
+    assert!(cause.contains("At the last try, a replica"), "{cause}");
     cluster[2].start();
     failing.go_while(&cluster[0], count);
 }

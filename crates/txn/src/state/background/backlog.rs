@@ -8,7 +8,7 @@ use crate::model::limits::PIPELINE_WORK;
 use crate::model::root::Root;
 
 /// A delay of less than this many milliseconds does not count as a backlog.
-const BEHIND_MS_MIN: u64 = 1_000;
+pub(crate) const BEHIND_MS_MIN: u64 = 1_000;
 /// The estimate for an index is at most this many times the records that the sweep has deleted from it. Records that
 /// all came due at the same time say nothing about how many follow.
 const EXTRAPOLATION_MAX: u64 = 16;

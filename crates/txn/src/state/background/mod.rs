@@ -2,6 +2,7 @@
 
 pub(crate) mod backlog;
 pub(crate) mod counts;
+pub(crate) mod failures;
 pub(crate) mod key_uses;
 pub(crate) mod sweep;
 pub(crate) mod trims;

@@ -1,5 +1,7 @@
 //! The positions at which the scans of the expiry sweep resume.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::model::limits::PAGE_RECORDS_MAX;
@@ -10,10 +12,12 @@ use crate::model::names::Name;
 pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
 
 /// Where the expiry sweep stands. A new leader begins at the start.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct SweepCursors {
-    /// The expiry index has no entry below this.
+    /// The expiry index has no entry below this, except those in `skipped_expiries`.
     pub expiries_from: ExpiryCursor,
+    /// The due entries of the expiry index whose keys could not be read.
+    pub skipped_expiries: BTreeSet<Name>,
     /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
     pub expiries_added: u32,
     pub answers_due_ms: u64,

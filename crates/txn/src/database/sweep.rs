@@ -1,0 +1,86 @@
+//! The sweep: all background work of a leader. It runs in bounded *steps* between the jobs of clients, and each step
+//! runs a slice of every task.
+
+use std::rc::Rc;
+
+use crate::database::languages::Languages;
+use crate::database::run::open;
+use crate::eviction;
+use crate::expiry::{orphans, sweep};
+use crate::feed::trimming;
+use crate::model::error::{Error, Result};
+use crate::model::step::Ending;
+use crate::participant::{checkpoints, orphaned_ranges};
+use crate::tx::sweep_tasks::{SweepTask, run_tasks};
+use crate::tx::{Tx, size};
+
+/// The name under which a failure is reported that precedes all tasks.
+const OPENING: &str = "reading of the bucket's state";
+
+/// A database's tasks, in the order in which they run.
+pub(crate) struct Sweep {
+    first: Vec<SweepTask>,
+    of_languages: Vec<SweepTask>,
+    last: Vec<SweepTask>,
+}
+
+impl Sweep {
+    pub(crate) fn new(languages: &Languages) -> Self {
+        Self {
+            first: vec![
+                // The count must precede all writes of its step.
+                SweepTask::new("count of the size", async |tx| size::count(tx).await),
+                SweepTask::new("expiry of keys", async |tx| sweep::expire_keys(tx).await),
+                SweepTask::new("cleanup of deleted keys", async |tx| orphans::clean_up(tx).await),
+                SweepTask::new("cleanup of flushed keys", async |tx| orphans::empty_flushed(tx).await),
+                SweepTask::new("expiry of stored answers", async |tx| sweep::forget_answers(tx).await),
+                SweepTask::new("eviction", async |tx| eviction::make_room_in_background(tx).await),
+            ],
+            of_languages: languages.sweep_tasks(),
+            last: vec![
+                SweepTask::new("trimming of the change feed", async |tx| trimming::trim(tx).await),
+                // This task turns the change feed off for the rest of its step.
+                SweepTask::new("cleanup of moved slots", async |tx| {
+                    orphaned_ranges::delete_orphaned_range(tx).await
+                }),
+            ],
+        }
+    }
+
+    pub(crate) async fn step(self: Rc<Self>, tx: Rc<Tx>) -> Result<Option<Ending>> {
+        open(&tx).await?;
+        tx.state().sweep_failures.on_success();
+        let now_ms = tx.context().time_ms;
+        tx.state().backlog.now_ms = now_ms;
+        tx.state().check_locks();
+        let mut is_more = false;
+        if !tx.state().root.restored.is_loading() && !tx.state().awaits_slots() && !tx.state().has_lost_split() {
+            is_more |= run_tasks(&tx, &self.first).await;
+            orphans::update_backlog(&tx);
+            // A language's tasks depend on the shared records, which say for instance which items expire. After a
+            // rescue (the refounding of a group that has lost its majority) they may be out of date.
+            if !tx.state().awaits_reconciling() {
+                is_more |= run_tasks(&tx, &self.of_languages).await;
+            }
+            is_more |= run_tasks(&tx, &self.last).await;
+            checkpoints::ask_for_checkpoint(&tx);
+        }
+        tx.state().sweep_failures.running_task = None;
+        is_more |= tx.state().sweep_failures.on_step_end(now_ms);
+        Ok(Some(Ending::Swept { is_more }))
+    }
+}
+
+/// A step begins. It may be aborted before it is first polled.
+pub(crate) fn on_begin(tx: &Tx) {
+    tx.state().sweep_failures.running_task = Some(OPENING);
+}
+
+/// Records that a step was aborted, and returns its ending.
+pub(crate) fn on_abort(tx: &Tx, error: Error) -> Ending {
+    let state = &mut *tx.state();
+    // The tasks behind the aborted one are due at once. Without the bucket's state, no task can run.
+    let is_more = state.sweep_failures.running_task.is_some_and(|task| task != OPENING);
+    state.sweep_failures.on_abort(error.into(), state.context.time_ms);
+    Ending::Swept { is_more }
+}
