@@ -78,8 +78,18 @@ fn get(group: &mut Memory, letter: u8) -> Option<Script> {
 }
 
 #[test]
+fn a_rescued_group_gives_no_copy_before_it_is_reconciled() {
+    let mut rescued = group(SlotRange::ALL);
+    assert_eq!(ask(&mut rescued, keep(b'a', 0)), Reply::Done);
+    rescued.context.revision_min = 1 << 44;
+    assert!(get(&mut rescued, b'a').is_none());
+}
+
+/// Release 0.3.0 has no reconciling that the group could wait for.
+#[test]
 fn a_group_that_has_lost_a_flush_in_a_rescue_can_still_give_copies() {
     let mut rescued = group(SlotRange::ALL);
+    rescued.context.set_release(crate::Release::V0_3);
     let mut other = group(SlotRange::ALL);
     (other.records).insert(lasting(b'r', b""), 7_u64.to_be_bytes().to_vec().into());
     ask(&mut rescued, keep(b'a', 0));

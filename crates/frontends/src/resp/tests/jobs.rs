@@ -114,7 +114,7 @@ fn a_command_whose_reply_finds_no_memory_is_refused_and_has_done_nothing() {
 fn the_core_refuses_a_job_above_the_limit() {
     let mut client = client();
     client.script("GET k => $-1");
-    let job = Job::of(&[b"ECHO", &vec![0; JobLimits::SMALL.job_bytes]]);
+    let job = Job::of(&[b"ECHO", &vec![0; JobLimits::LARGE.job_bytes]]);
     let call = Call {
         job,
         ..calls(&client)[0].clone()

@@ -44,6 +44,7 @@ fn a_line_without_an_end_and_without_memory_ends_the_connection() {
 #[test]
 fn a_connection_that_may_hold_little_goes_on_one_long_reply_at_a_time() {
     let mut client = Client::new();
+    client.world.answers_now = false;
     client.connection.may_hold(1);
     client.give(&command(&[b"GET", b"k"]).repeat(3));
     assert_eq!(client.world.waiting(), 1);

@@ -14,6 +14,7 @@ fn give(client: &mut Client, lines: &[&str]) {
 #[test]
 fn commands_on_different_keys_overlap_and_on_the_same_key_wait() {
     let mut client = Client::new();
+    client.world.answers_now = false;
     give(&mut client, &["SET a 1", "SET b 2", "GET a", "SET a 3", "GET c"]);
     assert_eq!(client.world.waiting(), 3, "a, b and c; the rest of a waits");
     // c and b answer first: nothing may be sent before a's answer.

@@ -127,8 +127,9 @@ fn a_trim_in_the_command_that_writes_the_first_part_leaves_no_record_behind() {
 }
 
 #[test]
-fn the_bytes_of_a_sorted_set_stay_as_they_are() {
+fn the_bytes_of_a_sorted_set_stay_as_release_0_3_reads_them() {
     let mut memory = Memory::new(None);
+    memory.context.set_release(torc_txn::Release::V0_3);
     let writes = call(&mut memory, &format!("zadd k 1 a -1 {}", "x".repeat(129))).writes;
     let hex = |record: Bytes| {
         record
