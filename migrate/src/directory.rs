@@ -13,7 +13,7 @@ const LOCK: &str = "lock";
 /// What the old release keeps beside its identity.
 const OLD_FILES: [&str; 2] = ["engine", "trees"];
 /// The same of the new one, the store last.
-const NEW_FILES: [&str; 6] = ["buckets", "losses", "peers", "removed", "restarts", STORE];
+const NEW_FILES: [&str; 7] = ["buckets", "losses", "peers", "removed", "restarts", "revisions", STORE];
 const STORE: &str = "store";
 /// Where the old files are kept.
 const KEPT: &str = "format-1";

@@ -13,7 +13,8 @@ use torc_core::model::causality::codec;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::ReplicaState::{self, Clearing, Complete, Copying, Rebuilding};
 use torc_core::model::storage::{
-    BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, Write,
+    BootState, CleanMarker, Generation, HintMemory, LINEAGE_MAX, Meta, PeerMemory, Range, ScrubMemory, StoredHole,
+    Write,
 };
 
 use crate::base::checksum::without_sum;
@@ -51,7 +52,8 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 ///
 /// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
 /// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
-/// - A hole is the only range that a rebuilding replica lacks: `| length of start u32 LE | start | end, if any |`.
+/// - A hole is the only range that a rebuilding replica lacks:
+///   `| boot u64 LE | length of start u32 LE | start | end, if any |`.
 ///   Release 0.4.0 ignores it, and rebuilds the whole partition.
 /// - A partition's head is the record that says when `FLUSHDB` last cleared the partition.
 /// - [`Generation`] says how far tombstone GC has come in the partition.
@@ -122,10 +124,11 @@ pub(crate) fn stored(meta: &Meta) -> StoredFact {
             stored_replica(*partition, *bucket, *replica_state, &[])
         }
         Meta::Hole(partition, hole) => {
-            let length = (hole.start.len() as u32).to_le_bytes();
-            let end: &[u8] = hole.end.as_deref().unwrap_or_default();
-            let rest = [&length[..], &hole.start[..], end].concat();
-            stored_replica(*partition, hole.bucket, Rebuilding, &rest)
+            let range = &hole.range;
+            let length = (range.start.len() as u32).to_le_bytes();
+            let end: &[u8] = range.end.as_deref().unwrap_or_default();
+            let rest = [&hole.boot.to_le_bytes()[..], &length[..], &range.start[..], end].concat();
+            stored_replica(*partition, range.bucket, Rebuilding, &rest)
         }
         Meta::Hint(hint) => {
             let record = codec::encode(&hint.record);
@@ -153,14 +156,17 @@ fn stored_replica(partition: PartitionId, bucket: BucketId, replica_state: Repli
 }
 
 /// Decodes the hole that follows a replica's state, if there is one.
-fn hole(bucket: BucketId, rest: &[u8]) -> Option<Range> {
+fn hole(bucket: BucketId, rest: &[u8]) -> Option<StoredHole> {
+    let (boot, rest) = rest.split_first_chunk::<8>()?;
     let (length, names) = rest.split_first_chunk::<4>()?;
     let (start, end) = names.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-    Some(Range {
+    let range = Range {
         bucket,
         start: Bytes::copy_from_slice(start),
         end: (!end.is_empty()).then(|| Bytes::copy_from_slice(end)),
-    })
+    };
+    let boot = u64::from_le_bytes(*boot);
+    Some(StoredHole { range, boot })
 }
 
 /// Encodes a clean-shutdown marker, with the Merkle trees that belong to it.
@@ -330,10 +336,14 @@ mod tests {
             end: Some(Bytes::from_static(b"c")),
         };
         let plain = stored(&Meta::ReplicaState(place.0, place.1, Some(Rebuilding)));
-        let fact = stored(&Meta::Hole(place.0, Box::new(range.clone())));
+        let hole = StoredHole { range, boot: 7 };
+        let fact = stored(&Meta::Hole(place.0, Box::new(hole.clone())));
         assert_eq!(fact.name, plain.name);
-        assert_eq!(opened(&fact.value), Some((vec![2], &b"\x02\0\0\0abc"[..])));
-        for (fact, holes) in [(plain, vec![]), (fact, vec![(place, range)])] {
+        assert_eq!(
+            opened(&fact.value),
+            Some((vec![2], &b"\x07\0\0\0\0\0\0\0\x02\0\0\0abc"[..]))
+        );
+        for (fact, holes) in [(plain, vec![]), (fact, vec![(place, hole)])] {
             let mut facts = Facts::default();
             assert_eq!(facts.read(&fact.name, &fact.value), Some(()));
             assert_eq!(facts.state.replica_states, [(place, Rebuilding)]);

@@ -242,7 +242,7 @@ pub enum Meta {
     ReplicaState(PartitionId, BucketId, Option<ReplicaState>),
     /// The state [`ReplicaState::Rebuilding`] for a replica that lacks only this range of its partition. The replica's
     /// next state replaces it. A store may forget the range, and then the whole partition is rebuilt.
-    Hole(PartitionId, Box<Range>),
+    Hole(PartitionId, Box<StoredHole>),
     /// Where the scrub is.
     Scrub(ScrubMemory),
     /// A hint. It replaces an earlier one for the same replica and name.
@@ -478,6 +478,15 @@ pub struct CleanMarker {
     pub incarnation: u64,
 }
 
+/// The only range that a rebuilding replica lacks. Release 0.4.0 ignores it, and leaves it on the disk when the replica
+/// loses more. So only the next boot trusts a stored hole, and stores it again.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StoredHole {
+    pub range: Range,
+    /// The number of the boot that has stored it.
+    pub boot: u64,
+}
+
 /// What the shell found on disk when it started the node.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct BootState {
@@ -496,7 +505,7 @@ pub struct BootState {
     pub peers: Vec<(NodeId, PeerMemory)>,
     pub replica_states: Vec<(Place, ReplicaState)>,
     /// The replicas whose state was stored as a [`Meta::Hole`], each with the range that it lacks.
-    pub holes: Vec<(Place, Range)>,
+    pub holes: Vec<(Place, StoredHole)>,
     /// For each partition that FLUSHDB has cleared: the key of its head record, and the clock up to which its records
     /// are gone.
     pub cleared: Vec<(RecordKey, Hlc)>,

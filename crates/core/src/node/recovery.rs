@@ -144,10 +144,21 @@ impl Node {
                 self.rebuild.doubts.note_loss(place);
             }
         }
+        if active(Mutant::SecondBootIsComplete) && boot.replica_states.is_empty() && self.boots.has_a_past() {
+            for place in self.site.routing.own_places() {
+                self.site.replica_states.set(place, Some(ReplicaState::Complete));
+            }
+        }
         for (place, hole) in &boot.holes {
             let is_kept = self.site.bucket(place.1).is_some_and(|bucket| is_kept(&bucket, boot));
-            if is_kept && self.site.replica_states.of(*place) == Some(ReplicaState::Rebuilding) {
-                self.site.replica_states.set_hole(*place, hole.clone());
+            if !is_kept || self.site.replica_states.of(*place) != Some(ReplicaState::Rebuilding) {
+                continue;
+            }
+            if hole.boot.checked_add(1) == Some(boot.incarnation) {
+                self.site.hold_with_hole(*place, hole.range.clone());
+            } else {
+                // Release 0.4.0 may have run since, and found that the replica lacks more than its hole.
+                self.site.hold(*place, Some(ReplicaState::Rebuilding));
             }
         }
         ring.places().for_each(|place| self.take_up(place));

@@ -7,7 +7,7 @@ use torc_core::base::id::{GroupId, NodeId, Place};
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, Corruption, GroupLog, PeerMemory, Range, ScanPage, Scrubbed};
+use torc_core::model::storage::{AtHand, Corruption, GroupLog, PeerMemory, Range, ScanPage, Scrubbed, StoredHole};
 
 #[derive(Default)]
 pub struct Disk {
@@ -20,7 +20,7 @@ pub struct Disk {
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
     /// The range that each replica lacks, if its last stored state names one.
-    pub holes: BTreeMap<Place, Range>,
+    pub holes: BTreeMap<Place, StoredHole>,
     pub peers: BTreeMap<NodeId, PeerMemory>,
 }
 

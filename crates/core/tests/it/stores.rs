@@ -68,7 +68,7 @@ impl Cluster {
                 StoreReply::Done
             }
             StoreOp::PutMeta(Meta::Hole(partition, hole)) => {
-                disk.holes.insert((partition, hole.bucket), *hole);
+                disk.holes.insert((partition, hole.range.bucket), *hole);
                 StoreReply::Done
             }
             StoreOp::PutMeta(Meta::ReplicaState(partition, bucket, _)) => {

@@ -9,7 +9,8 @@ use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    CleanMarker, Generation, GroupLog, HintMemory, LogChange, Meta, PeerMemory, Range, ReplicaState, ScrubMemory, Write,
+    CleanMarker, Generation, GroupLog, HintMemory, LogChange, Meta, PeerMemory, ReplicaState, ScrubMemory, StoredHole,
+    Write,
 };
 
 /// Records by name.
@@ -36,7 +37,7 @@ pub(crate) struct Image {
     /// The state of each replica that it holds.
     pub replica_states: BTreeMap<Place, ReplicaState>,
     /// The only range that a rebuilding replica lacks, if it has stored one.
-    pub holes: BTreeMap<Place, Range>,
+    pub holes: BTreeMap<Place, StoredHole>,
     /// The progress of the scrub, which verifies the whole disk in the background.
     pub scrub: ScrubMemory,
     /// Merkle trees, as the last clean stop kept them.
@@ -88,9 +89,9 @@ impl Image {
                 self.generations.insert((*partition, *bucket), *generation);
             }
             Entry::Meta(Meta::Hole(partition, hole)) => {
-                let place = (*partition, hole.bucket);
+                let place = (*partition, hole.range.bucket);
                 self.replica_states.insert(place, ReplicaState::Rebuilding);
-                self.holes.insert(place, Range::clone(hole));
+                self.holes.insert(place, StoredHole::clone(hole));
             }
             Entry::Meta(Meta::ReplicaState(partition, bucket, replica_state)) => {
                 let place = (*partition, *bucket);

@@ -29,7 +29,7 @@ impl Cluster {
 
 /// Three nodes, and the names of their records.
 fn written() -> (Cluster, Vec<RecordKey>) {
-    let mut cluster = Cluster::upgraded(3, 4);
+    let mut cluster = Cluster::with_partitions(3, 4);
     let node = cluster.names[0];
     for number in 0..200 {
         cluster.put(node, REDIS, &format!("key-{number}"), "value", None);
@@ -144,6 +144,26 @@ fn blocks_that_all_replicas_give_up_before_a_restart_are_a_loss_only_if_they_ove
     }
 }
 
+/// Release 0.4.0 leaves a stored hole as it is when it finds that the replica lacks more.
+#[test]
+fn a_stored_hole_is_trusted_only_if_no_other_boot_has_come_between() {
+    for (incarnation, is_trusted) in [(2, true), (3, false)] {
+        let (mut cluster, names) = written();
+        let node = cluster.names[0];
+        cluster.loses_comparisons = true;
+        let mut boot = discard_block(&mut cluster, node, &names[..5]);
+        boot.incarnation = incarnation;
+        disk(&mut cluster, node).records.remove(&names[6]);
+        cluster.restart(node, boot);
+        cluster.run_for_ms(100);
+        let is_stored_again = cluster.disks[&node].holes.values().any(|hole| hole.boot == incarnation);
+        assert_eq!(is_stored_again, is_trusted);
+        cluster.repair();
+        cluster.run_until(|cluster| cluster.nodes[&node].rebuilding().is_empty());
+        assert_eq!(cluster.disks[&node].records.contains_key(&names[6]), !is_trusted);
+    }
+}
+
 #[test]
 fn a_disk_that_has_gone_back_in_time_lacks_more_than_its_stored_hole() {
     let (mut cluster, names) = written();
@@ -152,6 +172,7 @@ fn a_disk_that_has_gone_back_in_time_lacks_more_than_its_stored_hole() {
     let mut boot = discard_block(&mut cluster, node, &names[..5]);
     boot.incarnation = 1;
     boot.lineage = vec![7];
+    boot.holes.iter_mut().for_each(|(_, hole)| hole.boot = 0);
     disk(&mut cluster, node).records.remove(&names[6]);
     for source in [other, third] {
         disk(&mut cluster, source).unreadable.insert(names[0].clone());
