@@ -30,7 +30,7 @@ def check_renderings() -> None:
         "--set=secrets.backupKey=k,secrets.backupCredentials=c,secrets.backupCa=a,config.backup.to=s3://b/p",
         "--set=platformUid=true,config.memcached.bucket=strong,serviceAccount.annotations.a=b,rollout.image=other",
         '--set-json=config.etcd.ports=["2379=k8s","2380=other"]',
-        "--set=secrets.etcdClientCa=e",
+        "--set=secrets.etcdClientCa=e,upgradeHold=true",
     ]
     for values in [[], everything]:
         run("helm", "lint", "--strict", CHART, IMAGE, *values)
@@ -44,6 +44,7 @@ def check_renderings() -> None:
         ("serviceMonitor.enabled=true", "public_metrics"),
         ("secrets.token=", "secrets.peerTls"),
         ("config.join={a}", "config.join"),
+        ("config.upgrade_hold=true", "upgradeHold"),
         ("secrets.backupKey=k", "config.backup.to"),
         ("secrets.backup=k", "backup"),
         ("serviceAccount.annotation.a=b", "annotation"),

@@ -54,7 +54,7 @@ def check_from_the_previous_release() -> None:
     others = snapshot("torc-1", "torc-2")
     kubelet.held.add("torc-0")
     eventually("torc-0 is down", lambda: not releases.has_current_pods("torc", 3))
-    run(*UPGRADE, IMAGE)
+    run(*UPGRADE, IMAGE, "--set=upgradeHold=true")
     await_event("torc", "waiting: torc-0 is not running")
     expect_untouched("while a node is down, an upgrade stops no other", others)
 
@@ -67,6 +67,8 @@ def check_from_the_previous_release() -> None:
     run("kubectl", "rollout", "status", "deployment/torc-rollout", "--timeout=240s")
     expect("it then finishes by itself", releases.has_current_pods("torc", 3))
     expect_equal("only one node was down at a time", kubelet.down_max, 1)
+    status = releases.torc("torc-0", "cluster", "status")
+    expect("the chart's value holds the upgrade", "The upgrade is held since" in status, status)
 
 
 def check_a_broken_configuration() -> None:
@@ -101,6 +103,8 @@ def check_rollback_and_restart() -> None:
     run(*HELM, "rollback", "torc", "1")
     image = "--output=jsonpath={.spec.containers[0].image}"
     eventually("a rollback reaches the previous chart", lambda: run("kubectl", "get", "pod/torc-2", image) == OLD_NAME)
+    releases.await_nodes("torc", 3)
+    expect_equal("the previous release serves again", releases.torc("torc-2", "get", "default", "cart"), "bread")
     releases.uninstall("torc")
 
 

@@ -93,7 +93,7 @@ groups:
           action: "The log names the bucket whose last writes are lost. If it names none, check the members, buckets and users, and make the lost changes again. Wipe disks rather than restore them."
           manual: "docs/operations/recovery.md#a-restored-disk"
       - alert: TorcBucketStopped
-        expr: max by (job, bucket) (torc_finding{finding="bucket_stopped"} > 0 unless on (job, bucket, first_slot) torc_raft_has_leader == 1)
+        expr: max by (job, bucket, first_slot) (torc_finding{finding="bucket_stopped"} > 0 unless on (job, bucket, first_slot) torc_raft_has_leader == 1)
         for: 1m
         labels: { severity: page, finding: bucket_stopped }
         annotations:
@@ -180,6 +180,14 @@ groups:
           summary: "several replicas of a partition are on one machine, and fail together{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Wait if partitions are moving. Otherwise add machines, so that each data centre and rack has one for each of its replicas. Nodes of one machine must name the same dc and rack."
           manual: "docs/operations/machines.md#placement"
+      - alert: TorcUpgradeHeld
+        expr: max by (job, bucket) (torc_finding{finding="upgrade_held"} > 0)
+        for: 15m
+        labels: { severity: ticket, finding: upgrade_held }
+        annotations:
+          summary: "an upgrade has been held for over a week, so the new release's features are still off{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "If the new release works, run `torc cluster upgrade finalize`. Otherwise go back to the previous release."
+          manual: "docs/operations/upgrades.md#hold-an-upgrade"
       - alert: TorcJoinIgnored
         expr: torc_finding{finding="join_ignored"} > 0
         for: 15m
@@ -348,6 +356,14 @@ groups:
           summary: "{{ $labels.instance }}: the backlog of background work has grown for an hour{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "Bring back nodes that are down, and lift a pause or --rate of `torc admin WORK`. Otherwise add nodes."
           manual: "docs/internals/pacing.md#backlogs"
+      - alert: TorcSweepFails
+        expr: torc_finding{finding="sweep_fails"} > 0
+        for: 5m
+        labels: { severity: ticket, finding: sweep_fails }
+        annotations:
+          summary: "{{ $labels.instance }}: background work of a consistent bucket, such as expiry, has kept failing at its leader for half a minute{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          action: "The finding names the task and the cause. Follow the findings about corrupt records, slow disks or stopped groups. The leader tries again by itself."
+          manual: "docs/internals/transactions.md#failures-of-the-sweep"
       - alert: TorcBackgroundWorkPaused
         expr: torc_finding{finding="work_paused"} > 0
         for: 6h

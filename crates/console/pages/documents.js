@@ -45,6 +45,7 @@
  * @property {Group[]} groups
  * @property {{message: string, advice: string}[]} blocked
  * @property {Member[]} nodes
+ * @property {{state: string, release_in_force: string}} [upgrade]
  */
 
 /** @typedef {{node: string, up: boolean, reachable: boolean, read_p95_us: number, bytes: number}} Peer */

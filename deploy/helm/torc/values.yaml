@@ -47,6 +47,10 @@ secrets:
 config:
   redis: consistent
 
+# Keep the previous release's features and formats until `torc cluster upgrade finalize`, so that `helm rollback` works
+# after all pods have run a new image. Set it together with that image.
+upgradeHold: false
+
 # The pod that replaces outdated nodes as `torc cluster may-stop` allows.
 rollout:
   # Without it, Kubernetes replaces them, even while another one is down.

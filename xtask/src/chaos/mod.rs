@@ -159,7 +159,7 @@ fn inject_fault(
     };
     let ended = under_load(writers, beside, || {
         if let Some(program) = &options.upgrade_to {
-            upgrade::run(program, cluster, &strong, tally, &mut marks)?;
+            upgrade::run(program, !options.no_hold, cluster, &strong, tally, &mut marks)?;
             upgrade::serve(tally)?;
             if options.secured {
                 securing::run(cluster, &strong, tally, &mut marks)?;

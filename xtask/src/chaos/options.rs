@@ -49,10 +49,13 @@ pub struct Options {
     /// The `torc` to run; by default a release build of this tree.
     #[arg(long, value_parser = program)]
     pub torc: Option<PathBuf>,
-    /// No faults but restarts: replace --torc by this one, node by node.
+    /// Replace --torc by this one, node by node: under a hold, then back, then again and for good.
     #[arg(long, value_name = "TORC", value_parser = program, requires = "torc",
         conflicts_with_all = ["minutes", "faults", "changes", "calm", "wave", "stages"])]
     pub upgrade_to: Option<PathBuf>,
+    /// Upgrade only once, without a hold.
+    #[arg(long, requires = "upgrade_to")]
+    pub no_hold: bool,
     /// Secure the cluster, and rotate its token during the faults. With --upgrade-to: secure it after the upgrade.
     #[arg(long, conflicts_with_all = ["calm", "wave", "stages"])]
     pub secured: bool,

@@ -45,6 +45,9 @@ impl BackupPlan {
     /// Adds the cluster's buckets to the plan, and returns the job's tasks.
     pub fn tasks(&mut self, cluster: &Cluster) -> Vec<Task> {
         for (bucket, _) in cluster.buckets() {
+            if cluster.is_upgrade_marker(bucket) {
+                continue;
+            }
             match bucket.mode {
                 Mode::Consistent => self.consistent.push(bucket.id.0),
                 Mode::Available => self.available.push(bucket.id.0),

@@ -4,6 +4,7 @@ mod change;
 mod reports;
 mod security;
 mod status;
+mod upgrade;
 mod wait;
 
 use std::time::Duration;
@@ -18,6 +19,7 @@ use crate::session::Session;
 use change::{ChangeArgs, Going};
 pub use change::{plan, shared_buckets};
 pub use status::group_sizes;
+use upgrade::UpgradeCommand;
 use wait::{Stopping, WaitArgs};
 
 /// `torc cluster`.
@@ -99,6 +101,9 @@ pub enum ClusterCommand {
     Rescue(Consent),
     /// Finish securing a cluster that began without a token: make the clients' CA, and permit users
     Secure(Consent),
+    /// Hold an upgrade so that it can be undone, or make it final
+    #[command(subcommand)]
+    Upgrade(UpgradeCommand),
 }
 
 pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failure> {
@@ -158,5 +163,6 @@ pub fn run(command: &ClusterCommand, session: &mut Session) -> Result<(), Failur
         }
         ClusterCommand::Rescue(consent) => change::rescue(consent, session),
         ClusterCommand::Secure(consent) => security::secure(consent, session),
+        ClusterCommand::Upgrade(command) => upgrade::run(command, session),
     }
 }

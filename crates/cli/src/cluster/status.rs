@@ -15,7 +15,7 @@ use torc_frontends::http::api::{
 use torc_host::escaping::one_line;
 
 use super::reports::Reports;
-use super::security;
+use super::{security, upgrade};
 use crate::failure::Failure;
 use crate::session::findings::Findings;
 use crate::session::members::{Members, alive};
@@ -64,6 +64,9 @@ pub(super) fn run(session: &mut Session) -> Result<(), Failure> {
         say("Shares may be uneven, and lost copies are not replaced. To resume, run `torc cluster apply`.");
     }
     security::lines(&cluster, session).iter().for_each(|line| say(line));
+    if let Some(view) = &cluster.upgrade {
+        say(&upgrade::line(view));
+    }
     if !is_for_person {
         reports.warnings().iter().for_each(|line| say(line));
         findings.print_below();

@@ -48,7 +48,9 @@ export function ring() {
               {},
               card(
                 "Partitions",
-                `ring epoch ${data.ring_epoch}`,
+                data.upgrade && data.upgrade.state !== "final"
+                  ? `ring epoch ${data.ring_epoch}; upgrade ${data.upgrade.state} at ${data.upgrade.release_in_force}`
+                  : `ring epoch ${data.ring_epoch}`,
                 wheel(data, partitions, { node: chosenNode, partition: found?.data?.partition }),
                 h("p.muted.centre", {}, wheelCaption(data)),
               ),

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use crate::base::id::NodeId;
 use crate::base::limits::{CLUSTER_MEMBERS_MAX, MEMBER_TEXT_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
-use crate::cluster::{Answer, Cluster, Command, Refusal};
+use crate::base::time::Wall;
+use crate::cluster::{Answer, Cluster, Command, Refusal, Upgrade};
 use crate::model::quorum::DcId;
 
 /// What becomes of a node that comes with an empty directory.
@@ -165,6 +166,30 @@ impl Cluster {
         } else {
             Ok(())
         }
+    }
+
+    /// What the node `id` proposes next, so that the cluster state agrees with its configuration: `own`, and the
+    /// setting `upgrade_hold`.
+    #[must_use]
+    pub fn own_proposal(&self, id: NodeId, own: &Member, upgrade_hold: bool, now: Wall) -> Option<Command> {
+        let description = self.to_describe(id, own, upgrade_hold);
+        description.or_else(|| self.to_maintain_marker(upgrade_hold, now))
+    }
+
+    /// What a node proposes if the cluster knows it by another address, machine or release.
+    pub(super) fn to_describe(&self, id: NodeId, own: &Member, upgrade_hold: bool) -> Option<Command> {
+        let known = self.member(id).filter(|known| !known.is_gone)?;
+        let mut member = self.readable(Member {
+            address: own.address.clone(),
+            machine: own.machine.clone(),
+            features: own.features,
+            ..known.clone()
+        });
+        if matches!(self.upgrade(upgrade_hold), Upgrade::Held { .. }) && !active(Mutant::HoldIgnored) {
+            member = member.held();
+        }
+        let expected = self.epoch;
+        (member != *known).then_some(Command::Describe { expected, id, member })
     }
 
     pub(super) fn describe(&mut self, id: NodeId, member: Member) -> Result<Answer, Refusal> {

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, Method};
 use torc_core::access::{Denied, Need, Permit, Rights, Secret, allows};
+use torc_core::cluster::UPGRADE_MARKER;
 
 use crate::http::encoding::percent;
 use crate::http::reply::problem::{Code, Problem};
@@ -145,6 +146,9 @@ fn need<'a>(endpoint: Endpoint, bucket: &'a str, query: &str, rights: &Rights) -
         E::PutValue | E::DeleteValue | E::AcquireLock | E::RenewLock | E::ReleaseLock => Need::Write(bucket),
         // `from` sets the revision clock forward for good, and all buckets share that clock.
         E::PutBucket if query.split('&').any(|pair| pair.starts_with("from")) => Need::Admin,
+        // A change of this bucket sets or ends the hold on an upgrade.
+        E::PutBucket | E::DropBucket if bucket == UPGRADE_MARKER => Need::Admin,
+        E::HoldUpgrade | E::FinalizeUpgrade => Need::Admin,
         E::ImportRecord | E::ImportRecords | E::LoadEtcd | E::PutBucket | E::DropBucket => Need::Manage(bucket),
         E::Healthz | E::Readyz | E::Metrics | E::Status | E::ShowSecurity | E::ShowPace(_) => Need::Monitor,
         E::Cluster | E::MayStop | E::MachineMayStop | E::Ring | E::Partitions | E::Stats | E::Slow | E::ShowBackup => {

@@ -309,6 +309,8 @@ fn dispatch(
         Endpoint::Abort => order(Order::Abort),
         Endpoint::PlanRescue => order(Order::PlanRescue),
         Endpoint::Rescue => order(Order::Rescue(parse_rescue(&request.body)?)),
+        Endpoint::HoldUpgrade => order(Order::HoldUpgrade),
+        Endpoint::FinalizeUpgrade => order(Order::FinalizeUpgrade),
         Endpoint::ListUsers => security(SecurityRequest::ListUsers),
         Endpoint::CreateUser => security(SecurityRequest::create_user(body)?),
         Endpoint::DropUser => security(SecurityRequest::drop_user(user)?),

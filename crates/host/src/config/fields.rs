@@ -215,6 +215,13 @@ const TOP_FIELDS: &[Field] = &[
     ),
     field("console", Kind::Flag, "true", "Serve the web console at `/console/`"),
     field(
+        "upgrade_hold",
+        Kind::Flag,
+        "false",
+        "Keep the previous release's features and formats until `torc cluster upgrade finalize` \
+         ([more](../operations/upgrades.md#hold-an-upgrade))",
+    ),
+    field(
         "allow_faults",
         Kind::Flag,
         "false",

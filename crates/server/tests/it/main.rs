@@ -75,6 +75,7 @@ mod time_to_live;
 mod tombstone_gc;
 mod tour;
 mod trims;
+mod upgrade_hold;
 mod vector_clocks;
 mod watches;
 mod web_pages;

@@ -41,6 +41,9 @@ name advertise host base_port dir admin_socket join members insecure
     {{- fail (printf "config.%s can't be set: the chart names, addresses and secures the nodes" .) }}
   {{- end }}
 {{- end }}
+{{- if hasKey $config "upgrade_hold" }}
+  {{- fail "config.upgrade_hold would keep pods of 0.4.0 from starting: set upgradeHold" }}
+{{- end }}
 {{- $config = merge $config (dict "cluster" $name "tls" dict) }}
 
 {{- /* The founders. Growing does not change this list, and so restarts no node. */}}

@@ -65,6 +65,11 @@ template:
           # The image sets this variable, which would override the file.
           - name: TORC_REDIS
             value: {{ .Values.config.redis | default "available" | quote }}
+          {{- if .Values.upgradeHold }}
+          # All pods share the file, and 0.4.0 refuses an unknown setting there. It ignores an unknown variable.
+          - name: TORC_UPGRADE_HOLD
+            value: "true"
+          {{- end }}
           {{- range .Values.extraEnv }}
           {{- $setting := .name | trimPrefix "TORC_" | lower }}
           {{- $taken := append (include "torc.fixed" $ | splitList " ") "addr" }}

@@ -1,5 +1,6 @@
 //! Work that two releases do in different ways, while both serve: counting, an import, tombstone GC and large trims.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -56,7 +57,33 @@ pub fn check_trims(cluster: &Cluster, earlier: u64) -> anyhow::Result<()> {
     let add = Vec::from_iter(["ZADD", &key].into_iter().chain(pairs));
     insist(cluster.contact(), BUCKET, &add)?;
     insist(cluster.contact(), BUCKET, &["ZREMRANGEBYSCORE", &key, "-inf", &last])?;
-    for key in (0..=earlier).map(|number| format!("trimmed-{number}")) {
+    expect_trimmed(cluster, earlier + 1)
+}
+
+/// Checks that `copy`, which has restored a backup of `original`, has what [`check_upkeep`] and so many calls of
+/// [`check_trims`] have written. Then checks the same after an export and an import.
+pub fn check_copy(original: &Cluster, copy: &Cluster, trims: u64) -> anyhow::Result<()> {
+    let check = || {
+        expect_at_all(copy, WRITTEN, &["DBSIZE"], KEYS - DELETED)?;
+        expect_trimmed(copy, trims)
+    };
+    check()?;
+    for bucket in [WRITTEN, BUCKET] {
+        let file = original.contact().dir.with_file_name(format!("{bucket}.jsonl"));
+        let file = file.to_string_lossy();
+        torc(original.contact(), &["export", bucket, "--output", &file])?;
+        let path = format!("/v1/buckets/{bucket}");
+        let settings = copy.contact().ask(&path)?;
+        copy.order("DELETE", &path, None)?;
+        copy.order("PUT", &path, Some(&settings))?;
+        torc(copy.contact(), &["import", bucket, &file])?;
+    }
+    check()
+}
+
+fn expect_trimmed(cluster: &Cluster, count: u64) -> anyhow::Result<()> {
+    let last = (MEMBERS - MEMBERS_KEPT).to_string();
+    for key in (0..count).map(|number| format!("trimmed-{number}")) {
         expect_at_all(cluster, BUCKET, &["ZCOUNT", &key, "-inf", "inf"], MEMBERS_KEPT)?;
         expect_at_all(cluster, BUCKET, &["ZSCORE", &key, &last], Value::Null)?;
     }
@@ -100,10 +127,15 @@ fn expect_at_all(cluster: &Cluster, bucket: &str, words: &[&str], expected: impl
 }
 
 /// Runs a node's own program against it, in its directory.
-fn torc(node: &Node, words: &[&str]) -> anyhow::Result<()> {
-    let mut command = Command::new(node.program());
+pub fn torc(node: &Node, words: &[&str]) -> anyhow::Result<String> {
+    run_against(&node.program(), node, words)
+}
+
+/// Runs any release's program against a node, in the node's directory.
+pub fn run_against(program: &Path, node: &Node, words: &[&str]) -> anyhow::Result<String> {
+    let mut command = Command::new(program);
     command.current_dir(&node.dir).env_remove("TORC_PROFILE");
-    children::said(command.args(["--addr", &node.url("")]).args(words)).map(drop)
+    children::said(command.args(["--addr", &node.url("")]).args(words))
 }
 
 /// Sends a command that is safe to run twice, until it succeeds.

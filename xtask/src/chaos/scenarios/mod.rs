@@ -1,6 +1,7 @@
 //! The kinds of run. Each decides what happens to the cluster, and when.
 
 pub mod calm;
+pub mod held;
 pub mod meter;
 pub mod mixed;
 pub mod rotation;

@@ -168,15 +168,6 @@ impl JoinGate<'_> {
     /// What to propose if the cluster knows this node by another address, machine or release.
     #[must_use]
     pub fn description(&self) -> Option<Command> {
-        let known = self.cluster.member(self.id).filter(|known| !known.is_gone)?;
-        let member = self.cluster.readable(Member {
-            address: self.own.member.address.clone(),
-            machine: self.own.member.machine.clone(),
-            features: self.own.member.features,
-            ..known.clone()
-        });
-        let expected = self.cluster.epoch();
-        let id = self.id;
-        (member != *known).then_some(Command::Describe { expected, id, member })
+        self.cluster.to_describe(self.id, &self.own.member, false)
     }
 }

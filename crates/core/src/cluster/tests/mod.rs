@@ -4,6 +4,7 @@ mod change_requests;
 pub(crate) mod histories;
 mod machines;
 mod planning;
+mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -19,6 +19,7 @@ impl BucketsView {
     #[must_use]
     pub fn of(catalog: &Catalog, ring: &Ring) -> Self {
         let shown = catalog.iter().filter(|bucket| !bucket.is_hidden);
+        let shown = shown.filter(|bucket| !ring.cluster().is_upgrade_marker(bucket));
         let mut buckets = Vec::from_iter(shown.map(|bucket| BucketView::of(bucket, ring)));
         let tables_bucket = buckets.extract_if(.., |bucket| bucket.name == TABLES_BUCKET).next();
         Self {

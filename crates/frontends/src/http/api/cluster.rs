@@ -27,6 +27,31 @@ pub struct ClusterView {
     pub groups: Vec<BucketGroupView>,
     pub blocked: Vec<Blocked>,
     pub nodes: Vec<NodeRow>,
+    /// Left out by nodes before release 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<UpgradeView>,
+}
+
+/// How far the upgrade to the answering node's release has come.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Upgrade")]
+pub struct UpgradeView {
+    pub state: UpgradeState,
+    /// The release whose features and formats the cluster uses. Nodes can go back as far as this release.
+    pub release_in_force: String,
+    /// When the hold was set; null if the cluster has recorded none.
+    pub held_since: Option<String>,
+    /// The members that a pending upgrade waits for: they are down, or run an older release.
+    pub waits_for: Vec<String>,
+}
+
+words! {
+    /// Whether the upgrade waits for members, is held by an operator, or can't be undone any more.
+    UpgradeState {
+        Pending = "pending",
+        Held = "held",
+        Final = "final",
+    }
 }
 
 words! {

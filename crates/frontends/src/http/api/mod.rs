@@ -27,7 +27,7 @@ pub use buckets::{
 pub use changes::{ChangeBody, PlanRow, PlanView, RescueRequest, RescueView};
 pub use cluster::{
     Blocked, BucketGroupView, ClusterState, ClusterView, CopyRow, GroupState, GroupView, MovesView, NodeLiveness,
-    NodeRow, NodeState,
+    NodeRow, NodeState, UpgradeState, UpgradeView,
 };
 pub(crate) use controls::FAULT_MS_MAX;
 pub use controls::{FaultSet, FsyncFault, PaceBody, PaceView};

@@ -20,6 +20,7 @@ pub(super) fn all() -> Map<String, Value> {
     answers.subschema_for::<api::PartitionsView>();
     answers.subschema_for::<api::PlanView>();
     answers.subschema_for::<api::RescueView>();
+    answers.subschema_for::<api::UpgradeView>();
     answers.subschema_for::<api::RestorePlan>();
     answers.subschema_for::<api::RingView>();
     answers.subschema_for::<api::Rotated>();

@@ -13,6 +13,7 @@ const DECIDED: &[Answer] = &[Answer {
     ..ok("The cluster group has decided it.", &[], Content::Nothing)
 }];
 const PLANNED: &[Answer] = &[ok("What moves.", &[], Content::Json("Plan"))];
+const UPGRADE: &[Answer] = &[ok("The state of the upgrade.", &[], Content::Json("Upgrade"))];
 const RESCUED: &[Answer] = &[ok(
     "The members that go, and what can be lost.",
     &[],
@@ -153,6 +154,32 @@ pub(super) const RESCUE: Resource = Resource {
             CHANGE_ERRORS,
         ),
     ],
+};
+
+pub(super) const HOLD_UPGRADE: Resource = Resource {
+    prefix: "/v1/cluster/upgrade/hold",
+    tail: Tail::Nothing,
+    operations: &[order(
+        Method::POST,
+        Endpoint::HoldUpgrade,
+        "Keeps the previous release's features and formats, so that every node can go back to it.",
+        Content::Nothing,
+        UPGRADE,
+        CHANGE_ERRORS,
+    )],
+};
+
+pub(super) const FINALIZE_UPGRADE: Resource = Resource {
+    prefix: "/v1/cluster/upgrade/finalize",
+    tail: Tail::Nothing,
+    operations: &[order(
+        Method::POST,
+        Endpoint::FinalizeUpgrade,
+        "Ends the hold. The upgrade is final once all members run the new release.",
+        Content::Nothing,
+        UPGRADE,
+        CHANGE_ERRORS,
+    )],
 };
 
 pub(super) const MAY_STOP: Resource = Resource {

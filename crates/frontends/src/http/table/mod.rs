@@ -84,6 +84,10 @@ pub(crate) enum Endpoint {
     PlanRescue,
     /// A rescue: founds Raft groups anew that have lost their majority for good.
     Rescue,
+    /// Keeps the previous release's features in force.
+    HoldUpgrade,
+    /// Ends the hold on an upgrade.
+    FinalizeUpgrade,
     /// Whether this node may stop.
     MayStop,
     /// Whether all nodes of this node's machine may stop.
@@ -198,6 +202,8 @@ impl Endpoint {
             Self::Abort => "abortChange",
             Self::PlanRescue => "planRescue",
             Self::Rescue => "rescue",
+            Self::HoldUpgrade => "holdUpgrade",
+            Self::FinalizeUpgrade => "finalizeUpgrade",
             Self::MayStop => "mayStop",
             Self::MachineMayStop => "machineMayStop",
             Self::ListUsers => "listUsers",

@@ -335,6 +335,8 @@ pub(crate) static RESOURCES: &[Resource] = &[
     cluster::PLAN,
     cluster::CHANGES,
     cluster::RESCUE,
+    cluster::HOLD_UPGRADE,
+    cluster::FINALIZE_UPGRADE,
     cluster::MAY_STOP,
     cluster::MACHINE_MAY_STOP,
     security::SECURE,

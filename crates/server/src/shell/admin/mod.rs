@@ -8,6 +8,7 @@ mod planner;
 pub mod replica_status;
 mod rescue;
 pub mod securing;
+mod upgrade;
 mod usage;
 pub mod users;
 

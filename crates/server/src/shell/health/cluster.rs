@@ -1,7 +1,7 @@
 //! Findings (problems shown to operators, with remedies) about members, Raft groups and changes of membership, as this
 //! node sees them.
 
-use torc_core::cluster::Phase;
+use torc_core::cluster::{Phase, Upgrade};
 use torc_core::gossip::liveness::Liveness;
 use torc_frontends::findings::table;
 use torc_frontends::http::api::{Blocked, BucketGroupView, GroupState};
@@ -13,6 +13,9 @@ use crate::shell::links::LinkReport;
 use crate::shell::state::Shell;
 
 const CLOCK_SKEW_MS_MAX: u64 = 2_000;
+const DAY_MS: u64 = 86_400_000;
+/// A week shows a new release under every weekday's load. An older hold has probably been forgotten.
+const HOLD_DAYS_MAX: u64 = 7;
 
 pub(super) fn check(shell: &Shell, report: &mut Report) {
     let engine = shell.engine.borrow();
@@ -47,6 +50,7 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         report.add(table::CHANGE_ABORTED.found(table::CHANGE_ABORTED.meaning));
     }
     check_size(shell, report);
+    check_hold(shell, report);
     let crowded = Vec::from_iter(node.ring().cluster().crowded_machines());
     if !crowded.is_empty() {
         let cause = format!(
@@ -56,7 +60,22 @@ pub(super) fn check(shell: &Shell, report: &mut Report) {
         report.add(table::REPLICAS_SHARE_MACHINE.found(cause));
     }
     if let Some(why) = autoscaler::view(shell).and_then(|scaling| scaling.failure) {
-        report.add(table::SCALING_FAILS.found(format!("the autoscaler's last order has failed: {why}")));
+        let failed = table::SCALING_FAILS.found(format!("the autoscaler's last order has failed: {why}"));
+        // Routes and silences of `TorcOrdersFail` may match this label.
+        report.add(failed.about("outcome", "failed"));
+    }
+}
+
+fn check_hold(shell: &Shell, report: &mut Report) {
+    let ring = shell.shared.ring();
+    let Upgrade::Held { since: Some(since) } = ring.cluster().upgrade(false) else {
+        return;
+    };
+    let days = super::now(shell).wall.0.saturating_sub(since.0) / DAY_MS;
+    if days >= HOLD_DAYS_MAX {
+        let release = ring.cluster().release_in_force();
+        let cause = format!("the upgrade has been held for {days} days, so release {release} is still in force");
+        report.add(table::UPGRADE_HELD.found(cause));
     }
 }
 
@@ -79,7 +98,8 @@ fn check_peers(shell: &Shell, report: &mut Report) {
             liveness @ (Liveness::Suspect | Liveness::Dead) => {
                 let down = table::MEMBER_DOWN.found(format!("node '{peer}' is {}", liveness.name()));
                 let remedy = down.remedy.replace("NODE", &peer);
-                report.add(down.about("peer", &peer).with_remedy(remedy));
+                let down = down.about("peer", &peer).about("state", liveness.name());
+                report.add(down.with_remedy(remedy));
             }
         }
     }
@@ -125,7 +145,9 @@ fn check_size(shell: &Shell, report: &mut Report) {
     {
         report.add(table::JOIN_IGNORED.found(warning));
     }
-    let copies = ring.catalog().iter().map(|bucket| (bucket.n, ring.copies(bucket.id)));
+    let buckets = ring.catalog().iter();
+    let buckets = buckets.filter(|bucket| !ring.cluster().is_upgrade_marker(bucket));
+    let copies = buckets.map(|bucket| (bucket.n, ring.copies(bucket.id)));
     if let Some((wanted, held)) = copies.filter(|(wanted, held)| held < wanted).max() {
         let kind = if is_alone {
             &table::SINGLE_NODE

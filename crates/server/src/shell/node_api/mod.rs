@@ -3,7 +3,6 @@
 
 mod faults;
 pub mod relay;
-mod releases;
 pub mod revision_clocks;
 mod status;
 
@@ -13,6 +12,7 @@ use http::Method;
 use torc_core::access::{Need, Rights, allows};
 use torc_core::protocol::work::Work;
 use torc_frontends::http::api::PartitionsView;
+use torc_frontends::http::api::UpgradeView;
 use torc_frontends::http::{
     BackupRequest, BucketView, ClusterView, Code, HttpReply, NodeRequest, Order, PaceView, Problem, RingView,
     inspect_context, machine_may_stop, may_stop,
@@ -42,7 +42,10 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
         NodeRequest::Bucket(bucket) => HttpReply::document(&BucketView::of(&bucket, &shell.shared.ring())),
         NodeRequest::Cluster => {
             let name = &shell.shared.config.cluster;
-            HttpReply::document(&ClusterView::of(name, shell.engine.borrow().node()))
+            let mut view = ClusterView::of(name, shell.engine.borrow().node());
+            let upgrade_hold = shell.shared.config.upgrade_hold;
+            view.upgrade = Some(UpgradeView::of(shell.shared.ring().cluster(), upgrade_hold));
+            HttpReply::document(&view)
         }
         NodeRequest::MayStop => Box::pin(refusal_to_stop(shell))
             .await
@@ -51,9 +54,7 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
             .await
             .unwrap_or_else(|| machine_may_stop(shell.engine.borrow().node())),
         // Boxed, or every request of every client would carry this large future.
-        NodeRequest::Order(order) => Box::pin(carry_out(shell, *order, rights))
-            .await
-            .unwrap_or_else(HttpReply::from),
+        NodeRequest::Order(order) => Box::pin(carry_out(shell, *order)).await.unwrap_or_else(HttpReply::from),
         NodeRequest::Security(request) => Box::pin(users::answer(shell, *request, rights))
             .await
             .unwrap_or_else(HttpReply::from),
@@ -100,11 +101,8 @@ pub async fn answer(shell: &Shell, request: NodeRequest, method: &Method, rights
     reply.for_method(method)
 }
 
-async fn carry_out(shell: &Shell, order: Order, rights: &Rights) -> Result<HttpReply, Problem> {
+async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
     if let Order::PutBucket(change) = &order {
-        if change.sets_base_revision() {
-            releases::check_base_revisions(shell, rights).await?;
-        }
         revision_clocks::synchronize_for(shell, &change.name).await;
     }
     admin::carry_out(shell, order).await

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use torc_core::base::features;
 use torc_core::base::id::{NodeId, Token};
 use torc_core::cluster::handshake::{Bootstrap, Hello, Next, Reply};
-use torc_core::cluster::{Cluster, Snapshot};
+use torc_core::cluster::{Cluster, Member, Snapshot, Upgrade};
 use torc_core::metadata::group::known;
 use torc_core::model::storage::{LogChange, StoreOp, StoreReply};
 use torc_host::config::{Config, peer_address};
@@ -135,6 +135,9 @@ pub fn resume(config: &Config, id: NodeId, cluster: &Cluster) -> anyhow::Result<
              and join anew"
         );
     }
+    if config.upgrade_hold && cluster.upgrade(true) == Upgrade::Final {
+        tracing::warn!("`upgrade_hold` has no effect until the next release: the upgrade to this one is final");
+    }
     if member.capacity != config.capacity {
         tracing::info!(
             capacity = member.capacity,
@@ -174,7 +177,10 @@ async fn find_cluster(
             Next::Found(members) if members.len() == 1 && began.elapsed() < LISTEN_TIME => {
                 pause = LISTEN_TIME.saturating_sub(began.elapsed());
             }
-            Next::Found(members) => {
+            Next::Found(mut members) => {
+                if config.upgrade_hold {
+                    members = members.into_iter().map(Member::held).collect();
+                }
                 tracing::info!(
                     cluster = config.cluster,
                     members = members.len(),

@@ -114,6 +114,28 @@ fn revisions_rise_where_a_node_without_its_list_of_names_creates_a_listed_bucket
     revision_above(&cluster, last);
 }
 
+/// Release 0.4.0 writes only three fields of the list, so the node forgot how far a restore had raised the revisions.
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn revisions_rise_after_the_previous_release_has_rewritten_the_list_of_names() {
+    let target = Target::new();
+    let mut cluster = with_ports(target.cluster(1, ""));
+    Gateway::at(&cluster[0], "k8s").put("k", "v");
+    back_up(&cluster);
+    run(&cluster, "restore latest --bucket k8s --replace --yes");
+    let last = Gateway::at(&cluster[0], "k8s").put("k", "v");
+    run(&cluster, "bucket drop k8s --yes");
+    cluster[0].stop();
+    let path = cluster[0].dir.join("buckets");
+    let text = std::fs::read(&path).expect("the node has written it");
+    let mut fields: serde_json::Map<_, _> = serde_json::from_slice(&text).expect("an object");
+    fields.retain(|name, _| ["cluster", "complete_to", "names"].contains(&name.as_str()));
+    std::fs::write(path, serde_json::to_vec(&fields).expect("JSON")).expect("written");
+    cluster.start_all();
+    run(&cluster, "bucket create k8s --api etcd");
+    revision_above(&cluster, last);
+}
+
 /// A restore makes the revisions jump, which only the nodes see that know the restored bucket.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
@@ -133,19 +155,24 @@ fn revisions_rise_at_a_node_that_has_joined_after_a_restore_and_a_drop() {
     revision_above(&cluster, last);
 }
 
-/// A member that does not answer may run 0.4.0, which ignores base revisions.
+/// Under a hold a member may go back to 0.4.0, which ignores base revisions.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
-fn no_base_revision_is_taken_while_the_release_of_a_member_is_unknown() {
-    let mut cluster = crate::etcd::of_nodes(2);
-    cluster[1].kill();
+fn no_base_revision_is_taken_until_the_upgrade_is_final() {
+    let cluster = super::start(1, "partitions = 16\nupgrade_hold = true");
+    cluster.make_bucket("k8s", ETCD);
+    let put = |path| {
+        cluster[0]
+            .http()
+            .send("PUT", path, &[], ETCD.as_bytes())
+            .expect("an answer")
+    };
     // A load asks about its existing bucket, and would drop it after a 412.
     for path in ["/v1/buckets/k8s?from=9", "/v1/buckets/copy?from=9"] {
-        let answer = cluster[0].http().send("PUT", path, &[], ETCD.as_bytes());
-        let text = answer.expect("an answer").expect(503).text();
-        assert_has(&text, "0.5.0 or later, but 'n2'");
+        assert_has(&put(path).expect(400).text(), "needs release 0.5.0 in force");
     }
-    cluster[0].get("/v1/buckets/copy").expect(404);
+    run(&cluster, "cluster upgrade finalize");
+    put("/v1/buckets/copy?from=9").expect(201);
 }
 
 /// Takes locks in many slots, checks that their tokens are above `last`, and returns the highest.

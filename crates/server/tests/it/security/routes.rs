@@ -41,7 +41,8 @@ const TABLE: [(&str, &str); 9] = [
     ),
     (
         "a",
-        "setDatabases planChange beginChange abortChange planRescue rescue setHintsPace setAntiEntropyPace \
+        "setDatabases planChange beginChange abortChange planRescue rescue holdUpgrade finalizeUpgrade \
+         setHintsPace setAntiEntropyPace \
          dropLost setScrubPace \
          setReapingPace setTransfersPace showFaults setFaults beginBackup cancelBackup listBackups \
          verifyBackup planRestore restore checkup",

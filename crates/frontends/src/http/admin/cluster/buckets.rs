@@ -87,12 +87,6 @@ impl BucketChange {
         })
     }
 
-    /// True if the request names the revision above which the bucket must begin.
-    #[must_use]
-    pub fn sets_base_revision(&self) -> bool {
-        self.from.is_some()
-    }
-
     /// The command that creates or changes the bucket. It may have to place all partitions: keep this off the node's
     /// thread.
     ///
@@ -119,6 +113,13 @@ impl BucketChange {
         }
         if self.from.is_some() && settings.api != Some(BucketApi::Etcd) {
             return Err(Problem::bad_request("'from' needs the 'api' etcd; leave it out"));
+        }
+        // A leader of 0.4.0 would ignore the base revision, and count from 1.
+        if self.from.is_some() && !cluster.has_feature(features::RELEASE_0_5) {
+            return Err(Problem::bad_request(
+                "'from' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade \
+                 finalize`",
+            ));
         }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(

@@ -6,6 +6,7 @@ mod buckets;
 mod changes;
 mod groups;
 mod refusals;
+mod upgrade;
 mod view;
 
 use torc_core::base::id::{BucketId, NodeId};
@@ -42,6 +43,10 @@ pub enum Order {
     PlanRescue,
     /// Rescue the cluster group and these buckets, if that removes exactly these members: `RescueView`.
     Rescue(RescueRequest),
+    /// Keep the previous release's features in force: `UpgradeView`.
+    HoldUpgrade,
+    /// End the hold: `UpgradeView`.
+    FinalizeUpgrade,
 }
 
 /// A member's name, also of one that was removed and is still listed.

@@ -14,6 +14,7 @@ use crate::http::admin::cluster::refusals::{group_words, obstacle_words, vote_wo
 use crate::http::admin::cluster::{name_of, names_of};
 use crate::http::api::{
     Blocked, BucketGroupView, ClusterState, ClusterView, GroupView, MovesView, NodeLiveness, NodeRow, NodeState,
+    UpgradeView,
 };
 
 impl ClusterView {
@@ -57,6 +58,7 @@ impl ClusterView {
             groups: BucketGroupView::all(node),
             blocked,
             nodes: rows.collect(),
+            upgrade: Some(UpgradeView::of(cluster, false)),
         }
     }
 }

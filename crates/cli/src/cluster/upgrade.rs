@@ -1,0 +1,91 @@
+//! `torc cluster upgrade`: holds an upgrade, so that nodes can go back to the previous release, and finalizes it.
+
+use std::io::IsTerminal;
+use std::time::UNIX_EPOCH;
+
+use clap::Subcommand;
+use http::Method;
+use serde_json::{Value, json};
+use torc_core::base::time::Wall;
+use torc_core::cluster::upgrade_marker;
+use torc_frontends::http::api::{UpgradeState, UpgradeView};
+use torc_host::escaping::one_line;
+
+use crate::client::paths::bucket_path;
+use crate::failure::{Failure, Intent};
+use crate::flags::consent::Consent;
+use crate::session::{Session, typed};
+
+/// `torc cluster upgrade`.
+#[derive(Debug, Subcommand)]
+pub enum UpgradeCommand {
+    /// Keep the previous release's features and formats, so that every node can go back to it
+    Hold,
+    /// End the hold: the upgrade is final once all nodes run the new release
+    Finalize(Consent),
+}
+
+pub(super) fn run(command: &UpgradeCommand, session: &mut Session) -> Result<(), Failure> {
+    let upgrade = session.cluster()?.upgrade;
+    let is_old_node = upgrade.as_ref().is_none_or(is_of_earlier_release);
+    let path = match command {
+        UpgradeCommand::Hold if is_old_node => return hold_at_old_node(session),
+        UpgradeCommand::Hold => "/v1/cluster/upgrade/hold",
+        UpgradeCommand::Finalize(_) if is_old_node => {
+            let text = "this node still runs an earlier release; upgrade all nodes, and then finalize";
+            return Err(Failure::local("change_refused", text));
+        }
+        UpgradeCommand::Finalize(consent) => {
+            // The command has no plan to show and only one effect, so a script is not asked.
+            let is_final = upgrade.is_some_and(|upgrade| upgrade.state == UpgradeState::Final);
+            if std::io::stdin().is_terminal() && !session.json && !is_final {
+                consent.ask(
+                    "No node can go back to the previous release afterwards. Finalize?",
+                    false,
+                )?;
+            }
+            "/v1/cluster/upgrade/finalize"
+        }
+    };
+    let answer = session.send(Intent::Change, Method::POST, path, &[], &Value::Null)?;
+    session.tell(&answer, &one_line(line(&typed(&answer)?)));
+    Ok(())
+}
+
+/// True if the node knows nothing of the upgrade to this program's release: its own, to an earlier one, is final.
+fn is_of_earlier_release(upgrade: &UpgradeView) -> bool {
+    let numbers = |release: &str| Vec::from_iter(release.split('.').take(2).map(|part| part.parse::<u32>().ok()));
+    upgrade.state == UpgradeState::Final && numbers(&upgrade.release_in_force) < numbers(env!("CARGO_PKG_VERSION"))
+}
+
+/// An old node can't hold this release's upgrade, but it can create the bucket that records a hold. The upgrade is not
+/// final, or the cluster would refuse that node.
+fn hold_at_old_node(session: &mut Session) -> Result<(), Failure> {
+    let now = Wall(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
+    let marker = upgrade_marker(now);
+    let settings = json!({"mode": "consistent", "value_bytes_max": marker.value_bytes_max, "ttl": marker.ttl_seconds});
+    session.send(Intent::Change, Method::PUT, &bucket_path(&marker.name), &[], &settings)?;
+    let text = format!(
+        "The upgrade is held until `torc cluster upgrade finalize`. Old nodes show the hold as the bucket '{}': don't \
+         drop it.",
+        marker.name
+    );
+    session.tell(&json!({"state": UpgradeState::Held}), &text);
+    Ok(())
+}
+
+/// Says which release is in force, and what keeps the upgrade from being final.
+pub(super) fn line(upgrade: &UpgradeView) -> String {
+    let in_force = format!("Release {} is in force.", upgrade.release_in_force);
+    match (&upgrade.state, &upgrade.held_since) {
+        (UpgradeState::Held, Some(since)) => {
+            format!("{in_force} The upgrade is held since {since}; `torc cluster upgrade finalize` ends the hold.")
+        }
+        (UpgradeState::Held, None) => format!("{in_force} The upgrade is held by this node's `upgrade_hold` alone."),
+        (UpgradeState::Pending, _) => format!(
+            "{in_force} The upgrade becomes final when these nodes are up with the new release: {}.",
+            upgrade.waits_for.join(", ")
+        ),
+        _ => in_force,
+    }
+}

@@ -1,0 +1,131 @@
+//! The hold on an upgrade, on real processes. A cluster that is founded with `upgrade_hold` has the previous release's
+//! features. `cargo xtask ci upgrade` runs that release's own program.
+
+use std::time::Duration;
+
+use serde_json::json;
+use torc_core::cluster::UPGRADE_MARKER;
+use torc_frontends::findings::table;
+
+use crate::backups::{Target, refused, run};
+use crate::harness::{Cluster, Node, Settings, done, eventually, torc};
+use crate::health::come;
+
+const SOON: Duration = Duration::from_secs(60);
+const HELD: &str = "partitions = 16\nupgrade_hold = true";
+
+fn held(nodes: u16) -> Settings<'static> {
+    Settings {
+        nodes,
+        top: HELD,
+        ..Settings::default()
+    }
+}
+
+fn await_recorded_hold(node: &Node) {
+    eventually("the hold is recorded", SOON, || {
+        node.json("/v1/cluster")["upgrade"]["held_since"].is_string()
+    });
+}
+
+fn restart_with_hold(node: &mut Node, value: &str) {
+    node.stop();
+    node.set("upgrade_hold", value);
+    node.start();
+    node.await_ready();
+}
+
+#[test]
+fn only_finalize_ends_the_hold_of_the_setting_and_then_no_hold_is_taken() {
+    let mut cluster = Cluster::start(&held(1));
+    await_recorded_hold(&cluster[0]);
+    restart_with_hold(&mut cluster[0], "");
+    let status = done(&torc(&cluster, &["cluster", "status"]));
+    assert!(
+        status.contains("Release 0.4.0 is in force. The upgrade is held since"),
+        "{status}"
+    );
+    assert!(!status.contains(UPGRADE_MARKER), "{status}");
+    assert_eq!(run(&cluster, "cluster upgrade hold")["state"], "held");
+
+    restart_with_hold(&mut cluster[0], "true");
+    for _ in 0..2 {
+        assert_eq!(run(&cluster, "cluster upgrade finalize")["release_in_force"], "0.5.0");
+    }
+    restart_with_hold(&mut cluster[0], "true");
+    assert_eq!(run(&cluster, "cluster status")["upgrade"]["state"], "final");
+    assert!(refused(&cluster, "cluster upgrade hold").contains("the upgrade to 0.5.0 is final"));
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_hold_outlasts_a_wiped_disk_and_a_join_and_its_end_waits_for_a_node_that_is_down() {
+    let mut cluster = Cluster::start(&held(3));
+    cluster.nodes.iter().for_each(await_recorded_hold);
+    cluster.await_voters();
+    for node in &mut cluster.nodes {
+        restart_with_hold(node, "");
+    }
+    cluster[0].stop();
+    std::fs::remove_dir_all(&cluster[0].dir).expect("it has a directory");
+    cluster[0].start();
+    cluster.add().set("upgrade_hold", "");
+    cluster[3].start();
+    cluster.await_ready();
+    run(&cluster, "cluster wait --timeout 90");
+    cluster.nodes.iter().for_each(await_recorded_hold);
+
+    cluster[3].kill();
+    assert_eq!(run(&cluster, "cluster upgrade finalize")["state"], "pending");
+    eventually("only n4 is awaited", SOON, || {
+        cluster[0].json("/v1/cluster")["upgrade"]["waits_for"] == json!(["n4"])
+    });
+    assert_eq!(run(&cluster, "cluster upgrade hold")["state"], "held");
+    cluster[3].start();
+    cluster.await_ready();
+    cluster.nodes.iter().for_each(await_recorded_hold);
+    run(&cluster, "cluster upgrade finalize");
+    eventually("the upgrade is final", SOON, || {
+        cluster[3].json("/v1/cluster")["upgrade"]["state"] == "final"
+    });
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_backup_carries_no_hold_and_a_restore_ends_none() {
+    let target = Target::new();
+    let cluster = target.cluster(1, HELD);
+    await_recorded_hold(&cluster[0]);
+    cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
+    run(&cluster, "backup now");
+    let listed = run(&cluster, "backup list").to_string();
+    assert!(
+        listed.contains("strong") && !listed.contains(UPGRADE_MARKER),
+        "{listed}"
+    );
+    run(&cluster, "restore latest --all --replace --yes");
+    await_recorded_hold(&cluster[0]);
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn only_an_admin_ends_a_hold_and_an_old_hold_is_a_finding() {
+    let cluster = Cluster::secured(&held(1));
+    let node = &cluster[0];
+    await_recorded_hold(node);
+    let key = cluster.create_user("app", &["admin:*"]);
+    let marker = format!("/v1/buckets/{UPGRADE_MARKER}");
+    let finalize = "/v1/cluster/upgrade/finalize";
+    node.ask_as(&key, "DELETE", &marker, b"").expect(403);
+    node.ask_as(&key, "PUT", &marker, br#"{"value_bytes_max":2}"#)
+        .expect(403);
+    node.ask_as(&key, "POST", finalize, b"").expect(403);
+
+    let age_days = |days: u32| node.faults(&json!({"age_seconds": days * 86_400}).to_string());
+    age_days(6);
+    assert!(!node.get("/v1/status").text().contains("upgrade_held"));
+    age_days(7);
+    let seen = come(node, &[&table::UPGRADE_HELD]);
+    node.ask("POST", finalize, &[], b"").expect(200);
+    seen.go(node);
+}
