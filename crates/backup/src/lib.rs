@@ -10,10 +10,10 @@
 #![warn(unreachable_pub)]
 
 mod archive;
+mod deprecated;
 mod error;
 mod format;
 mod fuzzing;
-mod old_paths;
 pub mod restore;
 pub mod save;
 mod targets;
@@ -25,11 +25,11 @@ mod tests;
 
 pub use archive::access::Archive;
 pub use archive::listing::{ListedBackup, Listing};
+pub use deprecated::*;
 pub use error::{Error, Result};
 pub use format::manifest::{Content, Manifest, SavedBucket};
 pub use format::sealing::Keys;
 pub use fuzzing::read_untrusted;
-pub use old_paths::*;
 pub use targets::settings::{Credentials, Target};
 pub use task::clock::Clock;
 pub use task::worker::{Ask, Worker};

@@ -12,15 +12,17 @@ pub mod base;
 pub mod client_registry;
 pub mod cluster;
 pub mod consistent;
+mod deprecated;
 pub mod gossip;
 pub mod metadata;
 pub mod model;
 pub mod node;
-mod old_paths;
 pub mod orders;
 pub mod protocol;
 pub mod raft;
 pub mod recovery;
 pub mod site;
 
-pub use self::old_paths::*;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use self::deprecated::presence;

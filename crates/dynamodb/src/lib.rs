@@ -12,6 +12,7 @@
 #![cfg_attr(feature = "mutants", allow(clippy::disallowed_macros))]
 
 mod command;
+mod deprecated;
 mod dispatch;
 mod expression;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -21,7 +22,6 @@ mod indexes;
 mod items;
 pub mod limits;
 pub mod mutants;
-mod old_paths;
 mod partiql;
 mod protocol;
 mod query_scan;
@@ -33,12 +33,12 @@ mod ttl;
 mod validation;
 mod value;
 
+pub use deprecated::*;
 pub use dispatch::job::{Call, inventory, operation_of};
 pub use dispatch::language::DynamoDb;
 pub use dispatch::memory::InMemory;
 pub use dispatch::operations::{Operation, RequestPlan};
 pub use dispatch::response::Response;
-pub use old_paths::*;
 pub use protocol::caller::{Access, Attempt, Caller, Need, TableNames};
 pub use protocol::error::{Error, ErrorKind, Result};
 pub use protocol::table_names::is_table_name;

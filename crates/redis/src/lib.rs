@@ -10,6 +10,7 @@ mod backup;
 mod blocking;
 mod collection;
 mod commands;
+mod deprecated;
 mod dispatch;
 mod execution;
 pub mod interpreter;
@@ -18,7 +19,6 @@ pub mod limits;
 pub mod memcached;
 mod memory;
 pub mod notifications;
-mod old_paths;
 pub mod options;
 mod protocol;
 pub mod rdb;
@@ -27,6 +27,7 @@ mod tests;
 
 pub use backup::piece::Piece;
 pub use commands::table::{commands, find, wait_of};
+pub use deprecated::*;
 pub use execution::command_index::CommandIndex;
 pub use execution::flags;
 pub use execution::key_positions::{are_movable, key_positions};
@@ -36,7 +37,6 @@ pub use jobs::language::Redis;
 pub use jobs::operations;
 pub use jobs::xread_pinning::{pin_job, pinned};
 pub use memory::Memory;
-pub use old_paths::*;
 pub use protocol::caller::Caller;
 pub use protocol::channels::{
     CLIENTS_CHANNEL, SHARD_CHANNEL_PREFIX, SubscriptionKind, is_sentinel_channel, refusal_of_channel,

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use torc_txn::Name;
 use torc_txn::codec::take_change;
-use torc_txn::names::is_name;
+#[doc(hidden)]
+pub use torc_txn::names::is_name;
 
 use crate::base::cursor::Malformed;
 use crate::base::id::{BucketId, Token};

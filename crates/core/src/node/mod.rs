@@ -39,6 +39,7 @@ use crate::available::tombstone_gc::TombstoneGc;
 use crate::available::tombstone_gc::quarantine::Quarantine;
 use crate::base::id::{CommitId, NodeId, OpId, RequestId, Token};
 use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{HlcClock, Now, Time};
 use crate::cluster::ring::Ring;
 use crate::consistent::{self, Groups};
@@ -79,7 +80,7 @@ const HOUSEKEEPING_MS: u64 = 500;
 /// A node's core state.
 #[derive(Debug)]
 pub struct Node {
-    site: Site,
+    pub(crate) site: Site,
     operations: Operations,
     admission: Admission<WaitingRequest>,
     bulk: Bulk,
@@ -93,7 +94,7 @@ pub struct Node {
     /// The node reports itself as slow until this time, because writes have queued for long at the local replica.
     behind_until: Time,
     boots: Boots,
-    rebuild: Rebuild,
+    pub(crate) rebuild: Rebuild,
     gossip: Gossip,
     anti_entropy: AntiEntropy,
     hints: Hints,
@@ -154,7 +155,7 @@ impl Node {
         let boots = Boots::new(&boot, &site);
         let members = site.routing.members().iter().map(|member| member.id);
         let gossip = Gossip::new(id, boots.incarnation(), members, seed ^ GOSSIP_SEED, now.time);
-        let may_be_old = site.routing.members().len() > 1;
+        let may_be_old = site.routing.members().len() > 1 && (boots.has_a_past() || !active(Mutant::NewDiskTrustsRing));
         let mut node = Self {
             local_replica: LocalReplica::new(&boot.cleared, site.routing.partitions()),
             scrub: Scrub::new(boot.scrub.clone(), &site),

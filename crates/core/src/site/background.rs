@@ -15,6 +15,10 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::protocol::work::{PaceChange, Work};
 
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::deprecated::Traffic;
+
 /// The floors, in bytes a second.
 pub const TRANSFERS_FLOOR: u64 = 4 << 20;
 const REPAIR_FLOOR: u64 = 2 << 20;
@@ -51,18 +55,20 @@ pub struct Pace {
 
 impl Default for Pace {
     fn default() -> Self {
-        Self {
-            paused: false,
-            bytes_per_second: BUDGET_MAX,
-            rate_changes: 0,
-            runs_asked: 0,
-            runs_called_off: 0,
-            share: BUDGET_MAX,
-        }
+        Self::UNLIMITED
     }
 }
 
 impl Pace {
+    pub(crate) const UNLIMITED: Self = Self {
+        paused: false,
+        bytes_per_second: BUDGET_MAX,
+        rate_changes: 0,
+        runs_asked: 0,
+        runs_called_off: 0,
+        share: BUDGET_MAX,
+    };
+
     /// The rate in force, in bytes a second.
     #[must_use]
     pub fn rate(&self) -> u64 {
@@ -179,7 +185,7 @@ pub(crate) struct ScrubNeeds {
 }
 
 /// The pace and the backlog of all background work.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Background {
     pub hints: Pace,
     pub anti_entropy: Pace,

@@ -2,7 +2,7 @@
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::{Access, AtFlags, CWD};
 use rustix::io::Errno;
@@ -46,19 +46,6 @@ impl Account {
         let bits = [(Access::READ_OK, 4), (Access::WRITE_OK, 2), (Access::EXEC_OK, 1)];
         bits.iter()
             .all(|(right, bit)| !access.contains(*right) || granted & bit != 0)
-    }
-
-    /// The first file at or below `path` that this account can't use. Plain files need `access`.
-    #[doc(hidden)]
-    #[deprecated = "it also finds other programs' files; use `data_dir::owners::barred_file`"]
-    pub fn first_barred(self, path: &Path, access: Access) -> Option<(PathBuf, Metadata)> {
-        let file = fs::symlink_metadata(path).ok().filter(|file| !file.is_symlink())?;
-        if !self.may(if file.is_dir() { FOLDER } else { access }, path, &file) {
-            return Some((path.to_owned(), file));
-        }
-        let mut entries = fs::read_dir(path).ok()?.flatten();
-        #[allow(deprecated)]
-        entries.find_map(|entry| self.first_barred(&entry.path(), access))
     }
 }
 

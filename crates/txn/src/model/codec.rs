@@ -60,10 +60,8 @@ pub fn take_change<'a>(data: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]
 }
 
 #[doc(hidden)]
-#[deprecated = "use `take_number`"]
-pub fn skip_number(bytes: &mut &[u8]) -> Option<()> {
-    take_number(bytes).map(drop)
-}
+#[allow(deprecated)]
+pub use crate::deprecated::codec::skip_number;
 
 impl<'a> Reader<'a> {
     #[inline]

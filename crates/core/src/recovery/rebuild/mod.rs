@@ -19,7 +19,7 @@ use crate::base::limits::{PULL_BYTES_MAX, PULL_RECORDS_MAX, PULLS_GIVEN_MAX, PUL
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::causality::codec;
-use crate::model::hashes::{HashRange, fingerprint};
+use crate::model::hashes::{self, HashRange};
 use crate::model::key::RecordKey;
 use crate::model::storage::{DiskSpace, Generation, Range, ReplicaState, ScanPage, StoreReply};
 use crate::protocol::message::{Message, Pull, PullReply};
@@ -33,6 +33,10 @@ use crate::site::background::density::{Density, share_between};
 use crate::site::background::pacer::Pacer;
 use crate::site::background::{Runs, microseconds_at, page_at};
 use crate::site::backlog::Account;
+
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::deprecated::fingerprint;
 
 /// How long an unanswered pull is waited for, in milliseconds.
 const PULL_TIMEOUT_MS: u64 = 5_000;
@@ -89,6 +93,7 @@ impl Pulling {
 /// A bucket's rebuild as a whole.
 #[derive(Clone, Copy, Debug)]
 struct Begun {
+    at: Time,
     /// How many of the bucket's places are fully pulled.
     done: usize,
 }
@@ -141,7 +146,7 @@ impl Rebuild {
             return true;
         }
         if aim == Aim::Restore {
-            self.begun.entry(place.1).or_insert(Begun { done: 0 });
+            self.begun.entry(place.1).or_insert(Begun { at, done: 0 });
         }
         self.left.insert((aim, place), sources);
         self.due = at;
@@ -293,7 +298,7 @@ impl Rebuild {
         pulling.range.end = own.next.or(pulling.range.end.take());
         pulling.ask(
             place,
-            own.hashes.iter().map(|(_, hash)| fingerprint(*hash)).collect(),
+            own.hashes.iter().map(|(_, hash)| hashes::fingerprint(*hash)).collect(),
             site,
         );
         None
@@ -478,6 +483,11 @@ impl Rebuild {
     pub fn progress(&self, bucket: BucketId) -> f64 {
         let done = self.begun.get(&bucket).map_or(0, |begun| begun.done);
         done as f64 / (done + self.left_of(bucket).count()).max(1) as f64
+    }
+
+    /// When a bucket's rebuild began, if it is under way.
+    pub(crate) fn began_at(&self, bucket: BucketId) -> Option<Time> {
+        self.begun.get(&bucket).map(|begun| begun.at)
     }
 
     /// The replicas without which a bucket's rebuild can't end, each once, and what they lack.

@@ -44,7 +44,7 @@ pub struct Delays {
 }
 
 /// Measures the duration of syncs, one at a time.
-#[derive(Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Syncs {
     /// The store request that is being timed, and when it was made.
     timed: Option<(Token, Time)>,
@@ -78,7 +78,7 @@ impl Syncs {
 }
 
 /// A node's budget for background work, and the signals that it follows.
-#[derive(Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Controller {
     budget: u64,
     /// After congestion the budget doubles in each calm period until it is back at this, half of what it was before. So

@@ -30,13 +30,13 @@ pub struct Backlog {
     pub lag_ms: u64,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Sample {
     at: Time,
     records: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Trend {
     /// All of the work exists when it starts, so a rise of the backlog only means that the estimate is improving.
     is_finite: bool,
