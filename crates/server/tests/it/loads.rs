@@ -1,5 +1,7 @@
 //! A user's own files go into every kind of bucket, whole or not at all.
 
+mod tunnels;
+
 use serde_json::{Value, json};
 
 use crate::harness::{Cluster, Reply, Settings, done, err, torc, torc_with};

@@ -93,7 +93,7 @@ pub(super) fn load_saved(
         target.check_empty(&contents.databases).map_err(before_anything)?;
     }
     if args.check {
-        return say_checked(contents.keys, contents.writes, session);
+        return say_checked(contents.keys, contents.writes, None, session);
     }
     let mut report = Report::new(session);
     let loaded = saved.load(contents.keys, &mut target, &mut report);
@@ -119,7 +119,7 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     let first_database = counts.keys().next().copied().or(args.redis.database).unwrap_or(0);
     let keys = counts.into_values().fold(0, u64::saturating_add);
     if args.check {
-        return say_checked(keys, 0, session);
+        return say_checked(keys, 0, servers.note, session);
     }
     let replicas = servers.replicate().map_err(before_anything)?;
     if args.redis.follow && servers.is_sharded() {
@@ -128,6 +128,9 @@ pub(super) fn load_from_server(args: &LoadArgs, bucket: Option<String>, session:
     }
     let mut report = Report::new(session);
     let mut progress = ProgressMeter::new("loaded", Some(keys));
+    if let Some(note) = servers.note.take() {
+        report.note(note);
+    }
     let shards = load_snapshots(&mut servers, replicas, &mut target, &mut progress, &mut report);
     progress.finish(true);
     let loaded = shards.and_then(|shards| match args.redis.follow {
@@ -162,12 +165,16 @@ fn load_snapshots(
     Ok(shards)
 }
 
-fn say_checked(keys: u64, writes: u64, session: &Session) -> Result<(), Failure> {
+fn say_checked(keys: u64, writes: u64, note: Option<String>, session: &Session) -> Result<(), Failure> {
     let mut summary = json!({ "records": keys });
     let mut what = format!("{keys} records");
     if writes > 0 {
         summary["commands"] = writes.into();
         what += &format!(" and {writes} writes");
+    }
+    if let Some(note) = note {
+        summary["notes"] = json!([note]);
+        Report::new(session).note(note);
     }
     session.tell(&summary, &format!("{what} can be loaded; nothing was written"));
     Ok(())

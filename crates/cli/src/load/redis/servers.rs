@@ -20,6 +20,8 @@ pub struct Servers {
     topology: Option<Topology>,
     /// The place of the first of `all` among the topology's primaries. The others follow it.
     first: usize,
+    /// Says which slots are left, if only one shard is copied although `--one-shard` was not given.
+    pub note: Option<String>,
 }
 
 /// The failure for a cluster whose slots are changing their owner.
@@ -31,6 +33,14 @@ pub fn slots_move(name: &str) -> Failure {
     Failure::local("source", why)
 }
 
+fn slots_left(name: &str, topology: &Topology, copied: usize) -> String {
+    format!(
+        "only {name} is copied, because the addresses that its cluster announces can't be reached; the slots {} are \
+         left: run a load for each other primary",
+        topology.slots_outside(copied)
+    )
+}
+
 impl Servers {
     pub fn open(args: &RedisArgs) -> Result<Self, Failure> {
         let mut seed = Source::open(args)?;
@@ -39,6 +49,7 @@ impl Servers {
         } else {
             None
         };
+        let mut note = None;
         let (all, first) = match &topology {
             None => (vec![seed], 0),
             Some(topology) if topology.primaries.is_empty() => {
@@ -52,10 +63,23 @@ impl Servers {
             }
             Some(topology) => {
                 let all: Result<_, _> = topology.primaries.iter().map(|primary| seed.beside(primary)).collect();
-                (all.map_err(|failure| failure.with_advice(UNREACHABLE_PRIMARY))?, 0)
+                match (all, topology.own_shard()) {
+                    (Ok(all), _) => (all, 0),
+                    // Not even the named server is at its announced address, so the failure is no sign of an outage.
+                    (Err(_), Some(own)) if seed.is_tunnelled(topology) => {
+                        note = (topology.primaries.len() > 1).then(|| slots_left(&seed.name, topology, own));
+                        (vec![seed], own)
+                    }
+                    (Err(failure), _) => return Err(failure.with_advice(UNREACHABLE_PRIMARY)),
+                }
             }
         };
-        let mut servers = Self { all, topology, first };
+        let mut servers = Self {
+            all,
+            topology,
+            first,
+            note,
+        };
         servers.check_slots()?;
         Ok(servers)
     }

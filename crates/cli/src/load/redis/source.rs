@@ -135,9 +135,15 @@ impl Source {
     pub fn beside(&self, primary: &Primary) -> Result<Self, Failure> {
         let mut origin = self.origin.clone();
         if !primary.is_myself {
-            origin.address.host_and_port = primary.address(origin.address.is_tls);
+            origin.address.host_and_port = primary.address.host_and_port(origin.address.is_tls);
         }
         Self::at(origin)
+    }
+
+    /// True if this server takes no connection at the address that it announces, as when it is reached by a tunnel.
+    pub fn is_tunnelled(&self, topology: &Topology) -> bool {
+        let Some(own) = &topology.own_address else { return false };
+        Connection::open(&own.host_and_port(self.origin.address.is_tls), None).is_err()
     }
 
     fn at(origin: Origin) -> Result<Self, Failure> {

@@ -14,6 +14,8 @@ pub struct Topology {
     pub is_migrating: bool,
     /// The id of the node that answered, or of its primary if it is a replica.
     own_shard: String,
+    /// The address of the node that answered.
+    pub own_address: Option<AnnouncedAddress>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -22,6 +24,12 @@ pub struct Primary {
     /// It is the node that answered.
     pub is_myself: bool,
     pub slots: Vec<RangeInclusive<u16>>,
+    pub address: AnnouncedAddress,
+}
+
+/// Where the cluster tells its clients to find a node.
+#[derive(Debug, PartialEq)]
+pub struct AnnouncedAddress {
     ip: String,
     hostname: Option<String>,
     port: u16,
@@ -33,6 +41,7 @@ impl Topology {
         let mut primaries = Vec::new();
         let mut is_migrating = false;
         let mut own_shard = "";
+        let mut own_address = None;
         for line in text.lines() {
             let words = Vec::from_iter(line.split_ascii_whitespace());
             let [id, place, flags, primary, _, _, _, _, slots @ ..] = &words[..] else {
@@ -44,19 +53,16 @@ impl Topology {
             let has_flag = |flag: &str| flags.split(',').any(|found| found == flag);
             if has_flag("myself") {
                 own_shard = if has_flag("master") { id } else { primary };
+                own_address = AnnouncedAddress::parse(place);
             }
             if slots.is_empty() || !has_flag("master") {
                 continue;
             }
-            let mut names = place.split(',');
-            let (ip, port) = names.next()?.split('@').next()?.rsplit_once(':')?;
             primaries.push(Primary {
                 id: (*id).to_owned(),
                 is_myself: has_flag("myself"),
                 slots,
-                ip: ip.to_owned(),
-                hostname: names.next().filter(|name| !name.is_empty()).map(str::to_owned),
-                port: port.parse().ok()?,
+                address: AnnouncedAddress::parse(place)?,
             });
         }
         primaries.sort_by(|left, right| left.id.cmp(&right.id));
@@ -64,12 +70,28 @@ impl Topology {
             primaries,
             is_migrating,
             own_shard: own_shard.to_owned(),
+            own_address,
         })
     }
 
     /// Which of the primaries the node that answered is, or is a replica of. `None` if its shard has no slots.
     pub fn own_shard(&self) -> Option<usize> {
         self.primaries.iter().position(|primary| primary.id == self.own_shard)
+    }
+
+    /// The slots of all primaries but one, in order, as in `0-99, 200`.
+    pub fn slots_outside(&self, shard: usize) -> String {
+        let others = self
+            .primaries
+            .iter()
+            .filter(|primary| primary.id != self.primaries[shard].id);
+        let mut ranges = Vec::from_iter(others.flat_map(|primary| &primary.slots));
+        ranges.sort_by_key(|range| *range.start());
+        let texts = ranges.iter().map(|range| match range.len() {
+            1 => range.start().to_string(),
+            _ => format!("{}-{}", range.start(), range.end()),
+        });
+        Vec::from_iter(texts).join(", ")
     }
 
     /// True if both give each slot to the same node.
@@ -80,9 +102,19 @@ impl Topology {
     }
 }
 
-impl Primary {
+impl AnnouncedAddress {
+    fn parse(place: &str) -> Option<Self> {
+        let mut names = place.split(',');
+        let (ip, port) = names.next()?.split('@').next()?.rsplit_once(':')?;
+        Some(Self {
+            ip: ip.to_owned(),
+            hostname: names.next().filter(|name| !name.is_empty()).map(str::to_owned),
+            port: port.parse().ok()?,
+        })
+    }
+
     /// `HOST:PORT`. With TLS the hostname comes first, since that is what a certificate names.
-    pub fn address(&self, is_tls: bool) -> String {
+    pub fn host_and_port(&self, is_tls: bool) -> String {
         let hostname = if is_tls { self.hostname.as_ref() } else { None };
         match hostname.unwrap_or(&self.ip) {
             host if host.contains(':') => format!("[{host}]:{}", self.port),
@@ -108,7 +140,14 @@ mod tests {
     #[test]
     fn the_primaries_with_slots_are_listed_and_a_change_of_owner_is_seen() {
         let topology = Topology::parse(NODES).unwrap();
-        let addresses = |is_tls| Vec::from_iter(topology.primaries.iter().map(|primary| primary.address(is_tls)));
+        let addresses = |is_tls| {
+            Vec::from_iter(
+                topology
+                    .primaries
+                    .iter()
+                    .map(|primary| primary.address.host_and_port(is_tls)),
+            )
+        };
         assert_eq!(addresses(false), ["10.0.0.1:7000", "[::1]:7001"]);
         assert_eq!(addresses(true), ["10.0.0.1:7000", "two.example:7001"]);
         assert_eq!(topology.primaries[0].slots, [0..=8, 10..=10]);
