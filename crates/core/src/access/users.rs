@@ -55,7 +55,7 @@ pub struct Key {
     pub secret: Option<Secret>,
 }
 
-/// Names a key in lists and logs. It is drawn at random, so it says nothing about the key.
+/// Names a key in lists and logs. It is no help in guessing the key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KeyId(pub u64);
 

@@ -110,7 +110,12 @@ fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
         let answers = showing(&value);
         assert!(answers.starts_with("STORED|END|CLIENT_ERROR NOPERM "), "{answers}");
     }
-    for wrong in [password, &"0".repeat(64), "a-mistyped-pasword"] {
+    assert_eq!(
+        showing("bob a-mistyped-pasword"),
+        "CLIENT_ERROR authentication failure|"
+    );
+    let many_typos = "0123456789x".repeat(4);
+    for wrong in [password, &"0".repeat(64), &key[..16], &format!("'{key}'"), &many_typos] {
         assert_eq!(showing(&format!("ann {wrong}")), "CLIENT_ERROR authentication failure|");
     }
     for value in [format!("svc:ann {key}"), format!("ann {key}\n"), format!("ann  {key} ")] {
@@ -126,6 +131,25 @@ fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
     // A digest looks like a key, but no user has that name.
     assert_eq!(said(&digest), "STORED|");
     assert_eq!(said("set k 0 0 25|default configuration_one|"), "STORED|");
+
+    // Release 0.3.0 stored these values, and none can be a mistyped key of a user who has only keys that Torc made.
+    let signer = json!({ "name": "cy", "grants": ["read:strong"], "key": "c".repeat(64), "sigv4": true });
+    cluster[0].at_socket("POST", "/v1/users", &signer).expect(201);
+    let time = "2027-01-02T10:00:00Z";
+    for word in [
+        time,
+        "550e8400-e29b-41d4-a716-446655440000",
+        "0123456789abcdex",
+        &many_typos[1..],
+    ] {
+        for value in [format!("ann {word}"), format!("cy {word}")] {
+            let stored = format!("STORED|VALUE auth 0 {}|{value}|END|", value.len());
+            assert!(showing(&value).starts_with(&stored), "{value}");
+        }
+    }
+    let second = json!({ "key": "a-password-of-her-own" });
+    cluster[0].at_socket("POST", "/v1/users/ann/keys", &second).expect(201);
+    assert_eq!(showing(&format!("ann {time}")), "CLIENT_ERROR authentication failure|");
 }
 
 #[test]

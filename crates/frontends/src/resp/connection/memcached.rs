@@ -269,9 +269,9 @@ fn user_and_key(value: &[u8]) -> (Option<&[u8]>, &[u8]) {
 
 /// True if the value of an anonymous client's `set` is `USER KEY`, and no item.
 ///
-/// A user's name and one long word count even if the word is no key: it may be a mistyped or revoked one. Other text
-/// is tried if it may be a key or a password, whoever `USER` is. That is a guess, so a miss is audited like any wrong
-/// key; the client then stays anonymous.
+/// A user's name and one long word count even if the word is no key, as long as it may be a mistyped or revoked one.
+/// Other text is tried if it may be a key or a password, whoever `USER` is. That is a guess, so a miss is audited like
+/// any wrong key; the client then stays anonymous.
 fn shows_key(value: &[u8], host: &mut dyn Host) -> bool {
     // A key that the client has read from a file may end with a newline.
     let (user, key) = user_and_key(value.trim_ascii());
@@ -283,10 +283,24 @@ fn shows_key(value: &[u8], host: &mut dyn Host) -> bool {
         return false;
     }
     let is_user = |known: &UserFacts| user == Some(known.name.as_bytes()) && known.rights != Rights::Anonymous;
-    if !key.contains(&b' ') && host.users().iter().any(is_user) {
+    if !key.contains(&b' ')
+        && let Some(known) = host.users().into_iter().find(is_user)
+        && (resembles_drawn_key(key) || !host.has_only_drawn_keys(&known.name))
+    {
         return true;
     }
     let is_known = host.authenticate(None, key);
     host.forget_identity();
     is_known
+}
+
+/// True if a word may be one of Torc's keys of 64 hex digits that is cut short, quoted or mistyped. The bounds let
+/// timestamps and UUIDs pass as values.
+fn resembles_drawn_key(word: &[u8]) -> bool {
+    const DIGITS_IN_A_ROW_MIN: usize = 16;
+    const DIGITS_AMONG_64_MIN: usize = 40;
+    let digits = |part: &[u8]| part.iter().filter(|byte| byte.is_ascii_hexdigit()).count();
+    let mut rows = word.split(|byte| !byte.is_ascii_hexdigit());
+    let mut windows = word.windows(word.len().clamp(1, 64));
+    rows.any(|row| row.len() >= DIGITS_IN_A_ROW_MIN) || windows.any(|window| digits(window) >= DIGITS_AMONG_64_MIN)
 }

@@ -122,6 +122,10 @@ pub trait Host {
     fn user_of(&self, _client: u64) -> Option<Arc<str>> {
         None
     }
+    /// True if all keys of this user are known to be 64 hex digits, as those are that Torc draws.
+    fn has_only_drawn_keys(&self, _user: &str) -> bool {
+        false
+    }
     /// The users that this node knows.
     fn users(&self) -> Vec<UserFacts> {
         Vec::new()

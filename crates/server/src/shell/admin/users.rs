@@ -14,6 +14,7 @@ use torc_host::tls;
 
 use crate::shell::admin::decisions::drive_change;
 use crate::shell::admin::securing;
+use crate::shell::security::drawn_keys;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
 
@@ -86,9 +87,14 @@ async fn with_new_key(
         let text = "the key is refused: it is the cluster's token, with which its user could join the cluster";
         return Err(Problem::bad_request(text));
     }
+    let hash = secrets::hash(secret.expose());
     let key = Key {
-        id: KeyId(seed()),
-        hash: secrets::hash(secret.expose()),
+        id: if is_drawn {
+            drawn_keys::id_of(hash)
+        } else {
+            KeyId(seed())
+        },
+        hash,
         created_ms: shell.shared.clock.now().wall.0,
         secret: is_sigv4.then(|| secret.clone()),
     };

@@ -25,6 +25,7 @@ use crate::shell::engine::slow_requests;
 use crate::shell::engine::waiters::Waiter;
 use crate::shell::resp::background_commands;
 use crate::shell::security::audit::{self, Refusal};
+use crate::shell::security::drawn_keys;
 use crate::shell::shards::Shard;
 
 /// The server's implementation of [`Host`]. It lives for one batch of a connection's commands or outcomes.
@@ -249,6 +250,12 @@ impl Host for RespHost<'_> {
                 is_enabled: !user.keys.is_empty(),
             });
         default.into_iter().chain(named).collect()
+    }
+
+    fn has_only_drawn_keys(&self, user: &str) -> bool {
+        let user = self.ring.cluster().access().and_then(|access| access.users().get(user));
+        // The clients of a user without keys may still send a revoked password.
+        user.is_some_and(|user| !user.keys.is_empty() && user.keys.iter().all(drawn_keys::has_drawn_form))
     }
 
     fn random(&mut self) -> u64 {

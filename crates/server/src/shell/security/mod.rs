@@ -2,6 +2,7 @@
 //! that it shows to clients. Each follows the files of the configuration and the cluster state while the node serves.
 
 pub mod audit;
+pub mod drawn_keys;
 mod handshakes;
 pub mod insecure_clients;
 mod reload;
