@@ -39,7 +39,8 @@ fn rule(kind: &Kind, alert: &Alert) -> String {
         // Each node that has the finding gets its own alert.
         (Source::Node, _) => found,
         // All nodes report a finding about the cluster, so these two arms merge their series into one alert.
-        (_, Condition::Unless(other)) => format!("max by (job, bucket) ({found} unless {other})"),
+        // Routes and silences of `TorcBucketStopped` may match `first_slot`, so each group has its own alert.
+        (_, Condition::Unless(other)) => format!("max by (job, bucket, first_slot) ({found} unless {other})"),
         (_, Condition::Found) => format!("max by (job, bucket) ({found})"),
     };
     let place = if kind.source == Source::Cluster {

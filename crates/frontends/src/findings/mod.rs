@@ -16,7 +16,16 @@ pub use published::Published;
 use crate::http::api::{Finding, Severity};
 
 /// The labels that can name a finding's subject.
-pub const SUBJECT_LABELS: [&str; 6] = ["peer", "bucket", "first_slot", "work", "for", "exception"];
+pub const SUBJECT_LABELS: [&str; 8] = [
+    "peer",
+    "bucket",
+    "first_slot",
+    "work",
+    "for",
+    "exception",
+    "state",
+    "outcome",
+];
 
 /// A kind of finding: one row of the table.
 #[derive(Debug)]

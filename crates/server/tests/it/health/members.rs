@@ -39,7 +39,7 @@ fn a_dead_node_heads_the_status_of_the_cluster_and_a_second_one_stops_it() {
         &cluster[0],
         &[&table::MEMBER_DOWN, &table::PEER_UNREACHABLE, &table::BUCKET_DEGRADED],
     );
-    assert_eq!(one.findings[0]["subject"], json!({ "peer": "n3" }));
+    assert_eq!(one.findings[0]["subject"]["peer"], "n3");
     let told = status(&cluster);
     assert!(
         told.starts_with("Cluster torc needs attention:\nCRITICAL member_down\n  - node 'n3' is "),

@@ -27,6 +27,19 @@ use crate::harness::{Cluster, Node, Settings, eventually};
 const WAIT: Duration = Duration::from_secs(60);
 const ALERTS: &str = "docs/operations/alerts.yaml";
 const MANUAL: &str = "docs/reference/findings.md";
+/// The labels that released alerts had, by finding. Operators' routes, silences and templates use them.
+const RELEASED_LABELS: &[(&str, &str)] = &[
+    ("member_down", "peer"),
+    ("member_down", "state"),
+    ("peer_unreachable", "peer"),
+    ("peer_avoided", "peer"),
+    ("bucket_stopped", "bucket"),
+    ("bucket_degraded", "bucket"),
+    ("scaling_fails", "outcome"),
+    ("work_paused", "work"),
+    ("certificate_expires", "for"),
+    ("left_open", "exception"),
+];
 
 fn small(nodes: u16) -> Settings<'static> {
     Settings {
@@ -136,9 +149,33 @@ fn has_series(node: &Node, kind: &Kind, value: u8) -> bool {
     let begin = format!("torc_finding{{finding=\"{}\",", kind.name);
     let end = format!(" {value}");
     let metrics = node.get("/metrics").text();
-    metrics
+    let Some(series) = metrics
         .lines()
-        .any(|line| line.starts_with(&begin) && line.ends_with(&end))
+        .find(|line| line.starts_with(&begin) && line.ends_with(&end))
+    else {
+        return false;
+    };
+    if value == 1 {
+        for (_, label) in RELEASED_LABELS.iter().filter(|(name, _)| *name == kind.name) {
+            assert!(
+                series.contains(&format!(",{label}=")),
+                "{series} lacks the label {label}"
+            );
+        }
+    }
+    true
+}
+
+#[test]
+fn no_alert_rule_aggregates_a_released_label_away() {
+    let rules = alert_rules();
+    // Only the groups of split buckets have this label, so not every series does.
+    for (finding, label) in RELEASED_LABELS.iter().chain(&[("bucket_stopped", "first_slot")]) {
+        let selector = format!("finding=\"{finding}\"");
+        let rule = rules.lines().find(|line| line.contains(&selector)).expect("a rule");
+        let kept = rule.split_once(" by (").and_then(|(_, rest)| rest.split(')').next());
+        assert!(kept.is_none_or(|kept| kept.contains(label)), "{rule} drops {label}");
+    }
 }
 
 /// Stops a node, changes its file, and starts it again.
@@ -170,6 +207,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
         include_str!("../damage.rs"),
         include_str!("../damage/at_all_nodes.rs"),
         include_str!("../merging/data.rs"),
+        include_str!("../upgrade_hold.rs"),
     ];
     let words = sources.iter().flat_map(|source| source.split("&table::").skip(1));
     let named = words.filter_map(|rest| rest.split(|c: char| !c.is_ascii_uppercase() && c != '_').next());
