@@ -37,7 +37,7 @@ pub(super) fn check(config: &Config) -> Vec<Finding> {
 
 /// A finding if the folder of backups is on the data's file system, as it also is when its own is not mounted.
 fn check_backup_disk(config: &Config) -> Option<Finding> {
-    let folder = Some(Path::new(&config.backup.to))?;
+    let folder = Path::new(&config.backup.to);
     if config.backup.s3().is_some() {
         return None;
     }

@@ -175,11 +175,9 @@ impl RaftLogs {
         {
             let mut being_written = self.in_flight.iter().flat_map(|commit| &commit.written);
             let found = self.live.get(&name).filter(|found| found.segment.is_flushed());
-            let found = if being_written.all(|(other, _)| *other != name) {
-                found
-            } else {
-                None
-            };
+            if found.is_some() && being_written.any(|(other, _)| *other == name) {
+                continue;
+            }
             match found.map(read) {
                 Some(Ok(body)) => {
                     bytes += body.len();
