@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 
-use crate::expiry::orphans::{follow_latest_note, follow_notes_now, has_notes};
+use crate::expiry::orphans::{has_cleanups, run_cleanups_now, run_latest_cleanup};
 use crate::model::events::KeyChange;
 use crate::model::head::Head;
 use crate::model::limits::{PAGE_RECORDS_MAX, PIPELINE_BYTES, PIPELINE_WORK};
@@ -112,13 +112,14 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
         }
         // The sweep of a sorted set frees so little at a time that large writes would outrun it.
         let is_sweep_slow = tx.state().write_set.work.on_trims >= trims_work_max;
-        // The elements of deleted keys and trimmed ones count until they are swept. A *note* is a stored reminder for
-        // the sweep to delete such elements.
-        if has_notes(tx) && !is_sweep_slow {
-            if follow_notes_now(tx).await {
+        // The elements of deleted keys and trimmed ones count until they are swept. A *cleanup task* is a stored
+        // reminder for the sweep to delete such elements.
+        if has_cleanups(tx) && !is_sweep_slow {
+            if run_cleanups_now(tx).await {
                 continue;
             }
-            // A transaction has locked the next note's slot, perhaps for a whole outage. Tolerate a tenth too much.
+            // A transaction has locked the next cleanup task's slot, perhaps for a whole outage. Tolerate a tenth too
+            // much.
             if bytes - bytes_max <= bytes_max / 10 {
                 tx.state().write_set.room.is_exhausted = eviction == Eviction::Never;
                 break;
@@ -126,8 +127,9 @@ async fn evict_to_fit(tx: &Tx) -> EvictionOutcome {
         }
         let keys = tx.state().own_keys();
         let mut victims = victims(tx, eviction, bytes).await;
-        if has_notes(tx) {
-            // A collection's elements would be swept only after the waiting notes, so evicting it would free nothing.
+        if has_cleanups(tx) {
+            // A collection's elements would be swept only after the waiting cleanup tasks, so evicting it would free
+            // nothing.
             victims.keys.retain(|(_, head)| head.id.is_none());
         }
         evict(tx, victims.keys, bytes - bytes_max);
@@ -149,7 +151,7 @@ async fn catch_up(tx: &Tx) -> bool {
         let write_set = &tx.state().write_set;
         write_set.work.done >= budget.work || write_set.written_bytes() >= budget.written_bytes
     };
-    while size_above_limit(tx).is_some() && has_notes(tx) && !has_spent(SWEEP_BUDGET) && follow_notes_now(tx).await {
+    while size_above_limit(tx).is_some() && has_cleanups(tx) && !has_spent(SWEEP_BUDGET) && run_cleanups_now(tx).await {
         tx.settle();
     }
     let eviction = tx.context().size.eviction;
@@ -159,7 +161,7 @@ async fn catch_up(tx: &Tx) -> bool {
         if has_spent(CATCH_UP_BUDGET) {
             tx.state().write_set.room.is_exhausted = eviction == Eviction::Never;
             return false;
-        } else if follow_latest_note(tx).await {
+        } else if run_latest_cleanup(tx).await {
             continue;
         }
         let keys = tx.state().own_keys();

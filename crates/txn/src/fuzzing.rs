@@ -14,13 +14,13 @@ use crate::model::redirect::Redirect;
 use crate::model::script_records::{SHA_BYTES, Script, Shelf};
 use crate::model::slots::SlotRange;
 use crate::model::step::Ending;
+use crate::protocol::blocking::{QueuePosition, Rank};
 use crate::protocol::checkpoints::Alignment;
 use crate::protocol::effects::Effects;
 use crate::protocol::fork::Fork;
 use crate::protocol::locks::{LockHandle, LockMode, LockRequest};
 use crate::protocol::requests::{Reads, Reply, Request};
 use crate::protocol::split::{Piece, SplitHandover};
-use crate::protocol::turns::{QueuePosition, Rank};
 
 pub(crate) fn group(slots: SlotRange) -> Memory {
     let mut group = Memory::new(Languages::default());
@@ -118,16 +118,16 @@ fn samples(held: LockHandle) -> Vec<Request> {
         Request::KeepScript(Script { sha: sha.clone(), shelf: Shelf::Loaded, text: "return".into(), flushed: 0 }),
         Request::HasScripts(vec![sha.clone()]),
         Request::GetScript(sha),
-        Request::Turn,
+        Request::CheckpointPermit,
         Request::Replicated(upper),
         Request::Offer(upper),
         Request::Reread { slots: upper, from: Bytes::new() },
         Request::Resume { offer, is_copied: true },
         Request::Release(upper.first),
-        Request::AwaitTurn(held, position.clone()),
+        Request::AwaitInQueue(held, position.clone()),
         Request::IsAligned,
         Request::Shared { held, from: names::STAMP, bytes: 100 },
-        Request::LockInTurn { wanted, reads: Reads::default(), position, queues: true },
+        Request::LockInQueue { wanted, reads: Reads::default(), position, queues: true },
         Request::Leave(Rank::default()),
     ];
     all

@@ -7,10 +7,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::model::access_plan::AccessPlan;
+use crate::model::cleanups::Trim;
 use crate::model::error::{Error, Result};
 use crate::model::job::{Job, LanguageId};
 use crate::model::names::Name;
-use crate::model::notes::Trim;
 use crate::model::page::Write;
 use crate::tx::Tx;
 use crate::tx::sweep_tasks::{SweepTask, run_tasks};
@@ -104,8 +104,8 @@ pub trait Language: 'static {
         async move { run_tasks(&tx, &tasks).await }
     }
 
-    /// Deletes some of the records of a [noted](Tx::note_trim) trim, and stops soon after [`Tx::work_done`] has reached
-    /// `work_max`. True if it must be called again. It may touch only the records under the trim's id.
+    /// Deletes some of the records of a [recorded](Tx::record_trim) trim, and stops soon after [`Tx::work_done`] has
+    /// reached `work_max`. True if it must be called again. It may touch only the records under the trim's id.
     fn sweep_trim(self: Rc<Self>, _tx: Rc<Tx>, _trim: Trim, _work_max: usize) -> impl Future<Output = bool> {
         std::future::ready(false)
     }

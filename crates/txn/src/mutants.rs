@@ -35,7 +35,7 @@ crate::planted_bugs! {
     TrimmedMemberFound: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
     /// The sweep removes a trimmed member that was added again.
     ReaddedMemberSwept: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
-    /// A trim gets one piece of the sweep, however much is left.
+    /// A trim gets one step of the sweep, however much is left.
     TrimSweptOnce: Scenario("trims::a_trim_outlasts_a_split_and_a_leader"),
     /// An error that a task of the sweep returns is not recorded.
     SweepErrorUnreported: UnitTest,

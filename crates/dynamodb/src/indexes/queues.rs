@@ -31,7 +31,7 @@ use crate::storage::bucket::Bucket;
 use crate::storage::counts::CountsRecord;
 use crate::storage::names::{self, BACKFILL_QUEUE, Bounds, Slot, TableNumber, WRITE_QUEUE};
 use crate::storage::schema::{Scope, Table};
-use crate::storage::sweeping::{RETRY_MS, TURN_BYTES, page, peek, run_search, table_of};
+use crate::storage::sweeping::{RETRY_MS, SLICE_BYTES, page, peek, run_search, table_of};
 use crate::value::StoredItem;
 
 /// The most entries in one delivery, which locks two slots for each.
@@ -209,7 +209,7 @@ impl Command for Delivery {
         let mut bytes = 0;
         for queued in self.0.iter().take(DELIVERY_ENTRIES) {
             bytes += queued.deliver(bucket).await?;
-            if bytes >= TURN_BYTES {
+            if bytes >= SLICE_BYTES {
                 break;
             }
         }
@@ -218,14 +218,18 @@ impl Command for Delivery {
 }
 
 impl Queues {
-    fn note(&mut self, name: &[u8], is_there: bool) {
+    fn record(&mut self, name: &[u8], is_there: bool) {
         let (Some(index), Some(slot)) = (TableNumber::of(name), names::rest(name).first_chunk()) else {
             return;
         };
         // The name is copied, because it may be a slice that would keep a whole job in memory.
         let key = (Slot(u16::from_be_bytes(*slot)), Bytes::copy_from_slice(name));
         let change = match is_there {
-            true if self.names.len() >= 2 * QUEUED_MAX => return drop(self.unsearched.insert(index, Name::new())),
+            true if self.names.len() >= 2 * QUEUED_MAX => {
+                // No more names are kept in memory. A later search finds this one.
+                self.unsearched.insert(index, Name::new());
+                return;
+            }
             true => isize::from(self.names.insert(key)),
             false => -isize::from(self.names.remove(&key)),
         };
@@ -239,7 +243,7 @@ impl Queues {
         }
     }
 
-    /// Notes the start of a delivery, and returns true if the last one has not ended. The last one may still wait for
+    /// Records the start of a delivery, and returns true if the last one has not ended. The last one may still wait for
     /// locks, for which the new one will compete, so each delivery is given twice as long as the one before.
     fn begin_delivery(&mut self, now_ms: u64) -> bool {
         let has_failed = self.busy_until_ms > 0;
@@ -251,19 +255,19 @@ impl Queues {
 
     fn next_names(&mut self) -> Vec<Name> {
         let from = self.from.take().unwrap_or((Slot(0), Name::new()));
-        let in_turn = self.names.range(&from..).chain(self.names.range(..&from));
-        let next = Vec::from_iter(in_turn.take(DELIVERY_ENTRIES).cloned());
+        let rotated = self.names.range(&from..).chain(self.names.range(..&from));
+        let next = Vec::from_iter(rotated.take(DELIVERY_ENTRIES).cloned());
         self.from = next.last().map(|(slot, name)| (*slot, names::after(name)));
         next.into_iter().map(|(_, name)| name).collect()
     }
 }
 
-/// Notes that a job has written or deleted a queue record. `is_adopted` says that a cross-group transaction or a split
-/// made the change. Returns true if the next delivery is due at once.
+/// Records that a job has written or deleted a queue record. `is_adopted` says that a cross-group transaction or a
+/// split made the change. Returns true if the next delivery is due at once.
 pub(crate) fn on_record(bucket: &Bucket, name: &[u8], is_there: bool, is_adopted: bool) -> bool {
     let queues = bucket.tx.memo::<RefCell<Queues>>();
     let mut queues = queues.borrow_mut();
-    queues.note(name, is_there);
+    queues.record(name, is_there);
     bucket.tx.set_behind(queues.names.len() > QUEUED_MAX);
     if is_adopted && !is_there {
         queues.busy_until_ms = 0;
@@ -300,7 +304,7 @@ impl Handled {
     /// they are used only with `suspects_damage`.
     async fn handle(&mut self, bucket: &Bucket, name: &Name, suspects_damage: bool) -> Result<()> {
         let Some(queued) = self.read(bucket, name, suspects_damage).await? else {
-            bucket.tx.memo::<RefCell<Queues>>().borrow_mut().note(name, false);
+            bucket.tx.memo::<RefCell<Queues>>().borrow_mut().record(name, false);
             return Ok(());
         };
         if suspects_damage && peek(bucket, &queued.item).await.is_some_and(|item| item.is_empty()) {
@@ -336,7 +340,7 @@ impl Handled {
         let Some(record) = record else { return Ok(None) };
         let queued = Queued::of(&table, name.clone(), &record);
         if queued.is_none() {
-            bucket.tx.note_malformed();
+            bucket.tx.record_malformed();
         }
         Ok(queued)
     }
@@ -376,7 +380,7 @@ pub(crate) async fn sweep(bucket: &Bucket, submit: impl Fn(Delivery)) -> SweepRe
         if bucket.tx.sweep_item(&name, handling).await.is_err() {
             queues.borrow_mut().failed.insert(name);
         }
-        if handled.bytes >= TURN_BYTES {
+        if handled.bytes >= SLICE_BYTES {
             break;
         }
     }
@@ -417,7 +421,7 @@ async fn search(bucket: &Bucket, queues: &RefCell<Queues>) -> SweepResult {
             Some(from) => queues.unsearched.insert(index, from),
             None => queues.unsearched.remove(&index),
         };
-        page.records.iter().for_each(|(name, _)| queues.note(name, true));
+        page.records.iter().for_each(|(name, _)| queues.record(name, true));
     } else {
         let Bounds { start, end } = names::bounds(&names::space(names::SYSTEM, names::SCHEMAS));
         let start = start.max(queues.borrow().schemas_from.clone());

@@ -1,4 +1,4 @@
-//! What all kinds of the leader's background work (the *sweep*) share: the limits of a *turn*, which is the bounded
+//! What all kinds of the leader's background work (the *sweep*) share: the limits of a *slice*, which is the bounded
 //! amount of one kind of work that is done at a time, and reads that a damaged record does not abort.
 
 use std::rc::Rc;
@@ -14,10 +14,10 @@ use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
 use crate::storage::schema::Table;
 
-/// A turn of the sweep ends once it has read this many bytes. It writes little more than it reads.
-pub(crate) const TURN_BYTES: usize = 1 << 20;
-/// The items that a turn handles. Each costs a read, and clients wait meanwhile.
-pub(crate) const TURN_ITEMS: u32 = 128;
+/// A slice of the sweep ends once it has read this many bytes. It writes little more than it reads.
+pub(crate) const SLICE_BYTES: usize = 1 << 20;
+/// The items that a slice handles. Each costs a read, and clients wait meanwhile.
+pub(crate) const SLICE_ITEMS: u32 = 128;
 /// The delay before work that has failed or met a lock is tried again.
 pub(crate) const RETRY_MS: u64 = 500;
 /// How long to wait for a damaged record. Repairing it from another node, if one has it, takes far less.

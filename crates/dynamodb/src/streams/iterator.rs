@@ -39,7 +39,9 @@ impl ShardIterator {
     }
 
     pub(super) fn check_age(&self, now_ms: u64) -> Result<()> {
-        let is_valid = now_ms.saturating_sub(self.issued_ms) <= VALID_MS;
-        is_valid.then_some(()).ok_or_else(messages::expired_iterator)
+        if now_ms.saturating_sub(self.issued_ms) > VALID_MS {
+            return Err(messages::expired_iterator());
+        }
+        Ok(())
     }
 }

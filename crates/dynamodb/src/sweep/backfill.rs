@@ -12,7 +12,7 @@ use crate::mutants::{Mutant, active};
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, Slot, TableNumber};
 use crate::storage::schema::Scope;
-use crate::storage::sweeping::{TURN_BYTES, TURN_ITEMS, counts_of, page, peek, table_of};
+use crate::storage::sweeping::{SLICE_BYTES, SLICE_ITEMS, counts_of, page, peek, table_of};
 use crate::sweep::tasks::StepOutcome;
 use crate::ttl;
 use crate::value::{Item, StoredItem};
@@ -90,11 +90,11 @@ pub(super) fn must_wait(bucket: &Bucket, index: TableNumber) -> bool {
 /// Reads and decodes the next page of a table's items, or of a global index's entries.
 pub(super) async fn items(bucket: &Bucket, number: TableNumber, from: &[u8], skips_damage: bool) -> ItemPage {
     let Bounds { start, end } = names::bounds(&names::space(number, names::ITEMS));
-    let page = page(bucket, start.max(Name::copy_from_slice(from)), end, TURN_ITEMS).await;
+    let page = page(bucket, start.max(Name::copy_from_slice(from)), end, SLICE_ITEMS).await;
     let mut items = Vec::new();
     let mut bytes = 0;
     for (name, record) in page.records {
-        if bytes >= TURN_BYTES {
+        if bytes >= SLICE_BYTES {
             return ItemPage {
                 items,
                 outcome: StepOutcome::More(name),

@@ -6,7 +6,7 @@ use torc_txn::names::STAMP;
 
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, TableNumber};
-use crate::storage::sweeping::{TURN_BYTES, page};
+use crate::storage::sweeping::{SLICE_BYTES, page};
 use crate::sweep::tasks::{StepOutcome, TaskProgress};
 use crate::ttl;
 use crate::value::StoredItem;
@@ -20,7 +20,7 @@ pub(super) async fn page_of(bucket: &Bucket, number: TableNumber, progress: &Tas
     let items = names::space(number, names::ITEMS);
     let mut bytes = 0;
     for (name, record) in page.records {
-        if bytes >= TURN_BYTES {
+        if bytes >= SLICE_BYTES {
             return StepOutcome::More(name);
         }
         bytes += name.len() + record.len();

@@ -14,16 +14,16 @@ use crate::protocol::job_errors::damaged;
 use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
-use crate::storage::sweeping::{TURN_ITEMS, peek, table_of};
+use crate::storage::sweeping::{SLICE_ITEMS, peek, table_of};
 
-/// The most written records to remember between two turns. Further ones are ignored.
+/// The most written records to remember between two slices. Further ones are ignored.
 const WRITTEN_MAX: usize = 1 << 16;
 
 #[derive(Default)]
 struct Written {
-    /// The records of counts that were written since the last turn.
+    /// The records of counts that were written since the last slice.
     records: BTreeMap<Name, Option<Bytes>>,
-    /// The bytes that each record counted when a turn last saw it. `sum` is their total, modulo 2^64.
+    /// The bytes that each record counted when a slice last saw it. `sum` is their total, modulo 2^64.
     bytes: BTreeMap<Name, u64>,
     sum: u64,
 }
@@ -48,7 +48,7 @@ pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
     }
 }
 
-/// Handles the records of counts that were written since the last turn.
+/// Handles the records of counts that were written since the last slice.
 pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
     let written = bucket.tx.memo::<RefCell<Written>>();
     if !bucket.tx.is_split() {
@@ -70,7 +70,7 @@ pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
         bucket.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
         return Ok(SweepProgress::Done);
     }
-    for _ in 0..TURN_ITEMS {
+    for _ in 0..SLICE_ITEMS {
         let Some((name, _)) = written.borrow_mut().records.pop_first() else {
             return Ok(SweepProgress::Done);
         };

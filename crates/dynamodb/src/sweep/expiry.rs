@@ -13,7 +13,7 @@ use crate::storage::bucket::Bucket;
 use crate::storage::names::{Slot, TableNumber};
 use crate::storage::schema::Table;
 use crate::storage::sweeping::{
-    REPAIR_MS, RETRY_MS, TURN_BYTES, TURN_ITEMS, counts_of, page, peek, run_search, table_of,
+    REPAIR_MS, RETRY_MS, SLICE_BYTES, SLICE_ITEMS, counts_of, page, peek, run_search, table_of,
 };
 use crate::ttl::schedule::{ExpiryCursor, ExpirySchedule, PAGE_RECORDS, search};
 use crate::ttl::{self, Expiry};
@@ -31,45 +31,45 @@ pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
     if context.is_wall_clock_skewed {
         return Ok(SweepProgress::more_if(is_searching));
     }
-    let mut turn = Turn {
+    let mut slice = Slice {
         bucket,
         schedule: &schedule,
         now: context.wall_ms / 1_000,
-        records_left: TURN_ITEMS + std::mem::take(&mut schedule.borrow_mut().added),
+        records_left: SLICE_ITEMS + std::mem::take(&mut schedule.borrow_mut().added),
         bytes: 0,
         tables: BTreeMap::new(),
     };
-    let records_max = turn.records_left;
-    while !turn.is_over() {
-        let Some((slot, from)) = schedule.borrow().first_due(turn.now) else {
+    let records_max = slice.records_left;
+    while !slice.is_over() {
+        let Some((slot, from)) = schedule.borrow().first_due(slice.now) else {
             break;
         };
         let second = from.second;
-        let expiring = async { Result::Ok(turn.expire_slot(slot, from).await) };
+        let expiring = async { Result::Ok(slice.expire_slot(slot, from).await) };
         let next = bucket.tx.sweep_item(&ttl::slot_end(slot), expiring).await;
         // An abort rolls the deletions back, so the slot's position changes only now.
         bucket.tx.settle();
         let mut schedule = schedule.borrow_mut();
         schedule.remove(slot);
         match next {
-            Ok(Some(next)) => schedule.note(slot, next),
+            Ok(Some(next)) => schedule.lower_to(slot, next),
             Ok(None) => {}
             Err(_) => schedule.postpone(slot, second, context.time_ms + RETRY_MS),
         }
     }
-    let swept = u64::from(records_max - turn.records_left);
+    let swept = u64::from(records_max - slice.records_left);
     let lag_ms = schedule.borrow_mut().lag_ms(&context);
     match lag_ms {
-        Some(lag_ms) => bucket.tx.note_left_due(TimeIndex::OfLanguage, swept, lag_ms),
-        None => bucket.tx.note_swept(TimeIndex::OfLanguage, swept, None),
+        Some(lag_ms) => bucket.tx.record_left_due(TimeIndex::OfLanguage, swept, lag_ms),
+        None => bucket.tx.record_swept(TimeIndex::OfLanguage, swept, None),
     }
     Ok(SweepProgress::more_if(
-        is_searching || schedule.borrow().is_due(turn.now),
+        is_searching || schedule.borrow().is_due(slice.now),
     ))
 }
 
 /// One bounded run of deletions, with the budget that it has left and the schemas that it has read.
-struct Turn<'a> {
+struct Slice<'a> {
     bucket: &'a Bucket,
     schedule: &'a RefCell<ExpirySchedule>,
     /// Seconds since 1970.
@@ -79,9 +79,9 @@ struct Turn<'a> {
     tables: BTreeMap<TableNumber, Result<Option<Rc<Table>>>>,
 }
 
-impl Turn<'_> {
+impl Slice<'_> {
     fn is_over(&self) -> bool {
-        self.records_left == 0 || self.bytes >= TURN_BYTES
+        self.records_left == 0 || self.bytes >= SLICE_BYTES
     }
 
     /// Handles one page of a slot's expiry records, and returns the position at which the slot continues.

@@ -1,9 +1,9 @@
 //! The sweep does the background work of the bucket that holds all DynamoDB tables: it deletes expired items and stored
-//! replies, runs background tasks, delivers queued index entries, and merges counts. The leader runs it in *pieces*
-//! between jobs (requests). Each piece gives each kind of work a bounded *turn*, and reads nothing while nothing is
+//! replies, runs background tasks, delivers queued index entries, and merges counts. The leader runs it in *steps*
+//! between jobs (requests). Each step gives each kind of work a bounded *slice*, and reads nothing while nothing is
 //! due. In a split bucket each Raft group sweeps its own slots (ranges of key hashes), and skips locked ones.
 //!
-//! An abort may end a piece at any read. So work is made permanent with `Tx::settle` before it counts as done in
+//! An abort may end a step at any read. So work is made permanent with `Tx::settle` before it counts as done in
 //! memory.
 
 mod backfill;

@@ -1,5 +1,5 @@
-//! Gives the background tasks (backfills, deletion of dropped tables, repair) their turns. A turn picks the next task
-//! that is due, does one page of its work, and stores its cursor. A new leader first searches for the tasks that
+//! Runs the background tasks (backfills, deletion of dropped tables, repair) in rotation. Each slice picks the next
+//! task that is due, does one page of its work, and stores its cursor. A new leader first searches for the tasks that
 //! earlier leaders have left.
 
 use std::cell::RefCell;

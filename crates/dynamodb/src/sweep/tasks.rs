@@ -81,7 +81,7 @@ pub(super) enum StepOutcome {
 #[derive(Default)]
 pub(super) struct TaskSchedule {
     pub tasks: BTreeMap<BackgroundTask, Delay>,
-    /// The task that had the last turn.
+    /// The task that had the last slice.
     pub last: Option<BackgroundTask>,
     /// The name at which a new leader's search for tasks continues; empty at first.
     pub search_from: Name,
@@ -185,15 +185,15 @@ impl TaskSchedule {
     /// full.
     pub(super) fn next(&self, context: &JobContext) -> Option<(BackgroundTask, Delay)> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut in_turn = self.tasks.range((start, Bound::Unbounded)).chain(&self.tasks);
-        let found = in_turn.find(|(task, delay)| {
+        let mut rotated = self.tasks.range((start, Bound::Unbounded)).chain(&self.tasks);
+        let found = rotated.find(|(task, delay)| {
             delay.due_ms <= context.time_ms && (task.kind == TaskKind::Clear || !context.is_full)
         });
         found.map(|(task, delay)| (*task, *delay))
     }
 }
 
-/// Notes that a job has begun the task with this record name.
+/// Records that a job has begun the task with this record name.
 pub(super) fn on_record(bucket: &Bucket, name: &[u8]) {
     let schedule = bucket.tx.memo::<RefCell<TaskSchedule>>();
     (schedule.borrow_mut().tasks).extend(BackgroundTask::of(name).map(|task| (task, Delay::default())));

@@ -84,10 +84,10 @@ impl Definitions {
     /// Checks that there are as many definitions as keys. For a table, and for an index that is added later, AWS checks
     /// this before the names.
     pub(super) fn check_enough_for(&self, owner: &Json<'_>) -> Result<()> {
-        let is_enough = owner.list("KeySchema").unwrap_or_default().len() <= self.0.len();
-        is_enough
-            .then_some(())
-            .ok_or_else(messages::fewer_definitions_than_keys)
+        if owner.list("KeySchema").unwrap_or_default().len() > self.0.len() {
+            return Err(messages::fewer_definitions_than_keys());
+        }
+        Ok(())
     }
 }
 

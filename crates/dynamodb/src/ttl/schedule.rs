@@ -1,6 +1,6 @@
 //! The leader's memory of where each slot's first expiry record may be. A slot is a range of key hashes, and its expiry
 //! records list its items by the second in which they expire. With this schedule the deletion of expired items (the
-//! sweep, which works in bounded turns) reads only the slots in which something is due, and does not scan the same
+//! sweep, which works in bounded slices) reads only the slots in which something is due, and does not scan the same
 //! tombstones twice.
 
 use std::cell::RefCell;
@@ -11,12 +11,12 @@ use torc_txn::{JobContext, Name, SweepProgress, SweepResult};
 
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds, Slot};
-use crate::storage::sweeping::{TURN_ITEMS, page};
+use crate::storage::sweeping::{SLICE_ITEMS, page};
 use crate::ttl::names::{parse_record_name, slot_end};
 
 /// The records in one scan. It is small, because most slots have few records that are due.
 pub(crate) const PAGE_RECORDS: u32 = 16;
-/// Pages that a new leader reads in a turn to find each slot's first record.
+/// Pages that a new leader reads in a slice to find each slot's first record.
 const SEARCH_PAGES: usize = 64;
 
 /// A position among the expiry records of a slot. An empty item name stands for the start of the second.
@@ -47,16 +47,17 @@ pub(crate) struct ExpirySchedule {
     /// The name at which a new leader's search for expiry records continues; empty at first.
     search_from: Name,
     is_complete: bool,
-    /// The expiry records written since the last turn. The next turn handles that many more, to keep up with the
+    /// The expiry records written since the last slice. The next slice handles that many more, to keep up with the
     /// writers.
     pub added: u32,
-    /// Since when the sweep has been behind, in the Raft group's time: every turn since has left due records unhandled.
+    /// Since when the sweep has been behind, in the Raft group's time: every slice since has left due records
+    /// unhandled.
     behind_since_ms: Option<u64>,
 }
 
 impl ExpirySchedule {
     /// Lowers the slot's position to `position`, unless it is at or below that already.
-    pub(crate) fn note(&mut self, slot: Slot, position: ExpiryCursor) {
+    pub(crate) fn lower_to(&mut self, slot: Slot, position: ExpiryCursor) {
         if self.firsts.get(&slot).is_some_and(|first| *first <= position) {
             return;
         }
@@ -109,18 +110,18 @@ impl ExpirySchedule {
     pub(crate) fn resume_postponed(&mut self, now_ms: u64) {
         if self.retry_ms.take_if(|retry_ms| *retry_ms <= now_ms).is_some() {
             for (slot, second) in std::mem::take(&mut self.postponed) {
-                self.note(slot, ExpiryCursor::start_of(second));
+                self.lower_to(slot, ExpiryCursor::start_of(second));
             }
         }
     }
 }
 
-/// Notes that a job has written an expiry record. If the job is rolled back, that costs the sweep one needless read.
+/// Records that a job has written an expiry record. If the job is rolled back, that costs the sweep one needless read.
 pub(crate) fn on_record(bucket: &Bucket, slot: Slot, second: u64) {
     let schedule = bucket.tx.memo::<RefCell<ExpirySchedule>>();
     let mut schedule = schedule.borrow_mut();
-    schedule.note(slot, ExpiryCursor::start_of(second));
-    schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - TURN_ITEMS);
+    schedule.lower_to(slot, ExpiryCursor::start_of(second));
+    schedule.added = (schedule.added + 1).min(PAGE_RECORDS_MAX - SLICE_ITEMS);
 }
 
 /// Searches for each slot's first record among those that earlier leaders have left.
@@ -135,7 +136,7 @@ pub(crate) async fn search(bucket: &Bucket, schedule: &RefCell<ExpirySchedule>) 
         let mut schedule = schedule.borrow_mut();
         for (name, _) in &page.records {
             let second = parse_record_name(name).map_or(0, |expiry| expiry.second);
-            schedule.note(Slot::of(name), ExpiryCursor::start_of(second));
+            schedule.lower_to(Slot::of(name), ExpiryCursor::start_of(second));
         }
         let next_slot = page.records.last().map(|(name, _)| slot_end(Slot::of(name)));
         schedule.is_complete = page.next.is_none();

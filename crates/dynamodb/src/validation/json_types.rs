@@ -72,7 +72,7 @@ fn base64(text: &str) -> Result<()> {
     let is_valid = digits
         .iter()
         .fold(ends_well, |is_valid, byte| is_valid & is_digit(byte));
-    is_valid.then_some(()).ok_or_else(not_base64)
+    if is_valid { Ok(()) } else { Err(not_base64()) }
 }
 
 #[cold]

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
+use torc_txn::Split;
+use torc_txn::slots::{SLOTS, SlotRange};
 
 use crate::harness::Db;
 use crate::tables::{NOW, definitions, describe, index, orders, table, with};
@@ -193,7 +195,7 @@ fn expired_items_lag_since_the_sweep_has_known_of_them_and_not_since_their_date(
 
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
-fn each_piece_is_bounded_and_gives_all_work_a_turn() {
+fn each_step_is_bounded_and_gives_all_work_a_slice() {
     let mut db = Db::default();
     fill(&mut db, "dropped", 3_000, NOW);
     fill(&mut db, "expiring", 0, NOW);
@@ -327,6 +329,24 @@ fn an_abort_at_any_read_is_reported_for_its_task_until_that_succeeds() {
     ] {
         assert!(reported.contains(task), "{task}");
     }
+}
+
+#[test]
+fn a_delivery_to_another_group_that_never_ends_is_reported() {
+    let mut db = Db::default();
+    fill(&mut db, "Orders", 0, NOW);
+    (0..40).for_each(|id| put(&mut db, "Orders", id, until(NOW + id)));
+    add_index(&mut db);
+    let slots = SlotRange {
+        first: 0,
+        end: SLOTS / 2,
+    };
+    db.bucket.0.context.split = Some(Split { salt: 1, slots });
+    db.bucket.0.change_leader();
+    // Nobody runs the transactions that the sweep submits.
+    (0..40).for_each(|_| wait(&mut db, 1_000));
+    assert_eq!(failing(&db), ["delivery of index entries"]);
+    assert!(db.bucket.0.database().sweep_failures()[0].failing_ms > 30_000);
 }
 
 #[test]

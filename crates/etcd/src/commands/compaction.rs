@@ -16,8 +16,8 @@ use crate::storage::records::EventRecord;
 /// The sweep follows the floor after this time. Until then a long range goes on, and a watch that is a little behind
 /// is not cancelled.
 const SWEEP_DELAY_MS: u64 = 5_000;
-const EVENTS_PER_PIECE: u32 = 500;
-/// A piece ends once it has asked the store for so many key records, one at a time, since clients wait meanwhile.
+const EVENTS_PER_STEP: u32 = 500;
+/// A step ends once it has asked the store for so many key records, one at a time, since clients wait meanwhile.
 const LOADS_MAX: usize = 64;
 /// History that has grown old is compacted at most this often, so that not every event takes a scan.
 const AGING_GAP_MS: u64 = 60_000;
@@ -102,7 +102,7 @@ async fn compact_old(history: &mut History<'_>) -> u64 {
     let state = &mut history.state;
     let now_ms = tx.context().time_ms;
     let start = names::event(Position::first_of(state.floor + 1));
-    let range = Range::forwards(start, end_of(names::EVENTS), EVENTS_PER_PIECE);
+    let range = Range::forwards(start, end_of(names::EVENTS), EVENTS_PER_STEP);
     let page = tx.scan(range).await;
     let has_more = page.next.is_some() && !page.records.is_empty();
     for (name, record) in page.records {
@@ -119,7 +119,7 @@ async fn compact_old(history: &mut History<'_>) -> u64 {
 async fn remove_events(history: &mut History<'_>, target: i64) -> Result<u64> {
     let tx = history.tx;
     let end = Position::first_of(target);
-    let range = Range::forwards(names::event(history.state.swept), names::event(end), EVENTS_PER_PIECE);
+    let range = Range::forwards(names::event(history.state.swept), names::event(end), EVENTS_PER_STEP);
     let page = tx.scan(range).await;
     let mut next = page.next.map_or(Some(end), |next| names::event_in(&next));
     let mut count = 0;
@@ -135,7 +135,7 @@ async fn remove_events(history: &mut History<'_>, target: i64) -> Result<u64> {
             loads += usize::from(event.is_deletion && tx.get_now(&names::key(&event.key), 0).is_none());
             remove_versions(history, position, &event).await?;
         } else {
-            tx.note_malformed();
+            tx.record_malformed();
         }
         tx.delete(name);
         count += 1;

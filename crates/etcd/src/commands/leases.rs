@@ -19,8 +19,8 @@ use crate::storage::leases::{NO_LEASE, find, store};
 use crate::storage::names;
 use crate::storage::records::Lease;
 
-/// One piece of the sweep looks at so many deadlines. Each may take a few reads of the disk, for which clients wait.
-const DEADLINES_PER_PIECE: u32 = 64;
+/// One step of the sweep looks at so many deadlines. Each may take a few reads of the disk, for which clients wait.
+const DEADLINES_PER_STEP: u32 = 64;
 /// Sweeps are at most a second apart. After a longer gap than this, the leader has stalled.
 const STALL_MS: u64 = 1_500;
 /// After a stall no lease is revoked for so long, since its renewal may be waiting in the leader's queue.
@@ -40,7 +40,7 @@ struct Term {
 }
 
 impl Term {
-    /// Notes a sweep, and returns whether it may revoke leases. A second stall does not prolong the wait.
+    /// Records a sweep, and returns whether it may revoke leases. A second stall does not prolong the wait.
     fn may_revoke(&self, now_ms: u64) -> bool {
         let has_stalled = (self.swept_ms.replace(Some(now_ms))).is_some_and(|last_ms| now_ms > last_ms + STALL_MS);
         let resumed_ms = self.resumed_ms.get().or(has_stalled.then_some(now_ms));
@@ -197,7 +197,7 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
         return Ok(SweepProgress::Waiting);
     }
     let end = end_of(names::DEADLINES);
-    let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_PIECE)).await;
+    let page = tx.scan(Range::forwards(start, end.clone(), DEADLINES_PER_STEP)).await;
     let mut first = page.next.unwrap_or(end);
     let mut records = 0;
     for (name, _) in page.records {

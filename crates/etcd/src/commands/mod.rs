@@ -18,6 +18,6 @@ use crate::protocol::error::{Code, Error};
 /// Raises the finding `damage_found` if an operation has failed on a record that is missing or can't be decoded.
 pub(crate) fn report_damage(tx: &Tx, error: &Error) {
     if error.code == Code::DataLoss {
-        tx.note_malformed();
+        tx.record_malformed();
     }
 }

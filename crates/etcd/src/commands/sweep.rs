@@ -27,7 +27,7 @@ impl Swept {
         let lags = tx.memo::<Lags>();
         lags.0[task as usize].set(self.lag_ms);
         let longest_ms = lags.0.iter().filter_map(Cell::get).max();
-        tx.note_swept(TimeIndex::OfLanguage, self.records, longest_ms);
+        tx.record_swept(TimeIndex::OfLanguage, self.records, longest_ms);
         SweepProgress::more_if(self.lag_ms.is_some())
     }
 }

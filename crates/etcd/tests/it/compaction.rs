@@ -72,7 +72,7 @@ fn history_goes_early_once_no_majority_has_room() {
 
 /// Each deletion needs its key's record, which is on the disk by the time that it is compacted.
 #[test]
-fn a_piece_of_the_sweep_reads_only_a_few_key_records() {
+fn a_step_of_the_sweep_reads_only_a_few_key_records() {
     let mut bucket = InMemory::default();
     (0..1_000).for_each(|number| _ = bucket.put(&format!("k{number}"), "v"));
     bucket.delete_prefix("k").unwrap();

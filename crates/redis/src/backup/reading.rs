@@ -96,7 +96,7 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
         entries.push(all.member_at(0).await?);
     }
     // Small hashes and sets list their members in the order of insertion.
-    entries.sort_by_key(|entry| entry.note);
+    entries.sort_by_key(|entry| entry.score);
     let mut elements = Vec::with_capacity(entries.len());
     for entry in entries {
         let name = all.parts.hold(&entry.key).await?;
@@ -112,7 +112,7 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
                     expires_ms,
                 }
             }
-            Kind::SortedSet => Element::Scored(name, score_of(entry.note)),
+            Kind::SortedSet => Element::Scored(name, score_of(entry.score)),
             Kind::Stream => Element::Entry(StreamId::of(&entry)?, value),
         });
     }

@@ -1,7 +1,7 @@
 //! An entry of a node of a collection's B+tree, and its encoding.
 //!
 //! ```text
-//! entry  one byte with a bit for each field that is not zero or empty, then these: order, note, key, value
+//! entry  one byte with a bit for each field that is not zero or empty, then these: order, score, key, value
 //! text   its length, then its bytes if it is short, or else the number of its part
 //! ```
 //! The order has eight bytes, little-endian, since a search reads it most. The other numbers are of variable length.
@@ -12,10 +12,10 @@ use torc_txn::codec::{put_number, take_number};
 use crate::limits::SHORT_TEXT_BYTES_MAX;
 
 pub(super) const HAS_ORDER: u8 = 1;
-const HAS_NOTE: u8 = 2;
+const HAS_SCORE: u8 = 2;
 const HAS_KEY: u8 = 4;
 const HAS_VALUE: u8 = 8;
-const HAS_ALL: u8 = HAS_ORDER | HAS_NOTE | HAS_KEY | HAS_VALUE;
+const HAS_ALL: u8 = HAS_ORDER | HAS_SCORE | HAS_KEY | HAS_VALUE;
 
 /// A member, field or value. A short one is stored in its node, and a long one in a *part*: a separate record, which
 /// has a number.
@@ -31,8 +31,8 @@ pub(crate) enum Text<B = Bytes> {
 pub(crate) struct Entry<B = Bytes> {
     /// The number by which a searchable tree is sorted first, such as a score or the hash of a member.
     pub order: u64,
-    /// A number that is not sorted by: a member's score, or its position in the order of insertion.
-    pub note: u64,
+    /// The member's score or, in a hash or a set, its position in the order of insertion. No tree is sorted by it.
+    pub score: u64,
     pub key: Text<B>,
     pub value: Text<B>,
 }
@@ -51,9 +51,9 @@ impl<B: AsRef<[u8]>> Entry<B> {
             out[fields_at] |= HAS_ORDER;
             out.extend_from_slice(&self.order.to_le_bytes());
         }
-        if self.note != 0 {
-            out[fields_at] |= HAS_NOTE;
-            put_number(out, self.note);
+        if self.score != 0 {
+            out[fields_at] |= HAS_SCORE;
+            put_number(out, self.score);
         }
         for (bit, text) in [(HAS_KEY, &self.key), (HAS_VALUE, &self.value)] {
             if text.len() != 0 {
@@ -77,8 +77,8 @@ impl<'a> Entry<&'a [u8]> {
             order,
             ..Self::default()
         };
-        if fields & HAS_NOTE != 0 {
-            entry.note = take_number(&mut rest)?;
+        if fields & HAS_SCORE != 0 {
+            entry.score = take_number(&mut rest)?;
         }
         if fields & HAS_KEY != 0 {
             entry.key = Text::take(&mut rest)?;
@@ -149,7 +149,7 @@ pub(super) fn take_front(rest: &mut &[u8]) -> Option<(u8, u64)> {
 /// Validates and skips the fields that follow an entry's order.
 #[inline]
 pub(super) fn skip_back(fields: u8, rest: &mut &[u8]) -> Option<()> {
-    if fields & HAS_NOTE != 0 {
+    if fields & HAS_SCORE != 0 {
         take_number(rest)?;
     }
     for bit in [HAS_KEY, HAS_VALUE] {

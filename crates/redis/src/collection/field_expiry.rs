@@ -25,7 +25,7 @@ use crate::protocol::reserved_keys::STAGING_PREFIX;
 /// The order (first sort key) of the rows that map a field to its expiry. The rows by time sort after them.
 const BY_FIELD: u64 = 0;
 /// Hashes that one step of the sweep opens. Each may lose many fields, and clients wait meanwhile.
-const HASHES_PER_PIECE: u32 = 64;
+const HASHES_PER_STEP: u32 = 64;
 /// The sweep returns to a hash that it could not open after this time.
 const RETRY_MS: u64 = 10_000;
 
@@ -298,10 +298,10 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     let from = swept.0.borrow().clone().max(prefix.clone());
     let now = name_of(due_ms, b"");
     if from >= now || tx.keeps_expired() {
-        tx.note_swept(TimeIndex::OfLanguage, 0, None);
+        tx.record_swept(TimeIndex::OfLanguage, 0, None);
         return Ok(SweepProgress::Done);
     }
-    let mut page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_PIECE)).await;
+    let mut page = tx.scan(Range::forwards(from, end_of(&prefix), HASHES_PER_STEP)).await;
     page.records.retain(|(name, _)| !tx.has_left(name));
     // The sweep's position does not pass the first record yet, since an abort would take the deletions back.
     let first = page.records.first().map(|(name, _)| name.clone());
@@ -310,8 +310,8 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
     let due_at_ms = if from < now { time_in(&from) } else { None };
     let lag_ms = due_at_ms.map(|at_ms| due_ms.saturating_sub(at_ms));
     match lag_ms {
-        Some(lag_ms) if !page.records.is_empty() => tx.note_left_due(TimeIndex::OfLanguage, 0, lag_ms),
-        _ => tx.note_swept(TimeIndex::OfLanguage, 0, lag_ms),
+        Some(lag_ms) if !page.records.is_empty() => tx.record_left_due(TimeIndex::OfLanguage, 0, lag_ms),
+        _ => tx.record_swept(TimeIndex::OfLanguage, 0, lag_ms),
     }
     for (name, _) in page
         .records
@@ -323,7 +323,7 @@ pub(crate) async fn sweep(tx: &Tx) -> SweepResult {
         }
         let key = name.slice(name.len().min(now.len())..);
         tx.delete(name);
-        tx.note_swept(TimeIndex::OfLanguage, 1, lag_ms);
+        tx.record_swept(TimeIndex::OfLanguage, 1, lag_ms);
         if !key.starts_with(STAGING_PREFIX) && tx.sweep_item(&key, expire_fields(tx, &key)).await.is_err() {
             // The hash gets a later entry in the index, so that it does not hold up the others.
             tx.put(name_of(due_ms + RETRY_MS, &key), Bytes::new());

@@ -140,7 +140,7 @@ impl Collection<'_> {
         if length > ORDERED_MEMBERS_MAX {
             return Ok(Box::new(0..length));
         }
-        let mut by_note = BTreeMap::new();
+        let mut by_insertion = BTreeMap::new();
         for rank in 0..length {
             let entry = self.member_at(rank).await?;
             let key = if self.kind == Kind::Hash {
@@ -148,17 +148,17 @@ impl Collection<'_> {
             } else {
                 entry.key.inline()
             };
-            by_note.insert((entry.note, key.to_vec(), rank), rank);
+            by_insertion.insert((entry.score, key.to_vec(), rank), rank);
         }
         if self.kind == Kind::Set {
-            let integers = by_note
+            let integers = by_insertion
                 .keys()
                 .map(|(_, key, rank)| Some((number::integer(key)?, *rank)));
             if let Some(by_value) = integers.collect::<Option<BTreeMap<i64, u64>>>() {
                 return Ok(Box::new(by_value.into_values()));
             }
         }
-        Ok(Box::new(by_note.into_values()))
+        Ok(Box::new(by_insertion.into_values()))
     }
 
     async fn insert(&mut self, found: Lookup, key: &Bytes, value: &Bytes) -> Result<()> {
@@ -166,7 +166,7 @@ impl Collection<'_> {
         let what = if self.kind == Kind::Hash { "field" } else { "member" };
         let entry = Entry {
             order: found.hash,
-            note: self.serial as u64,
+            score: self.serial as u64,
             key: self.parts.keep(what, key)?,
             value: self.parts.keep("value", value)?,
         };

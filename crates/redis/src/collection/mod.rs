@@ -4,8 +4,8 @@
 //! |---|---|---|
 //! | list | value | |
 //! | stream | order and key: the id; value: the fields | the rows of [`groups`], in their own order |
-//! | hash, set | the rows of [`field_expiry`] | key, value; note: counts insertions |
-//! | sorted set | order: the score; key | key; note: the score |
+//! | hash, set | the rows of [`field_expiry`] | key, value; score: counts insertions |
+//! | sorted set | order: the score; key | key; score |
 
 mod entry;
 pub(crate) mod field_expiry;

@@ -199,7 +199,7 @@ impl Node {
         };
         Some(Entry {
             order: view.order,
-            note: view.note,
+            score: view.score,
             key: view.key.owned(own),
             value: view.value.owned(own),
         })

@@ -57,7 +57,7 @@ impl Tree<'_> {
             rank,
             Entry {
                 order,
-                note: 0,
+                score: 0,
                 key,
                 value,
             },

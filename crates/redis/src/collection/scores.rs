@@ -1,5 +1,5 @@
 //! Keeps the two trees of a sorted set in step: `sequence`, sorted by score, and `members`, sorted by the member's
-//! hash, with the score in each entry's `note`. A long member is stored once, in a record that both trees name.
+//! hash, with the score in each entry's `score`. A long member is stored once, in a record that both trees name.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(crate) fn score_of(order: u64) -> f64 {
 
 impl Lookup {
     pub(crate) fn score(&self) -> Option<f64> {
-        self.entry.as_ref().map(|entry| score_of(entry.note))
+        self.entry.as_ref().map(|entry| score_of(entry.score))
     }
 }
 
@@ -40,7 +40,7 @@ impl Collection<'_> {
     /// Like [`Collection::rank_of`], for any entry of the tree of members; `None` if the member was trimmed: removed
     /// from `sequence` with a range, and not yet from `members`.
     pub(super) async fn rank_in_sequence(&mut self, member: &Bytes, found: &Entry) -> Result<Option<u64>> {
-        let after = self.sequence.rank(&Side::After.of(found.note, member.clone())).await?;
+        let after = self.sequence.rank(&Side::After.of(found.score, member.clone())).await?;
         let Some(rank) = after.checked_sub(1) else {
             return Ok(None);
         };
@@ -72,13 +72,13 @@ impl Collection<'_> {
                 )
                 .await?;
         }
-        for (rank, ((order, _), (note, key))) in (0..).zip(by_hash) {
+        for (rank, ((order, _), (score, key))) in (0..).zip(by_hash) {
             self.members
                 .insert(
                     rank,
                     Entry {
                         order,
-                        note,
+                        score,
                         key,
                         ..Entry::default()
                     },
@@ -103,14 +103,14 @@ impl Collection<'_> {
                 let rank = self.rank_of(member, &old).await?;
                 self.sequence.remove_known(rank).await?;
                 let key = old.key.clone();
-                self.members.replace(found.rank, Entry { note: order, ..old }).await?;
+                self.members.replace(found.rank, Entry { score: order, ..old }).await?;
                 key
             }
             None => {
                 let key = self.parts.keep("member", member)?;
                 let entry = Entry {
                     order: found.hash,
-                    note: order,
+                    score: order,
                     key: key.clone(),
                     ..Entry::default()
                 };

@@ -66,7 +66,7 @@ impl StreamId {
     pub(crate) fn entry(self, value: Text) -> Entry {
         Entry {
             order: self.ms(),
-            note: 0,
+            score: 0,
             key: Text::Short(self.key()),
             value,
         }

@@ -27,7 +27,7 @@ use crate::protocol::error::{Error, Result};
 pub(crate) const BODY_PART: u64 = 0;
 
 /// The work that deleting a trimmed node counts as. Such nodes are mostly old, and read from the disk while clients
-/// wait, so a piece of the sweep takes fewer of them.
+/// wait, so a step of the sweep takes fewer of them.
 const TRIMMED_NODE_WORK: usize = 5 * NODE_WORK;
 
 /// Work that a trim has left to the sweep, which does the tasks in order. A task is stored as a tag and three numbers.
@@ -140,7 +140,7 @@ impl Collection<'_> {
         let id = self.parts.id.get().expect("a detached subtree is a part");
         self.last_trim = self.parts.last.get();
         let number = self.last_trim;
-        self.tx.note_trim(Trim { id, number }, elements);
+        self.tx.record_trim(Trim { id, number }, elements);
         Ok(())
     }
 
@@ -175,7 +175,7 @@ impl Collection<'_> {
         let Entry { order, key, value, .. } = self.sequence.at(rank).await?;
         Ok(Entry {
             order: hash_of(&self.parts.read(&key).await?),
-            note: order,
+            score: order,
             key,
             value,
         })
@@ -253,7 +253,7 @@ impl Collection<'_> {
         let root = self.parts.take_trimmed(subtree.part, decode).await;
         self.tx.work(TRIMMED_NODE_WORK).await;
         if root.as_ref().is_none_or(|(children, _)| children.is_empty()) {
-            self.tx.note_trimmed_swept(subtree.count);
+            self.tx.record_trimmed_swept(subtree.count);
         }
         root
     }
@@ -280,7 +280,7 @@ impl Collection<'_> {
             if is_new_hash && self.tx.work_done() >= work_max {
                 return Ok(Some(entry.order));
             }
-            if (low..=high).contains(&entry.note) && self.is_trimmed(&entry).await? {
+            if (low..=high).contains(&entry.score) && self.is_trimmed(&entry).await? {
                 self.members.remove(rank).await?;
             } else {
                 rank += 1;
@@ -297,7 +297,7 @@ pub(crate) async fn sweep(tx: &Tx, trim: Trim, work_max: usize) -> bool {
         return false;
     };
     let swept = tx.attempt(run_sweep_tasks(tx, &body, trim, work_max)).await;
-    swept.inspect_err(|_| tx.note_malformed_trim()).unwrap_or(false)
+    swept.inspect_err(|_| tx.record_malformed_trim()).unwrap_or(false)
 }
 
 async fn run_sweep_tasks(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> Result<bool> {
@@ -314,7 +314,7 @@ async fn run_sweep_tasks(tx: &Tx, body: &Bytes, trim: Trim, work_max: usize) -> 
     if collection.sweep_tasks.is_changed {
         collection.store_external_body();
     }
-    // Each trim leaves a note that calls the sweep. If there was a later trim, its note makes the sweep come back, so
-    // this trim's note can be deleted.
+    // Each trim leaves a cleanup task that calls the sweep. If there was a later trim, its cleanup task makes the sweep
+    // come back, so this trim's cleanup task can be deleted.
     Ok(collection.sweep_tasks.len() > 0 && collection.last_trim == trim.number)
 }

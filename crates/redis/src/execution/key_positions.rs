@@ -20,7 +20,9 @@ pub fn key_positions(name: &str, fixed: (i8, i8, i8), args: &[&[u8]]) -> Option<
             // After STREAMS come as many ids as keys.
             let options = if name == "xread" { 1 } else { 4 };
             let first = (options..words).find(|index| args[*index].is("streams"))? + 1;
-            (first < words && (words - first).is_multiple_of(2)).then_some(())?;
+            if first >= words || !(words - first).is_multiple_of(2) {
+                return None;
+            }
             keys = (first..first + (words - first) / 2).collect();
         }
         "sort" => keys.extend(target(args, 2, &["store"], &["by", "get"])),

@@ -156,8 +156,8 @@ async fn get(tx: &Tx, request: &Request<'_>, answer: &mut Answer) -> Result<()> 
     // run then finds the item claimed, which only delays its recomputation.
     let may_claim = !tx.context().keeps_expired && !request.flags.contains(&PLAIN_GET.as_bytes());
     let has_won = may_claim && !item.is_claimed && (is_new || is_ending || item.is_stale);
-    let marks = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
-    let more = String::from_iter(marks.into_iter().filter_map(|(is_set, mark)| is_set.then_some(mark)));
+    let states = [(item.is_claimed, " Z"), (item.is_stale, " X"), (has_won, " W")];
+    let more = String::from_iter(states.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
     item.is_claimed |= has_won;
     time.inspect(|time| item.set_time(tx, *time));
     if is_new {
@@ -218,7 +218,8 @@ async fn set(tx: &Tx, request: &Request<'_>, data: &Bytes) -> Result<std::result
 async fn delete(tx: &Tx, request: &Request<'_>) -> Result<std::result::Result<(), NotWritten>> {
     if !b"CIx".iter().any(|letter| request.has(*letter)) {
         // Like `delete`, this removes a key of any type.
-        return Ok(tx.remove(&request.key).await?.then_some(()).ok_or(NotWritten::NotFound));
+        let was_there = tx.remove(&request.key).await?;
+        return Ok(if was_there { Ok(()) } else { Err(NotWritten::NotFound) });
     }
     let mut item = match request.compared(tx).await? {
         Ok(item) => item,

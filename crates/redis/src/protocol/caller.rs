@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::protocol::error::{Error, Result};
 use crate::protocol::word::Word;
 
-const MARK: u8 = 0;
+const SIGNED: u8 = 0;
 
 /// The rights of a client, as far as a script needs them. Reading the bucket is always among them.
 ///
@@ -52,20 +52,20 @@ impl Caller {
 
     /// The word that replaces a command's name in a job: the name, followed by these rights.
     pub(crate) fn sign(&self, name: &[u8]) -> Vec<u8> {
-        [&[MARK], name, b" ", &self.0].concat()
+        [&[SIGNED], name, b" ", &self.0].concat()
     }
 
     /// The command's name in the first word of a job's command, whether or not that word carries rights.
     pub(crate) fn name_in(word: &[u8]) -> &[u8] {
         match word {
-            [MARK, signed @ ..] => signed.split(|byte| *byte == b' ').next().unwrap_or(signed),
+            [SIGNED, signed @ ..] => signed.split(|byte| *byte == b' ').next().unwrap_or(signed),
             name => name,
         }
     }
 
     /// Takes the rights out of a command's first word, if it has any, and leaves the plain name there.
     pub(crate) fn take_from(words: &mut [Bytes]) -> Option<Self> {
-        let first = words.first_mut().filter(|first| first.first() == Some(&MARK))?;
+        let first = words.first_mut().filter(|first| first.first() == Some(&SIGNED))?;
         let space = first.iter().position(|byte| *byte == b' ')?;
         let caller = Self(first.slice(space + 1..));
         *first = first.slice(1..space);

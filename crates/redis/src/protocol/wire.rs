@@ -82,9 +82,10 @@ fn read_nested(source: &mut impl BufRead, depth: usize, used: &mut u64, bytes_ma
             if source.take(length as u64 + 2).read_to_end(&mut text)? < length as usize + 2 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            (text.drain(length as usize..).eq(*b"\r\n"))
-                .then_some(())
-                .ok_or_else(malformed)?;
+            if text[length as usize..] != *b"\r\n" {
+                return Err(malformed());
+            }
+            text.truncate(length as usize);
             Reply::bulk(text)
         }
         (b'*', Some(count @ 0..)) if depth < REPLY_DEPTH_MAX => Reply::Array(

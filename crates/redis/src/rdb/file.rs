@@ -15,7 +15,7 @@ const SLOT_SIZES: u8 = 244;
 const MODULE_DATA: u8 = 247;
 const IDLE_TIME: u8 = 248;
 const FREQUENCY: u8 = 249;
-const NOTE: u8 = 250;
+const AUX: u8 = 250;
 const SIZES: u8 = 251;
 const EXPIRES_MS: u8 = 252;
 const EXPIRES_SECONDS: u8 = 253;
@@ -106,7 +106,7 @@ fn read<E: From<Damage>>(
     let mut database = 0;
     let mut expires_ms = None;
     loop {
-        // What was skipped of notes and of modules is no loss.
+        // What was skipped of auxiliary fields and of modules is no loss.
         input.excess = None;
         match input.byte()? {
             END => break,
@@ -117,7 +117,7 @@ fn read<E: From<Damage>>(
             MODULE_DATA => visit(Found::ModuleData {
                 type_name: values::skip_module(input)?,
             })?,
-            NOTE => {
+            AUX => {
                 let name = input.string()?;
                 let value = input.string()?;
                 if (name == "aof-base" || name == "aof-preamble") && value == "1" && !may_be_base {
@@ -227,7 +227,7 @@ fn read_key<E: From<Damage>>(
         Ok::<_, E>(())
     })?;
     if is_too_long {
-        input.note_long_string();
+        input.record_long_string();
     }
     // Some releases of Redis save empty keys, and none loads them.
     if elements.is_empty() || input.excess.is_some() {

@@ -143,11 +143,11 @@ impl<R: Read> Input<R> {
             self.fill(&mut buffer)?;
             left -= buffer.len();
         }
-        self.note_long_string();
+        self.record_long_string();
         Ok(Bytes::new())
     }
 
-    pub(super) fn note_long_string(&mut self) {
+    pub(super) fn record_long_string(&mut self) {
         let limit = self.held_bytes_max;
         self.excess = Some(format!(
             "it has a string or an element of more than {limit} bytes; split it at its source"

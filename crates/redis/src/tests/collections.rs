@@ -102,7 +102,7 @@ impl Bucket {
         match choice % 16 {
             0..3 => self.check_parts(),
             3..6 => {
-                // A new leader's first piece is short.
+                // A new leader's first step is short.
                 self.memory.change_leader();
                 self.memory.sweep_once();
             }

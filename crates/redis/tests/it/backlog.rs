@@ -29,7 +29,7 @@ fn write(memory: &mut Memory, commands: &str, prefix: usize, keys: usize) {
     ask(memory, &Vec::from_iter((0..keys).map(of_key)).join("; "));
 }
 
-/// Two pieces, a second apart.
+/// Two steps, a second apart.
 fn sweep_slowly(memory: &mut Memory) -> u64 {
     for _ in 0..2 {
         memory.pass(1_000);
@@ -80,7 +80,7 @@ fn flushed_keys_and_deleted_collections_are_counted() {
         write(&mut memory, "SET KEY v", 0, 100);
         memory.page_records_max = 10;
         ask(&mut memory, "FLUSHDB");
-        // A whole bucket has a note of the flush too.
+        // A whole bucket has a cleanup task of the flush too.
         assert!((80..=81).contains(&sweep_slowly(&mut memory)));
         assert_worked_off(&mut memory);
 
@@ -105,7 +105,7 @@ fn trimmed_elements_are_counted_until_they_are_swept() {
     }
 }
 
-/// The records after each of two runs of rounds. In each round the sweep has one piece, and those that it is owed.
+/// The records after each of two runs of rounds. In each round the sweep has one step, and those that it is owed.
 fn records_under(commands: &str, jobs: usize, keys: usize, has_feed: bool, is_paid: bool) -> [usize; 2] {
     let [mut memory, _] = both_kinds();
     let is_more = |memory: &mut Memory| memory.sweep_once().ending == Ending::Swept { is_more: true };
@@ -129,7 +129,7 @@ fn records_under(commands: &str, jobs: usize, keys: usize, has_feed: bool, is_pa
 
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
-fn rounds_that_bring_more_garbage_than_a_piece_deletes_do_not_outrun_the_sweep() {
+fn rounds_that_bring_more_garbage_than_a_step_deletes_do_not_outrun_the_sweep() {
     for (commands, jobs, keys, has_feed) in [
         ("SET KEY v PX 1", 40, 50, false),
         ("HSET KEY f v; HPEXPIRE KEY 1 FIELDS 1 f", 8, 50, false),

@@ -160,9 +160,9 @@ fn damage_is_refused_with_its_place() {
 
 #[test]
 fn the_start_of_an_append_only_file_is_refused_since_its_data_is_old() {
-    let file = |note: &[u8]| sealed(&[b"REDIS0011\xfa", note, b"\x00\x01k\x01v\xff"].concat());
-    for note in [&b"\x08aof-base\xc0\x01"[..], b"\x0caof-preamble\xc0\x01"] {
-        let damage = import(&mut Memory::new(None), &file(note)).unwrap_err();
+    let file = |aux: &[u8]| sealed(&[b"REDIS0011\xfa", aux, b"\x00\x01k\x01v\xff"].concat());
+    for aux in [&b"\x08aof-base\xc0\x01"[..], b"\x0caof-preamble\xc0\x01"] {
+        let damage = import(&mut Memory::new(None), &file(aux)).unwrap_err();
         assert!(damage.what.contains("append-only file"), "{damage}");
     }
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The expiry sweep deletes all that is dead, in bounded pieces, and nothing else.
+//! The expiry sweep deletes all that is dead, in bounded steps, and nothing else.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ fn filled(options: &str) -> Memory {
 }
 
 #[test]
-fn keys_that_nobody_reads_expire_piece_by_piece() {
+fn keys_that_nobody_reads_expire_step_by_step() {
     let mut memory = filled("v px 5");
     memory.pass(5);
     assert_eq!(memory.sweep_once().writes, []);
@@ -105,7 +105,7 @@ fn randomkey_makes_do_with_the_keys_of_a_few_short_pages() {
 }
 
 /// The names of the sweep's tasks that fail.
-fn failing(memory: &Memory) -> Vec<&'static str> {
+pub fn failing(memory: &Memory) -> Vec<&'static str> {
     let failures = memory.database().sweep_failures();
     failures.iter().map(|failure| failure.task).collect()
 }

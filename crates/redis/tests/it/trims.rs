@@ -358,22 +358,22 @@ fn a_cache_of_collections_evicts_them_for_writes_that_no_sweep_of_a_trim_keeps_u
     assert_nothing_is_left(&mut memory, "k", "ZPOPMIN k 7");
 }
 
-/// The sweep gets one piece for each round of the clients.
+/// The sweep gets one step for each round of the clients.
 #[test]
 fn the_sweep_keeps_up_with_a_writer_that_trims_as_much_as_it_adds() {
     let mut memory = sorted_set(10_000);
-    let mut notes_max = 0;
+    let mut cleanups_max = 0;
     for start in (10_000..22_000).step_by(400) {
         ask(&mut memory, &zadd("k", start..start + 400));
         tell(&mut memory, "ZREMRANGEBYRANK k 0 399 -> 400");
         memory.sweep_once();
-        notes_max = notes_max.max(records_in(&memory, b'N'));
+        cleanups_max = cleanups_max.max(records_in(&memory, b'N'));
     }
-    assert!(notes_max <= 1, "{notes_max} trims wait");
+    assert!(cleanups_max <= 1, "{cleanups_max} trims wait");
 }
 
 #[test]
-fn a_long_trim_holds_up_no_other_note() {
+fn a_long_trim_holds_up_no_other_cleanup() {
     let mut memory = sorted_set(10_000);
     ask(&mut memory, &zadd("other", 0..200));
     ask(&mut memory, "ZREMRANGEBYRANK k 0 5999; DEL other");
@@ -386,7 +386,7 @@ fn a_long_trim_holds_up_no_other_note() {
     assert_eq!((ids(&memory), records_in(&memory, b'N')), (1, 1));
 }
 
-/// Sweeps until no note is left. Answers how often records were left behind, and how often for a malformed one.
+/// Sweeps until no cleanup task is left. Answers how often records were left behind, and how often for a malformed one.
 fn unswept_by_sweep(memory: &mut Memory) -> (u32, u32) {
     let mut unswept = 0;
     let mut malformed = 0;
@@ -475,7 +475,7 @@ fn a_trim_that_can_not_be_read_is_given_up_until_the_next_one() {
 }
 
 #[test]
-fn on_a_disk_that_is_too_slow_for_a_whole_piece_the_sweep_still_ends() {
+fn on_a_disk_that_is_too_slow_for_a_whole_step_the_sweep_still_ends() {
     let mut memory = list(9_000);
     ask(&mut memory, "LTRIM k 0 999");
     for _ in 0..200 {
@@ -498,7 +498,7 @@ fn beside_an_older_member_a_trim_leaves_nothing_that_it_could_not_read() {
 
 /// Every later release must read `trimmed.bin`, so never change it. It has names and records, each after its length.
 /// The sorted set `k` had members 0 to 1,099, lost 500 to 999 and then 0 to 64, and got 7 and 700 again with the score
-/// 5000. The list `l` had 0 to 599, and kept 300 on. One piece of the sweep has run.
+/// 5000. The list `l` had 0 to 599, and kept 300 on. One step of the sweep has run.
 #[test]
 fn the_half_swept_trims_of_0_4_are_read() {
     let mut memory = Memory::new(None);

@@ -55,8 +55,8 @@ pub(crate) async fn rewind(link: &Link, revision: u64) -> Result<Checkpoint, Ali
 }
 
 /// Makes a checkpoint, unless the rate limit forbids it. If this fails, the group that wanted it asks again.
-pub(crate) async fn in_turn(link: &Link) -> Result<(), AlignError> {
-    if link.call(link.map().group_of(0), &Request::Turn).await == Some(Reply::Done) {
+pub(crate) async fn make_if_permitted(link: &Link) -> Result<(), AlignError> {
+    if link.call(link.map().group_of(0), &Request::CheckpointPermit).await == Some(Reply::Done) {
         let all = close(link, ask(link, Alignment::default()).await?).await?;
         checkpoint(link, all).await?;
     }

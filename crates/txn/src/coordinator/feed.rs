@@ -55,7 +55,7 @@ impl CoordinatorTask {
                         Err(failure) => after_failure(failure),
                     },
                     Some(Call::Checkpoint) => {
-                        _ = checkpoints::in_turn(&link).await;
+                        _ = checkpoints::make_if_permitted(&link).await;
                         Ok(Some(Vec::new()))
                     }
                     Some(Call::Read(from)) => read(&link, from, waits_until_ms).await,

@@ -232,7 +232,7 @@ impl Link {
             job: request.job(),
             wait_ms,
             timeout_ms,
-            has_rank_of_client: matches!(request, Request::AwaitTurn(..) | Request::LockInTurn { .. }),
+            has_rank_of_client: matches!(request, Request::AwaitInQueue(..) | Request::LockInQueue { .. }),
             is_optional,
         }));
         state.calls

@@ -9,7 +9,7 @@ use crate::model::answers::CallId;
 use crate::model::context::Blocking;
 use crate::model::job::Job;
 use crate::model::step::Ending;
-use crate::protocol::turns::Rank;
+use crate::protocol::blocking::Rank;
 use crate::state::leader::State;
 
 /// The [id](Rank::id) of a job within one group.
@@ -39,7 +39,7 @@ impl Database {
 impl State {
     /// Updates the claims when a blocking job within one group has run. If it was woken for an element and then met a
     /// lock, it claims its keys until it gets through. Adds the signals that wake the clients behind it.
-    pub(crate) fn keep_turn(
+    pub(crate) fn keep_queue_position(
         &mut self,
         call: CallId,
         job: &Job,

@@ -94,7 +94,7 @@ impl Memory {
         while self.sweep_once().ending == (Ending::Swept { is_more: true }) {}
     }
 
-    /// Does one piece of the expiry sweep.
+    /// Does one step of the expiry sweep.
     pub fn sweep_once(&mut self) -> Done {
         self.database.begin_sweep(self.context);
         self.drive()
@@ -118,7 +118,7 @@ impl Memory {
             steps += 1;
             given = match self.database.advance(given) {
                 Step::Get(name) if self.corrupt.contains(&name) => {
-                    self.database.note_corrupt(name);
+                    self.database.record_corrupt(name);
                     self.database.abort(Error::Unreadable);
                     Given::Nothing
                 }

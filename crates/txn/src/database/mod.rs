@@ -140,7 +140,7 @@ impl Database {
         write_set.is_new = !job.may_write() || self.numbers.get(&lane).is_some_and(|&last| last < call.number);
     }
 
-    /// Begins a bounded piece of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
+    /// Begins a bounded step of the expiry sweep. It reads and writes nothing while it knows that nothing is due.
     pub fn begin_sweep(&mut self, context: JobContext) {
         let sweep = self.sweep.get_or_insert_with(|| Rc::new(Sweep::new(&self.languages)));
         let step = Rc::clone(sweep).step(self.tx.clone());
@@ -204,7 +204,7 @@ impl Database {
     }
 
     /// Reports that the store has found this record corrupt. The driver calls it before it aborts the job.
-    pub fn note_corrupt(&mut self, name: Name) {
+    pub fn record_corrupt(&mut self, name: Name) {
         self.tx.state().trims.on_corrupt(name);
     }
 
@@ -289,7 +289,7 @@ impl Database {
             state.backlog.on_writer(write_set.work.done);
         } else if self.call.is_none() {
             let root = state.root;
-            state.backlog.on_piece(write_set.work.done, &root);
+            state.backlog.on_step(write_set.work.done, &root);
         }
         signals.extend(write_set.signals.plain);
         let is_coordinated = state.scope.held_locks().is_some();
@@ -297,7 +297,7 @@ impl Database {
             // The groups apply a transaction's writes, and put them into their feeds, in the order of their names.
             writes.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         }
-        state.note_for_copy(&writes);
+        state.record_for_copy(&writes);
         if state.list_changes(&writes) {
             signals.push(CHANGED_KEYS_SIGNAL);
         }
@@ -350,7 +350,7 @@ impl Database {
             }
         };
         if let Some((call, job)) = self.call.zip(self.blocking.take()) {
-            state.keep_turn(call.id, &job, &ending, &self.languages, &mut signals);
+            state.keep_queue_position(call.id, &job, &ending, &self.languages, &mut signals);
         }
         let are_adopted = self.call.is_some_and(|call| call.language == GROUP_LANGUAGE);
         // Only the bucket's language can notify clients of deleted keys, so jobs in other languages pass the events on.

@@ -25,7 +25,7 @@ impl Database {
         self.tx.state().sweep_failures.longest().collect()
     }
 
-    /// True if a piece of the sweep should go before the next job, even if the sweep has had its turn.
+    /// True if a step of the sweep should go before the next job, even if the sweep has already run in this round.
     pub fn is_sweep_owed(&self) -> bool {
         let credit = self.tx.state().backlog.credit;
         credit >= CREDIT_MIN && self.sweep_backlog().records > 0

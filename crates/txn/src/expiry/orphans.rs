@@ -1,120 +1,126 @@
 //! Deletes orphaned records: the elements of deleted keys, trimmed elements and flushed generations.
-//! [Notes](crate::model::notes) say where they are: to *follow* a note is to delete the records that it points to. A
-//! *generation* is all keys between two flushes, and a *piece* is one bounded run of the expiry sweep.
+//! [Cleanup tasks](crate::model::cleanups) say where they are: to *run* a cleanup task is to delete the records that it
+//! points to. A *generation* is all keys between two flushes, and a *step* is one bounded run of the expiry sweep.
 
 use bytes::Bytes;
 
+use crate::model::cleanups::{CleanupTask, Trim, rest_under};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
-use crate::model::notes::{Note, Trim, rest_under};
 use crate::model::root::GENERATIONS;
 use crate::model::sweep::{SweepProgress, SweepResult};
-use crate::state::background::trims::PIECE_WORK_MIN;
+use crate::state::background::trims::STEP_WORK_MIN;
 use crate::tx::Tx;
 
-/// How many notes a piece follows. Each costs two reads.
-const NOTES_PER_PIECE: usize = 32;
+/// How many cleanup tasks a step runs. Each costs two reads.
+const CLEANUPS_PER_STEP: usize = 32;
 
 /// The sweep's task: deletes some records of deleted keys and of trims.
 pub(crate) async fn clean_up(tx: &Tx) -> SweepResult {
     let trims_work = tx.state().trims.take_work();
     if !tx.is_split() {
-        follow_notes(tx, trims_work).await;
-        return Ok(SweepProgress::more_if(has_notes(tx)));
+        run_cleanups(tx, trims_work).await;
+        return Ok(SweepProgress::more_if(has_cleanups(tx)));
     }
     // An abort rolls the deletions back, so the cursor is saved only at the end.
-    let mut from = tx.state().sweep.notes_from.clone();
-    let is_more = follow_slotted_notes(tx, &mut from, trims_work).await;
-    tx.state().sweep.notes_from = from;
+    let mut from = tx.state().sweep.cleanups_from.clone();
+    let is_more = run_slotted_cleanups(tx, &mut from, trims_work).await;
+    tx.state().sweep.cleanups_from = from;
     Ok(SweepProgress::more_if(is_more))
 }
 
 /// Tells the backlog estimate whether orphaned records are left.
 pub(crate) fn update_backlog(tx: &Tx) {
-    let has_notes = has_notes(tx);
+    let has_cleanups = has_cleanups(tx);
     let state = &mut *tx.state();
     let has_flushes = state.root.flushes_swept < state.root.flushes;
-    state.backlog.on_orphans(has_notes, has_flushes);
+    state.backlog.on_orphans(has_cleanups, has_flushes);
 }
 
 /// True if records of deleted keys or of trims may be left.
-pub(crate) fn has_notes(tx: &Tx) -> bool {
+pub(crate) fn has_cleanups(tx: &Tx) -> bool {
     let state = tx.state();
     if state.root.is_split {
-        state.sweep.notes_from.is_some()
+        state.sweep.cleanups_from.is_some()
     } else {
-        state.root.notes_swept < state.root.notes
+        state.root.cleanups_swept < state.root.cleanups
     }
 }
 
-/// Deletes a piece of the orphaned records outside the sweep's turn, to make room. False if a lock prevents that.
-pub(crate) async fn follow_notes_now(tx: &Tx) -> bool {
+/// Deletes some orphaned records outside the sweep, to make room. False if a lock prevents that.
+pub(crate) async fn run_cleanups_now(tx: &Tx) -> bool {
     if !tx.is_split() {
-        follow_notes(tx, PIECE_WORK_MIN).await;
+        run_cleanups(tx, STEP_WORK_MIN).await;
         return true;
     }
-    let mut from = tx.state().sweep.notes_from.clone();
-    let continues = follow_slotted_notes(tx, &mut from, PIECE_WORK_MIN).await || from.is_none();
-    tx.state().sweep.notes_from = from;
+    let mut from = tx.state().sweep.cleanups_from.clone();
+    let continues = run_slotted_cleanups(tx, &mut from, STEP_WORK_MIN).await || from.is_none();
+    tx.state().sweep.cleanups_from = from;
     tx.settle();
     continues
 }
 
-/// Deletes a piece of the records of a recently deleted key, ahead of its note's turn. False if there is no such key.
-pub(crate) async fn follow_latest_note(tx: &Tx) -> bool {
-    let Some(name) = tx.state().trims.latest_notes.pop_back() else {
+/// Deletes some records of a recently deleted key, ahead of earlier cleanup tasks. False if there is no such key.
+pub(crate) async fn run_latest_cleanup(tx: &Tx) -> bool {
+    let Some(name) = tx.state().trims.latest_cleanups.pop_back() else {
         return false;
     };
     let record = if tx.may_clean(&name) { tx.get(&name).await } else { None };
-    let Some(note) = record.as_ref().and_then(Note::decode).filter(|note| note.id.is_some()) else {
+    let Some(cleanup) = record
+        .as_ref()
+        .and_then(CleanupTask::decode)
+        .filter(|cleanup| cleanup.id.is_some())
+    else {
         return true;
     };
     let mut records_left = PAGE_RECORDS_MAX;
-    // A finished note stays for the sweep, which keeps count of them.
-    if follow_note(tx, &name, note, &mut records_left).await {
-        tx.state().trims.on_note_of_key(&name);
+    // A finished cleanup task stays for the sweep, which keeps count of them.
+    if run_cleanup(tx, &name, cleanup, &mut records_left).await {
+        tx.state().trims.on_cleanup_of_key(&name);
     }
     true
 }
 
-/// Follows the next notes of an unsplit bucket, in the order of their numbers.
-pub(crate) async fn follow_notes(tx: &Tx, trims_work: usize) {
+/// Runs the next cleanup tasks of an unsplit bucket, in the order of their numbers.
+pub(crate) async fn run_cleanups(tx: &Tx, trims_work: usize) {
     let mut records_left = PAGE_RECORDS_MAX;
     let work_max = tx.work_done() + trims_work;
-    for _ in 0..NOTES_PER_PIECE {
+    for _ in 0..CLEANUPS_PER_STEP {
         let root = tx.state().root;
-        if root.notes_swept >= root.notes || records_left == 0 {
+        if root.cleanups_swept >= root.cleanups || records_left == 0 {
             return;
         }
-        let name = names::note(root.notes_swept);
+        let name = names::cleanup(root.cleanups_swept);
         let record = tx.get(&name).await.unwrap_or_default();
         if let Some(trim) = Trim::decode(&record) {
-            trim.follow(tx, work_max).await;
+            trim.clean_up(tx, work_max).await;
             if tx.work_done() >= work_max {
                 records_left = 0;
             }
-        } else if let Some(note) = Note::decode(&record) {
-            let is_of_flush = note.id.is_none();
-            if follow_note(tx, &name, note, &mut records_left).await {
+        } else if let Some(cleanup) = CleanupTask::decode(&record) {
+            let is_of_flush = cleanup.id.is_none();
+            if run_cleanup(tx, &name, cleanup, &mut records_left).await {
                 return;
             }
             tx.state().root.flushes_swept += u64::from(is_of_flush);
         } else if !record.is_empty() {
-            tx.note_malformed();
+            tx.record_malformed();
         }
         tx.delete(name);
-        tx.state().root.notes_swept += 1;
+        tx.state().root.cleanups_swept += 1;
     }
 }
 
-/// Follows the next notes of a split bucket; true if more is due. These notes move with their slots, so they have no
-/// numbers, and are found by a scan.
-pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
+/// Runs the next cleanup tasks of a split bucket; true if more is due. These cleanup tasks move with their slots, so
+/// they have no numbers, and are found by a scan.
+pub(crate) async fn run_slotted_cleanups(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
     let Some(start) = from else { return false };
-    let notes = tx.scan(rest_under(names::NOTES, start, NOTES_PER_PIECE as u32)).await;
+    let cleanups = tx
+        .scan(rest_under(names::CLEANUPS, start, CLEANUPS_PER_STEP as u32))
+        .await;
     let mut records_left = PAGE_RECORDS_MAX;
     let work_max = tx.work_done() + trims_work;
-    for (name, record) in notes.records {
+    for (name, record) in cleanups.records {
         *from = Some(name.clone());
         if tx.has_left(&name) {
             continue;
@@ -122,9 +128,9 @@ pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims
             return records_left == 0;
         }
         if let Some(trim) = Trim::decode(&record) {
-            // Delete the note first: the note for the rest of the trim may get the same name.
-            delete_slotted_note(tx, name.clone());
-            if let Some(next) = trim.follow(tx, work_max).await {
+            // Delete the cleanup task first: the cleanup task for the rest of the trim may get the same name.
+            delete_slotted_cleanup(tx, name.clone());
+            if let Some(next) = trim.clean_up(tx, work_max).await {
                 *from = Some(name.min(next));
                 return true;
             } else if tx.work_done() >= work_max {
@@ -132,34 +138,34 @@ pub(crate) async fn follow_slotted_notes(tx: &Tx, from: &mut Option<Name>, trims
             }
             continue;
         }
-        if let Some(note) = Note::decode(&record) {
-            if follow_note(tx, &name, note, &mut records_left).await {
+        if let Some(cleanup) = CleanupTask::decode(&record) {
+            if run_cleanup(tx, &name, cleanup, &mut records_left).await {
                 return true;
             }
         } else {
-            tx.note_malformed();
+            tx.record_malformed();
         }
-        delete_slotted_note(tx, name);
+        delete_slotted_cleanup(tx, name);
     }
-    *from = notes.next;
+    *from = cleanups.next;
     from.is_some()
 }
 
-/// Deletes a page of the records that a note points to, and subtracts them from the budget `records_left`. True if
-/// more remain: the note then says where to continue.
-async fn follow_note(tx: &Tx, name: &Name, note: Note, records_left: &mut u32) -> bool {
-    let page = tx.scan(note.rest(*records_left)).await;
+/// Deletes a page of the records that a cleanup task points to, and subtracts them from the budget `records_left`. True
+/// if more remain: the cleanup task then says where to continue.
+async fn run_cleanup(tx: &Tx, name: &Name, cleanup: CleanupTask, records_left: &mut u32) -> bool {
+    let page = tx.scan(cleanup.rest(*records_left)).await;
     *records_left -= page.records.len() as u32;
     delete_orphans(tx, page.records);
     let Some(from) = page.next else { return false };
-    tx.put(name.clone(), Note { from, ..note }.encode());
+    tx.put(name.clone(), CleanupTask { from, ..cleanup }.encode());
     true
 }
 
-fn delete_slotted_note(tx: &Tx, name: Name) {
+fn delete_slotted_cleanup(tx: &Tx, name: Name) {
     tx.delete(name);
     let backlog = &mut tx.state().backlog;
-    backlog.notes = backlog.notes.saturating_sub(1);
+    backlog.cleanups = backlog.cleanups.saturating_sub(1);
 }
 
 /// Deletes orphaned records, and updates the backlog. Only a flush leaves heads among them.
@@ -170,7 +176,7 @@ fn delete_orphans(tx: &Tx, records: Vec<(Name, Bytes)>) {
     backlog.flushed_keys = backlog.flushed_keys.saturating_sub(heads as u64);
 }
 
-/// Deletes a page of the group's oldest flushed generation, for which a split bucket has no note.
+/// Deletes a page of the group's oldest flushed generation, for which a split bucket has no cleanup task.
 pub(crate) async fn empty_flushed(tx: &Tx) -> SweepResult {
     let root = tx.state().root;
     if !tx.is_split() || root.flushes_swept >= root.flushes {

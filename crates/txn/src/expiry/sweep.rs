@@ -4,14 +4,14 @@
 use bytes::Bytes;
 
 use crate::model::answers::Answer;
+use crate::model::cleanups::rest_under;
 use crate::model::error::Result;
 use crate::model::limits::{ANSWER_KEPT_MS, PAGE_RECORDS_MAX};
 use crate::model::names::{self, ExpiryEntry, Name};
-use crate::model::notes::rest_under;
 use crate::model::page::Range;
 use crate::model::sweep::{SweepProgress, SweepResult};
 use crate::state::background::backlog::TimeIndex;
-use crate::state::background::sweep::{EXPIRIES_PER_PIECE, ExpiryCursor};
+use crate::state::background::sweep::{EXPIRIES_PER_STEP, ExpiryCursor};
 use crate::tx::Tx;
 
 /// How far beyond the present the sweep scans the expiry index. If nothing expires, it scans only this often.
@@ -20,9 +20,9 @@ const LOOK_AHEAD_MS: u64 = 10_000;
 /// Deletes a bounded number of expired keys.
 pub(crate) async fn expire_keys(tx: &Tx) -> SweepResult {
     let now_ms = tx.context().time_ms;
-    let keys_max = EXPIRIES_PER_PIECE + std::mem::take(&mut tx.state().sweep.expiries_added);
+    let keys_max = EXPIRIES_PER_STEP + std::mem::take(&mut tx.state().sweep.expiries_added);
     if tx.keeps_expired() {
-        tx.note_swept(TimeIndex::Keys, 0, None);
+        tx.record_swept(TimeIndex::Keys, 0, None);
         return Ok(SweepProgress::Waiting);
     }
     retry_skipped(tx).await;
@@ -34,7 +34,7 @@ pub(crate) async fn expire_keys(tx: &Tx) -> SweepResult {
         from.clone()
     };
     let lag_ms = now_ms.saturating_sub(next.at_ms);
-    tx.note_swept(TimeIndex::Keys, expired, (lag_ms > 0).then_some(lag_ms));
+    tx.record_swept(TimeIndex::Keys, expired, (lag_ms > 0).then_some(lag_ms));
     // A locked key stops the scan, and trying again at once would not help.
     let is_more = lag_ms > 0 && (next != from || !tx.is_split());
     // An abort rolls the deletions back, so the cursor is saved only now.
@@ -61,7 +61,7 @@ async fn expire(tx: &Tx, name: &Name) -> Result<()> {
     if let Some(ExpiryEntry { key, .. }) = names::split_expiry(name)
         && tx.head(key).await.is_err()
     {
-        tx.note_malformed();
+        tx.record_malformed();
     }
     tx.delete(name.clone());
     Ok(())
@@ -80,7 +80,7 @@ async fn expire_page(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32
             Some(ExpiryEntry { at_ms, .. }) if at_ms >= now_ms => return ExpiryCursor::at(at_ms),
             Some(_) if tx.has_left(&name) => continue,
             Some(ExpiryEntry { at_ms, key }) if !tx.may_clean(&name) => {
-                tx.note_left_due(TimeIndex::Keys, 0, now_ms - at_ms);
+                tx.record_left_due(TimeIndex::Keys, 0, now_ms - at_ms);
                 return ExpiryCursor {
                     at_ms,
                     key: Bytes::copy_from_slice(key),

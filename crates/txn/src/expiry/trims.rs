@@ -1,25 +1,26 @@
 //! Sweeps trims. A language that cuts a large part off a key leaves those records under the key's id, and writes a
-//! *note*, a stored reminder for the expiry sweep. The sweep [calls the language back](crate::Language::sweep_trim)
-//! until it has deleted them.
+//! *cleanup task*, a stored reminder for the expiry sweep. The sweep [calls the language
+//! back](crate::Language::sweep_trim) until it has deleted them.
 //!
-//! These notes are stored among those of deleted keys, so splits, backups and eviction treat both alike. A trim that is
-//! not finished in one *piece* (a bounded run of the sweep) goes to the end of the queue, and so holds up no other.
+//! These cleanup tasks are stored among those of deleted keys, so splits, backups and eviction treat both alike. A trim
+//! that is not finished in one *step* (a bounded run of the sweep) goes to the end of the queue, and so holds up no
+//! other.
 
 use bytes::Bytes;
 
+use crate::model::cleanups::Trim;
 use crate::model::names::Name;
-use crate::model::notes::Trim;
 use crate::mutants::{Mutant, active};
 use crate::tx::Tx;
 
-/// A read that fails aborts the whole piece. After this many aborts the trim's note is dropped, or no later one
-/// would be followed. The key's next trim tries again.
+/// A read that fails aborts the whole step. After this many aborts the trim's cleanup task is dropped, or no later one
+/// would run. The key's next trim tries again.
 const ABORTS_MAX: u8 = 3;
 
 impl Trim {
-    /// Deletes trimmed records until the job's work has reached `work_max`. If some are left, writes a new note and
-    /// returns its name.
-    pub(crate) async fn follow(self, tx: &Tx, work_max: usize) -> Option<Name> {
+    /// Deletes trimmed records until the job's work has reached `work_max`. If some are left, writes a new cleanup task
+    /// and returns its name.
+    pub(crate) async fn clean_up(self, tx: &Tx, work_max: usize) -> Option<Name> {
         let aborts = tx.state().trims.aborts.remove(&self.id).unwrap_or(0);
         if aborts >= ABORTS_MAX {
             tx.state().write_set.deleted.unswept_trims += 1;
@@ -36,17 +37,18 @@ impl Trim {
         state.trims.aborts.remove(&self.id);
         state.trims.was_aborted = false;
         state.write_set.work.on_trims += state.write_set.work.done - work_before;
-        (is_more && !active(Mutant::TrimSweptOnce)).then(|| state.note_trim(self))
+        (is_more && !active(Mutant::TrimSweptOnce)).then(|| state.record_trim(self))
     }
 }
 
 impl Tx {
-    /// Leaves a note for the sweep, of a trim that has cut off `elements` elements. Call it only with
-    /// [`JobContext::has_split_recovery`](crate::JobContext::has_split_recovery): an older leader would drop the note.
-    pub fn note_trim(&self, trim: Trim, elements: u64) {
+    /// Leaves a cleanup task for the sweep, of a trim that has cut off `elements` elements. Call it only with
+    /// [`JobContext::has_split_recovery`](crate::JobContext::has_split_recovery): an older leader would drop the
+    /// cleanup task.
+    pub fn record_trim(&self, trim: Trim, elements: u64) {
         let mut state = self.state();
         state.backlog.trimmed_elements += elements;
-        state.note_trim(trim);
+        state.record_trim(trim);
     }
 
     /// Reads a record that a trim has cut off, and deletes it. `None` if it is missing, corrupt, or refused by
@@ -63,13 +65,13 @@ impl Tx {
     }
 
     /// Tells the operator that the sweep gives a trim up, because a record of its key is missing or can't be decoded.
-    pub fn note_malformed_trim(&self) {
+    pub fn record_malformed_trim(&self) {
         self.state().write_set.deleted.unswept_trims += 1;
-        self.note_malformed();
+        self.record_malformed();
     }
 
     /// Tells the operator that a record is missing or can't be decoded. Call it outside the operation that fails.
-    pub fn note_malformed(&self) {
+    pub fn record_malformed(&self) {
         self.state().write_set.deleted.malformed += 1;
     }
 }

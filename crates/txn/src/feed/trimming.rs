@@ -35,7 +35,7 @@ pub(crate) async fn trim(tx: &Tx) -> SweepResult {
         REST_MS_MAX.min(kept_ms / 8)
     };
     if feed.topics == 0 || (rested_from_ms > 0 && now_ms < rested_from_ms.saturating_add(rest_ms)) {
-        tx.note_swept(TimeIndex::Changes, 0, None);
+        tx.record_swept(TimeIndex::Changes, 0, None);
         return Ok(SweepProgress::Done);
     }
     let range = Range::forwards(names::topic(from), names::topic(u64::MAX), 1);
@@ -137,7 +137,7 @@ async fn trim_topic(tx: &Tx, topic: Topic, stored: Option<TopicState>) -> SweepR
         tx.put(topic.name(), state.encode());
     }
     is_more &= !is_empty;
-    tx.note_swept(TimeIndex::Changes, swept, is_more.then_some(lag_ms));
+    tx.record_swept(TimeIndex::Changes, swept, is_more.then_some(lag_ms));
     Ok(SweepProgress::more_if(is_more))
 }
 

@@ -136,7 +136,9 @@ impl Job {
     /// The job without its last `bytes` bytes, and without a declared key.
     pub fn without_last(&self, bytes: usize, may_write: bool) -> Self {
         let mut rest = self.bytes[..self.bytes.len() - bytes].to_vec();
-        rest[flags_at(&self.bytes)] &= !MAY_WRITE | u8::from(may_write);
+        if !may_write {
+            rest[flags_at(&self.bytes)] &= !MAY_WRITE;
+        }
         JobWriter(rest).finish()
     }
 

@@ -10,13 +10,13 @@ pub const KEY_BYTES_MAX: usize = 2048;
 pub const ITEM_BYTES: usize = 40;
 /// What an operation may keep in memory, its reply included.
 pub const HELD_BYTES_MAX: usize = 72 << 20;
-/// A pipeline ends after this much of replies and writes, so that other clients get their turn.
+/// A pipeline ends after this much of replies and writes, so that other clients are served.
 pub const PIPELINE_BYTES: usize = 1 << 20;
 /// A pipeline also ends after this much work. A unit of work is about a microsecond.
 pub(crate) const PIPELINE_WORK: usize = 10_000;
 /// A job pauses after this much work, so that the node's other duties go on.
 pub const PAUSE_WORK: usize = 1_000;
-/// The most records that one scan asks for, and that one piece of the expiry sweep deletes.
+/// The most records that one scan asks for, and that one step of the expiry sweep deletes.
 pub const PAGE_RECORDS_MAX: u32 = 1_000;
 /// An answer is kept far longer than any node repeats a call.
 pub const ANSWER_KEPT_MS: u64 = 3_600_000;

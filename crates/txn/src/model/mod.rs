@@ -3,6 +3,7 @@
 
 pub(crate) mod access_plan;
 pub(crate) mod answers;
+pub(crate) mod cleanups;
 pub mod codec;
 pub(crate) mod context;
 pub(crate) mod copy_progress;
@@ -13,7 +14,6 @@ pub(crate) mod head;
 pub(crate) mod job;
 pub mod limits;
 pub mod names;
-pub(crate) mod notes;
 pub(crate) mod page;
 pub(crate) mod redirect;
 pub(crate) mod root;

@@ -50,7 +50,7 @@ pub(crate) const ANSWERS: &[u8] = b"\0\0A";
 /// The record with the state of a split bucket's group.
 pub(crate) const GROUP: Name = Bytes::from_static(b"\0\0C\0\0\0\0\0");
 pub(crate) const TXN_RECORDS: &[u8] = b"\0\0B";
-pub(crate) const NOTES: &[u8] = b"\0\0N";
+pub(crate) const CLEANUPS: &[u8] = b"\0\0N";
 /// The space in which a transaction tells groups what to do to their topics. No such record is ever stored.
 pub(crate) const TOPIC_CHANGES: &[u8] = b"\0\0D";
 /// The space of the records of splits.
@@ -132,19 +132,19 @@ pub(crate) fn split_expiry(name: &[u8]) -> Option<ExpiryEntry<'_>> {
     Some(ExpiryEntry { at_ms, key })
 }
 
-pub(crate) fn note(number: u64) -> Name {
+pub(crate) fn cleanup(number: u64) -> Name {
     joined(&front(0, b'N', mixed(number)), &[&number.to_be_bytes()])
 }
 
-/// The name of a note in a split bucket. It belongs to the slot of its id.
-pub(crate) fn note_at(revision: u64, id: u64) -> Name {
+/// The name of a cleanup task in a split bucket. It belongs to the slot of its id.
+pub(crate) fn cleanup_at(revision: u64, id: u64) -> Name {
     joined(&front(0, b'N', 0), &[&revision.to_be_bytes(), &id.to_be_bytes()])
 }
 
-/// Like [`note_at`], for a trim. Its suffix keeps it from replacing the note of a key that was deleted at this
-/// revision.
-pub(crate) fn trim_note_at(revision: u64, id: u64) -> Name {
-    joined(&note_at(revision, id), &[b"t"])
+/// Like [`cleanup_at`], for a trim. Its suffix keeps it from replacing the cleanup task of a key that was deleted at
+/// this revision.
+pub(crate) fn trim_cleanup_at(revision: u64, id: u64) -> Name {
+    joined(&cleanup_at(revision, id), &[b"t"])
 }
 
 pub(crate) fn txn_record(index: u32) -> Name {
@@ -356,8 +356,8 @@ mod tests {
             head(3, place_in(slot, u64::MAX), key).to_vec().into(),
             element(3, id, &[b"part"]),
             expiry(3, 9, key),
-            note_at(78, id),
-            trim_note_at(78, id),
+            cleanup_at(78, id),
+            trim_cleanup_at(78, id),
             request(5, key),
             lasting(TIMED_KEYS, b"12345678key"),
             topic_change(Some(slot), 1, 2),

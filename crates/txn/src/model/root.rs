@@ -10,8 +10,8 @@ use crate::model::names;
 use crate::model::slots::{SLOTS, slot_of};
 
 const VERSION: u8 = 4;
-/// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in turn. The expiry sweep
-/// empties one before it is used again.
+/// Each flush begins a new *generation*, a prefix of the keys' records. This many are used in rotation. The expiry
+/// sweep empties one before it is used again.
 pub(crate) const GENERATIONS: u64 = 0xfe00;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,10 +26,10 @@ pub(crate) struct Root {
     pub id: u64,
     pub flushes: u64,
     pub flushes_swept: u64,
-    /// The notes (stored reminders to delete unused records) from `notes_swept` up to this number wait for the expiry
-    /// sweep.
-    pub notes: u64,
-    pub notes_swept: u64,
+    /// The cleanup tasks (stored reminders to delete unused records) from `cleanups_swept` up to this number wait for
+    /// the expiry sweep.
+    pub cleanups: u64,
+    pub cleanups_swept: u64,
     /// No key expires before this time of the group. It is stored only if it is not 0, or something follows.
     pub expiry_held_until_ms: u64,
     /// The size of a bucket that has a limit, once it is counted.
@@ -139,7 +139,7 @@ impl Root {
         out.push(version);
         let mut put = |numbers: &[u64]| numbers.iter().for_each(|number| put_number(out, *number));
         put(&[self.salt, self.revision, self.keys, self.id]);
-        put(&[self.flushes, self.flushes_swept, self.notes, self.notes_swept]);
+        put(&[self.flushes, self.flushes_swept, self.cleanups, self.cleanups_swept]);
         if version > 1 {
             put(&[feed.topics, feed.kept_ms, feed.until_ms]);
             put(&[restored.stage, restored.revision_min, restored.time_shift_ms]);
@@ -164,8 +164,8 @@ impl Root {
             id: reader.counter()?,
             flushes: reader.counter()?,
             flushes_swept: reader.counter()?,
-            notes: reader.counter()?,
-            notes_swept: reader.counter()?,
+            cleanups: reader.counter()?,
+            cleanups_swept: reader.counter()?,
             ..Self::default()
         };
         if version > 1 {

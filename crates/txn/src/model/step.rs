@@ -74,7 +74,7 @@ pub enum Ending {
     /// The job did not run now, and its answer is not known: the caller has made a later call, or the record is
     /// unreadable.
     Stale,
-    /// A piece of the expiry sweep is over.
+    /// A step of the expiry sweep is over.
     Swept {
         /// More is due at once.
         is_more: bool,

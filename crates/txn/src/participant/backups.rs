@@ -171,6 +171,6 @@ pub(crate) async fn finish(tx: &Tx, stage: u64, flushes: u64, revision: u64) -> 
         ..state.root
     };
     state.begin_anew(root);
-    state.sweep.on_note(&names::start_of(names::NOTES));
+    state.sweep.on_cleanup(&names::start_of(names::CLEANUPS));
     Reply::Done
 }

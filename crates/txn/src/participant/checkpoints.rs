@@ -44,7 +44,7 @@ struct CheckpointState {
     covered: Cell<u64>,
     asks_at_ms: Cell<u64>,
     /// The rate limiter's clock. Each permitted checkpoint advances it by `EVERY_MS`, up to a burst ahead of the time.
-    turns_until_ms: Cell<u64>,
+    permits_until_ms: Cell<u64>,
     /// No stored checkpoint has a lower `since`.
     oldest: Cell<u64>,
 }
@@ -93,7 +93,8 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
     let revision = tx.last_revision();
     let turns_feed_on = alignment.kept_ms > 0 && !tx.state().root.feed.is_on();
     // A renewal is a write too: whoever gets an answer relies on the feed for `kept_ms` from now.
-    let must_write = alignment.kept_ms > 0 || alignment.revision_min > revision || alignment.checkpoint.is_some();
+    let renews = alignment.kept_ms > 0 && !active(Mutant::FullDiskConfirmsRenewal);
+    let must_write = turns_feed_on || renews || alignment.revision_min > revision || alignment.checkpoint.is_some();
     let is_barred = turns_feed_on && bars_feed(tx, revision);
     if is_barred || tx.state().awaits_slots() || (context.is_full && must_write && context.majority_has_room) {
         return Ok(Reply::Busy);
@@ -138,7 +139,8 @@ pub(crate) async fn align(tx: &Tx, alignment: Alignment) -> Result<Reply> {
 fn bars_feed(tx: &Tx, revision: u64) -> bool {
     let state = &mut *tx.state();
     let group = state.group();
-    group.prepared_txns.bars_feed() || group.locks.has_writer_below(group.slots(), revision)
+    group.prepared_txns.bars_feed()
+        || (group.locks.has_writer_below(group.slots(), revision) && !active(Mutant::FeedBeginsAboveBackup))
 }
 
 fn name_of(since: u64) -> Name {
@@ -188,15 +190,15 @@ async fn store(tx: &Tx, Checkpoint { since, start }: Checkpoint) {
 }
 
 /// Limits the rate of checkpoints, however many groups ask for them.
-pub(crate) fn take_turn(tx: &Tx) -> Reply {
+pub(crate) fn take_permit(tx: &Tx) -> Reply {
     let now_ms = tx.context().time_ms;
     let memo = tx.memo::<CheckpointState>();
     tx.state().write_set.is_provisional = true;
-    let until_ms = memo.turns_until_ms.get().max(now_ms) + EVERY_MS;
+    let until_ms = memo.permits_until_ms.get().max(now_ms) + EVERY_MS;
     if until_ms - now_ms > BURST * EVERY_MS {
         return Reply::Busy;
     }
-    memo.turns_until_ms.set(until_ms);
+    memo.permits_until_ms.set(until_ms);
     Reply::Done
 }
 

@@ -50,7 +50,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads) -> Reply {
         }
         let record = tx.get(&name).await;
         if record.is_some() && names::is_head(&name) {
-            tx.note_use(&name[8..]);
+            tx.record_use(&name[8..]);
         }
         bytes += name.len() + record.as_ref().map_or(0, Bytes::len);
         heads.push((name, record));
@@ -115,6 +115,8 @@ fn deletions_of(state: &State, keys: &[Bytes]) -> LastDeletions {
             by_class: later.collect(),
         }
     } else {
+        // A coordinator of release 0.3.0 reads only one revision. The latest is safe: at worst a `WATCH` fails
+        // needlessly.
         let latest = later.map(|(_, last)| last).max();
         LastDeletions {
             any: latest.unwrap_or(state.deletions.any),
@@ -152,6 +154,7 @@ pub(crate) fn take_lock(state: &mut State, wanted: &LockRequest, ticket: u64) ->
         own.end = own.end.min(mapped_end.unwrap_or(SLOTS));
     }
     let obstacle = if own.is_empty() {
+        // A new group has no slots until its split ends, so the request waits for that.
         Some(SLOTS)
     } else if own.covers(slots.bounds()) {
         group.locks.request(wanted, node, now_ms)
@@ -217,6 +220,7 @@ pub(crate) fn renew(state: &mut State, txn: TxnId) -> Reply {
 
 /// Serves `Request::Confirm`: unlocks a reader, and says whether it has held its lock all along.
 pub(crate) fn confirm(state: &mut State, held: LockHandle) -> Reply {
+    // Only the outcome of its transaction may end a prepared lock.
     if state.lock_of(held).is_none_or(|lock| lock.prepared.is_some()) {
         return Reply::Lost;
     }
@@ -253,6 +257,7 @@ pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber,
     let Some(lock) = state.lock_of(held).filter(|lock| lock.mode == LockMode::Exclusive) else {
         return Reply::Lost;
     };
+    // A repeated request finds the lock prepared, and gets the same answer.
     if lock.prepared.is_none() {
         if !fits {
             return Reply::Lost;
@@ -260,7 +265,7 @@ pub(crate) fn prepare(state: &mut State, held: LockHandle, primary: GroupNumber,
         let slots = lock.slots.clone();
         let floor = lock.floor;
         let index = state.group().prepared_txns.take_index();
-        state.group().prepared_txns.note_size(index, &effects);
+        state.group().prepared_txns.remember_size(index, &effects);
         let entry = TxnRecord::Prepared {
             held,
             primary,
@@ -287,6 +292,7 @@ pub(crate) async fn decide(tx: &Tx, held: LockHandle, others: Vec<GroupNumber>, 
     apply(tx, effects, first_slot).await?;
     let state = &mut *tx.state();
     let txn = held.txn;
+    // Only prepared groups ever ask for the outcome, so a transaction of one group stores no decision.
     if !others.is_empty() {
         let told_ms = state.context.time_ms;
         let prepared_txns = &mut state.group().prepared_txns;
@@ -311,6 +317,7 @@ pub(crate) async fn end(tx: &Tx, txn: TxnId, is_committed: bool) -> Result<Reply
         if is_committed {
             let entry = tx.get(&name).await.and_then(|record| TxnRecord::decode(&record));
             let Some(TxnRecord::Prepared { slots, effects, .. }) = entry else {
+                // The lock stays, or clients would see the transaction in the other groups and not in this one.
                 return Err(Error::Damaged);
             };
             apply(tx, effects, slots.bounds().first).await?;
@@ -336,6 +343,7 @@ pub(crate) fn outcome(state: &mut State, txn: TxnId) -> Reply {
     if group.prepared_txns.decisions.contains_key(&txn) {
         Reply::Done
     } else if group.locks.held.contains_key(&txn) && !active(Mutant::RunningIsAborted) {
+        // The coordinator may still ask this group to commit.
         Reply::Busy
     } else {
         state.write_set.is_provisional = active(Mutant::AbortUnconfirmed);

@@ -82,12 +82,12 @@ impl State {
             let key = &name[8..];
             self.root.keys = (self.root.keys + u64::from(record.is_some())).saturating_sub(old.is_some().into());
             if record.is_none() {
-                self.deletions.note(self.root.class(key), revision);
+                self.deletions.record(self.root.class(key), revision);
             }
             let expiry_ms = |record: &Option<Bytes>| Some(Head::decode(record.as_ref()?)?.expiry?.at_ms);
             self.replace_expiry(key, expiry_ms(&old), expiry_ms(&record));
-        } else if name.starts_with(names::NOTES) {
-            self.on_slotted_note(&name);
+        } else if name.starts_with(names::CLEANUPS) {
+            self.on_slotted_cleanup(&name);
         } else if name.starts_with(names::ANSWERS) {
             // Stored answers expire by this group's time, which differs from that of their origin.
             let answer = record.as_ref().and_then(Answer::decode);

@@ -10,7 +10,9 @@ use crate::model::codec::encode;
 use crate::model::error::{Error, Result};
 use crate::model::job::{GROUP_LANGUAGE, Job, LanguageId};
 use crate::model::script_records::Script;
-use crate::participant::{backups, checkpoints, commit, retained_copies, script_copies, shared_records, split, turns};
+use crate::participant::{
+    backups, blocking, checkpoints, commit, retained_copies, script_copies, shared_records, split,
+};
 use crate::protocol::requests::{Reply, Request};
 use crate::tx::Tx;
 
@@ -53,14 +55,14 @@ async fn serve(tx: &Tx, request: Request) -> Result<Reply> {
         Request::Renew(txn) => commit::renew(&mut tx.state(), txn),
         Request::Confirm(held) => commit::confirm(&mut tx.state(), held),
         Request::Await(held, signals) => commit::wait(&mut tx.state(), held, signals),
-        Request::AwaitTurn(held, position) => turns::wait(tx, held, position).await,
-        Request::LockInTurn {
+        Request::AwaitInQueue(held, position) => blocking::wait(tx, held, position).await,
+        Request::LockInQueue {
             wanted,
             reads,
             position,
             queues,
-        } => Box::pin(turns::lock(tx, wanted, reads, position, queues)).await,
-        Request::Leave(rank) => turns::leave(&mut tx.state(), rank),
+        } => Box::pin(blocking::lock(tx, wanted, reads, position, queues)).await,
+        Request::Leave(rank) => blocking::leave(&mut tx.state(), rank),
         Request::Prepare { held, primary, effects } => commit::prepare(&mut tx.state(), held, primary, effects),
         Request::Decide { held, others, effects } => commit::decide(tx, held, others, effects).await?,
         Request::End { txn, is_committed } => commit::end(tx, txn, is_committed).await?,
@@ -105,7 +107,7 @@ async fn serve_rare(tx: &Tx, request: Request) -> Result<Reply> {
         Request::GetScript(_) if tx.state().awaits_reconciling() => Reply::Script(None),
         Request::GetScript(sha) => Reply::Script(Script::read(tx, sha).await),
         Request::KeepScript(script) => script_copies::keep_script(tx, &script).await,
-        Request::Turn => checkpoints::take_turn(tx),
+        Request::CheckpointPermit => checkpoints::take_permit(tx),
         Request::Records { first, from } => backups::records(tx, first, from).await,
         Request::Load { stage, writes } => backups::load(&mut tx.state(), stage, writes),
         Request::Finish {

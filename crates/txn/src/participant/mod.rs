@@ -2,6 +2,7 @@
 //! in transactions, splits, watches and backups. `language.rs` dispatches the requests.
 
 pub(crate) mod backups;
+pub(crate) mod blocking;
 pub(crate) mod checkpoints;
 pub(crate) mod commit;
 pub(crate) mod effects;
@@ -13,4 +14,3 @@ pub(crate) mod retained_copies;
 pub(crate) mod script_copies;
 pub(crate) mod shared_records;
 pub(crate) mod split;
-pub(crate) mod turns;

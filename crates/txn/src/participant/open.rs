@@ -31,7 +31,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     }
     let state = &mut *tx.state();
     state.scope = Scope::Group(Box::new(group));
-    state.sweep.on_note(&names::start_of(names::NOTES));
+    state.sweep.on_cleanup(&names::start_of(names::CLEANUPS));
     Ok(())
 }
 
@@ -47,7 +47,7 @@ impl PreparedTransactions {
             prepared_txns.free.extend(prepared_txns.end..index);
             prepared_txns.end = index + 1;
             if let TxnRecord::Prepared { effects, .. } = &entry {
-                prepared_txns.note_size(index, effects);
+                prepared_txns.remember_size(index, effects);
             }
             match entry {
                 TxnRecord::Prepared { .. } if active(Mutant::PreparedNotRelocked) => {}

@@ -39,7 +39,7 @@ const REWRITTEN_MAX: usize = 16_000;
 impl State {
     /// Tracks the writes of a finished job, if their slots are being copied.
     #[inline]
-    pub(crate) fn note_for_copy(&mut self, writes: &[Write]) {
+    pub(crate) fn record_for_copy(&mut self, writes: &[Write]) {
         let Some(group) = self.scope.group_mut() else { return };
         let Some(copy) = &mut group.copy else { return };
         if !active(Mutant::SplitMissesWrites) {
@@ -98,7 +98,7 @@ impl State {
     }
 
     /// Stores the record of a split. `own` is the first slot of this group.
-    pub(crate) fn note_fork(&mut self, own: u16, fork: Fork) {
+    pub(crate) fn record_fork(&mut self, own: u16, fork: Fork) {
         self.write_set
             .write(names::split(own, fork.revision), Some(encode(&fork)));
     }
@@ -247,7 +247,7 @@ pub(crate) async fn hand(tx: &Tx, held: LockHandle, attempt: u64, pieces: u64, k
     }
     state.root.revision += 1;
     let fork = state.fork_at(slots.first);
-    state.note_fork(fork.parent, fork);
+    state.record_fork(fork.parent, fork);
     let inheritance = state.inheritance_for(slots, attempt, feed_floor);
     let handover = SplitHandover { inheritance, fork };
     let flushes = state.root.flushes;
@@ -400,7 +400,7 @@ pub(crate) async fn inherit(tx: &Tx, inheritance: &Inheritance, fork: Option<For
     state.deletions.any = parent.revision;
     state.group().stored.slots = inheritance.slots;
     if let Some(fork) = fork {
-        state.note_fork(inheritance.slots.first, fork);
+        state.record_fork(inheritance.slots.first, fork);
     }
     state.save_group();
     state.write_set.signals.wakes_all = true;

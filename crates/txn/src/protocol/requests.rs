@@ -16,12 +16,12 @@ use crate::model::page::{Page, Range, Write};
 use crate::model::script_records::Script;
 use crate::model::slots::{SLOTS, SlotRange, SlotSet, slot_of};
 use crate::model::transfer::are_shipped;
+use crate::protocol::blocking::{QueuePosition, Rank};
 use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::effects::Effects;
 use crate::protocol::grant::{Appendix, Grant};
 use crate::protocol::locks::{GroupNumber, LockHandle, LockRequest, TxnId};
 use crate::protocol::split::{Offer, Piece, SplitHandover};
-use crate::protocol::turns::{QueuePosition, Rank};
 
 /// The most scripts that one request asks for.
 pub(crate) const SHAS_MAX: usize = 1_024;
@@ -102,7 +102,7 @@ pub(crate) enum Request {
     /// For the group of slot 0: the `Checkpoint` of this revision.
     Rewind(u64),
     /// For the group of slot 0: `Done` if the caller is to make the next checkpoint, else `Busy`.
-    Turn,
+    CheckpointPermit,
 
     /// `Done` if the group serves these slots, and all its replicas have them; else `Busy`.
     Replicated(SlotRange),
@@ -123,7 +123,7 @@ pub(crate) enum Request {
     KeepScript(Script),
 
     /// Like `Await`, but the group grants the lock again when the wait ends, before any later waiter runs.
-    AwaitTurn(LockHandle, QueuePosition),
+    AwaitInQueue(LockHandle, QueuePosition),
 
     /// `Done` if the group has slots and no rescue keeps it from serving them, else `Busy`.
     IsAligned,
@@ -133,8 +133,8 @@ pub(crate) enum Request {
     ActivateUnaligned(SplitHandover),
 
     /// Like `Lock`, for a job that blocks. It claims the keys in `position`. While an earlier client claims a key with
-    /// elements in these slots, the reply is `OutOfTurn`; if the job `queues`, it first waits for that client.
-    LockInTurn { wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool },
+    /// elements in these slots, the reply is `NotFirstInQueue`; if the job `queues`, it first waits for that client.
+    LockInQueue { wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool },
     /// The client blocks no longer, so its claims end.
     Leave(Rank),
 }
@@ -176,7 +176,7 @@ pub(crate) enum Reply {
     Shared(u64, Page),
     /// In place of `Handed`, from a group that has yet to be reconciled.
     HandedUnaligned(SplitHandover),
-    OutOfTurn,
+    NotFirstInQueue,
 }
 
 impl Reply {
@@ -246,7 +246,7 @@ impl Request {
     fn is_valid(&self) -> bool {
         match self {
             Self::Lock(wanted, reads) => wanted.slots.is_valid() && reads.is_valid(),
-            Self::LockInTurn {
+            Self::LockInQueue {
                 wanted,
                 reads,
                 position,
@@ -259,7 +259,7 @@ impl Request {
                     && (1..=2 * PAGE_RECORDS_MAX).contains(&range.records_max)
             }
             Self::Await(_, signals) => !signals.is_empty(),
-            Self::AwaitTurn(_, position) => !position.signals.is_empty() && position.is_valid(),
+            Self::AwaitInQueue(_, position) => !position.signals.is_empty() && position.is_valid(),
             Self::Prepare { effects, .. } | Self::Decide { effects, .. } => effects.is_valid(),
             Self::Measure(from) | Self::Clear { from, .. } | Self::Records { from, .. } => is_bound(from),
             Self::Shared { from, bytes, .. } => is_bound(from) && (1..=SHARED_PAGE_BYTES_MAX).contains(bytes),
@@ -279,7 +279,9 @@ impl Request {
             Self::HasScripts(shas) => shas.len() <= SHAS_MAX,
             Self::KeepScript(script) => script.is_valid(),
             Self::GetScript(_) | Self::Leave(_) => true,
-            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::Turn | Self::IsAligned => true,
+            Self::Piece { .. } | Self::Serves | Self::TakeMappedSlots | Self::CheckpointPermit | Self::IsAligned => {
+                true
+            }
         }
     }
 }

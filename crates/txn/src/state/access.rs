@@ -15,7 +15,7 @@ use crate::state::leader::State;
 use crate::state::scope::Scope;
 
 impl State {
-    pub(crate) fn note_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
+    pub(crate) fn record_obstacle(&mut self, obstacle: Option<Obstacle>) -> bool {
         let obstacle = if self.write_set.access.is_unchecked {
             None
         } else {
@@ -27,7 +27,8 @@ impl State {
 
     pub(crate) fn check_bucket(&mut self, need: Need) -> Result<()> {
         let obstacle = (!self.scope.has_bucket(need)).then_some(Obstacle::Needs(need));
-        self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
+        let may_continue = self.record_obstacle(obstacle);
+        if may_continue { Ok(()) } else { Err(Error::OutOfReach) }
     }
 
     /// Fails unless the group serves clients. A new group does not before it has its slots, nor a rescued one
@@ -35,12 +36,13 @@ impl State {
     pub(crate) fn check_serving(&mut self) -> Result<()> {
         let obstacle = (self.awaits_slots() || self.awaits_reconciling()).then_some(Obstacle::Locked(SLOTS));
         let obstacle = obstacle.or(self.is_unaligned().then_some(Obstacle::Needs(Need::Alignment)));
-        self.note_obstacle(obstacle).then_some(()).ok_or(Error::OutOfReach)
+        let may_continue = self.record_obstacle(obstacle);
+        if may_continue { Ok(()) } else { Err(Error::OutOfReach) }
     }
 
     /// Checks that the job may read this record. False if the job must end.
     pub(crate) fn check_read(&mut self, name: &[u8]) -> bool {
-        self.note_obstacle(match (names::owner_of(name), &self.scope) {
+        self.record_obstacle(match (names::owner_of(name), &self.scope) {
             (Owner::Slot(slot), scope) => scope.obstacle_at(slot, LockMode::Shared),
             // A transaction that changes a shared record has locked all slots. A cached script may arrive at any time.
             (Owner::Everywhere, Scope::Group(group)) => {
@@ -54,7 +56,7 @@ impl State {
         match names::owner_of(name) {
             Owner::Slot(slot) => {
                 let obstacle = self.scope.obstacle_at(slot, LockMode::Exclusive);
-                self.note_obstacle(obstacle.or_else(|| self.claim_against(slot, name)));
+                self.record_obstacle(obstacle.or_else(|| self.claim_against(slot, name)));
             }
             Owner::Everywhere => {
                 let is_allowed = self.check_bucket(Need::Bucket).is_ok();
@@ -93,7 +95,7 @@ impl State {
                 _ if is_wide && !is_of_heads => Obstacle::Needs(Need::AllGroups),
                 other => other,
             });
-        if !self.note_obstacle(obstacle) || !is_wide {
+        if !self.record_obstacle(obstacle) || !is_wide {
             return None;
         }
         let end = self.scope.readable_end(first)?;

@@ -13,7 +13,7 @@ pub(crate) struct Deletions {
 }
 
 impl Deletions {
-    pub(crate) fn note(&mut self, class: u16, revision: u64) {
+    pub(crate) fn record(&mut self, class: u16, revision: u64) {
         self.classes.resize(SLOTS.into(), 0);
         // A transaction over several groups is applied at its own revision, which may be below that of an earlier
         // deletion.

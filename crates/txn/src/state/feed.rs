@@ -31,7 +31,7 @@ impl State {
         };
         let root = &mut self.root;
         let feed_buffer = &mut self.write_set.feed_buffer;
-        let writes = self.write_set.writes.since(&savepoint.mark);
+        let writes = self.write_set.writes.since(&savepoint.writes);
         let mut writes = writes.filter(|(name, _)| is_in_feed(name)).peekable();
         let flags = if root.flushes == savepoint.root.flushes {
             0

@@ -1,20 +1,20 @@
-//! Writes and deletes heads (the keys' main records), and keeps the key count, the expiry index and the notes
-//! consistent with them. A *note* is a stored reminder for the expiry sweep to delete records that no key uses.
+//! Writes and deletes heads (the keys' main records), and keeps the key count, the expiry index and the cleanup tasks
+//! consistent with them. A *cleanup task* is a stored reminder for the expiry sweep to delete records that no key uses.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::model::cleanups::{CleanupTask, Trim};
 use crate::model::events::{KeyChange, KeyEvent};
 use crate::model::head::Head;
 use crate::model::names::{self, Name};
-use crate::model::notes::{Note, Trim};
 use crate::state::job::write_set::Traces;
 use crate::state::leader::State;
 
 impl State {
     #[inline]
-    pub(crate) fn note_event(&mut self, key: &[u8], change: KeyChange, has_new_expiry: bool) {
+    pub(crate) fn record_event(&mut self, key: &[u8], change: KeyChange, has_new_expiry: bool) {
         self.write_set.deleted.expired += u32::from(change == KeyChange::Expired);
         self.write_set.deleted.evicted += u32::from(change == KeyChange::Evicted);
         if self.context.events != 0 {
@@ -72,9 +72,9 @@ impl State {
     }
 
     pub(crate) fn remove(&mut self, key: &[u8], traces: Traces, why: KeyChange) {
-        self.note_event(key, why, false);
+        self.record_event(key, why, false);
         let revision = self.revision();
-        self.deletions.note(self.root.class(key), revision);
+        self.deletions.record(self.root.class(key), revision);
         self.root.keys = self.root.keys.saturating_sub(1);
         self.write_head(key, None);
         self.replace_traces(key, traces, Traces::default());
@@ -113,37 +113,37 @@ impl State {
         self.root.bytes = self.counts_bytes().then_some(0);
     }
 
-    /// Writes a note, so that the expiry sweep deletes the records under an id, or for `None` those of the whole
-    /// generation.
+    /// Writes a cleanup task, so that the expiry sweep deletes the records under an id, or for `None` those of the
+    /// whole generation.
     pub(crate) fn discard(&mut self, id: Option<u64>) {
-        let note = Note::new(self.root.generation(), id);
+        let cleanup = CleanupTask::new(self.root.generation(), id);
         if !self.root.is_split {
-            let name = names::note(self.root.notes);
-            self.trims.on_note_of_key(&name);
-            self.write_set.write(name, Some(note.encode()));
-            self.root.notes += 1;
+            let name = names::cleanup(self.root.cleanups);
+            self.trims.on_cleanup_of_key(&name);
+            self.write_set.write(name, Some(cleanup.encode()));
+            self.root.cleanups += 1;
         } else if let Some(id) = id {
-            let name = names::note_at(self.root.revision, id);
-            self.trims.on_note_of_key(&name);
-            self.on_slotted_note(&name);
-            self.write_set.write(name, Some(note.encode()));
+            let name = names::cleanup_at(self.root.revision, id);
+            self.trims.on_cleanup_of_key(&name);
+            self.on_slotted_cleanup(&name);
+            self.write_set.write(name, Some(cleanup.encode()));
         }
     }
 
-    /// Tells the sweep of a split bucket of a new note.
-    pub(crate) fn on_slotted_note(&mut self, name: &Name) {
-        self.sweep.on_note(name);
-        self.backlog.notes += 1;
+    /// Tells the sweep of a split bucket of a new cleanup task.
+    pub(crate) fn on_slotted_cleanup(&mut self, name: &Name) {
+        self.sweep.on_cleanup(name);
+        self.backlog.cleanups += 1;
     }
 
-    pub(crate) fn note_trim(&mut self, trim: Trim) -> Name {
+    pub(crate) fn record_trim(&mut self, trim: Trim) -> Name {
         let name = if self.root.is_split {
-            let name = names::trim_note_at(self.root.revision, trim.id);
-            self.on_slotted_note(&name);
+            let name = names::trim_cleanup_at(self.root.revision, trim.id);
+            self.on_slotted_cleanup(&name);
             name
         } else {
-            self.root.notes += 1;
-            names::note(self.root.notes - 1)
+            self.root.cleanups += 1;
+            names::cleanup(self.root.cleanups - 1)
         };
         self.write_set.write(name.clone(), Some(trim.encode()));
         name

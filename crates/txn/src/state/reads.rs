@@ -26,7 +26,7 @@ impl State {
         }
         let record = self.table.as_ref()?.get(name, &mut self.scratch)?;
         if let Some(record) = &record {
-            self.note_length(name, record.len());
+            self.remember_length(name, record.len());
         }
         Some(record)
     }
@@ -37,7 +37,7 @@ impl State {
             table.fill(name, record);
         }
         if let Some(record) = record {
-            self.note_length(name, record.len());
+            self.remember_length(name, record.len());
         }
     }
 }

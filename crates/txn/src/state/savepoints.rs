@@ -9,10 +9,10 @@ impl State {
     pub(crate) fn savepoint(&mut self) -> Savepoint {
         let write_set = &mut self.write_set;
         Savepoint {
-            mark: write_set.writes.mark(),
+            writes: write_set.writes.savepoint(),
             root: self.root,
             replies_bytes: write_set.replies.len(),
-            signals: write_set.signals.mark(),
+            signals: write_set.signals.savepoint(),
             expired: write_set.expired.len(),
             events: write_set.events.len(),
             deleted: write_set.deleted,
@@ -28,7 +28,7 @@ impl State {
     }
 
     fn keep(&mut self, savepoint: Savepoint) {
-        self.write_set.writes.keep(savepoint.mark);
+        self.write_set.writes.keep(savepoint.writes);
     }
 
     /// Rolls a refused operation back. Its error may have shown that a key has expired, so such keys stay deleted: the
@@ -76,7 +76,7 @@ impl State {
             ..savepoint.root
         };
         let write_set = &mut self.write_set;
-        write_set.writes.undo(savepoint.mark);
+        write_set.writes.undo(savepoint.writes);
         write_set.signals.undo(savepoint.signals);
         write_set.events.truncate(savepoint.events);
         write_set.deleted = savepoint.deleted;

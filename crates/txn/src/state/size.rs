@@ -29,7 +29,7 @@ impl State {
 
     /// Remembers the length that a record had before the job.
     #[inline]
-    pub(crate) fn note_length(&mut self, name: &[u8], length: usize) {
+    pub(crate) fn remember_length(&mut self, name: &[u8], length: usize) {
         if self.counts_bytes() {
             self.write_set.room.lengths.insert(self.scratch.copy(name), length);
         }

@@ -73,10 +73,10 @@ fn a_group_asks_for_checkpoints_only_while_its_feed_has_changes_that_none_covers
 }
 
 #[test]
-fn after_a_burst_of_turns_there_is_one_a_second() {
+fn after_a_burst_of_permits_there_is_one_a_second() {
     let mut group = group(SlotRange::ALL);
     let turns = |group: &mut Memory| {
-        let replies = (0..3 * BURST).map(|_| reply_to(&Request::Turn.job(), group));
+        let replies = (0..3 * BURST).map(|_| reply_to(&Request::CheckpointPermit.job(), group));
         replies.filter(|reply| *reply == Some(Reply::Done)).count() as u64
     };
     assert_eq!(turns(&mut group), BURST);

@@ -5,8 +5,8 @@ use crate::fuzzing::group;
 use crate::model::answers::CallId;
 use crate::model::context::Blocking;
 use crate::model::slots::{SlotRange, slot_of};
+use crate::protocol::blocking::Rank;
 use crate::protocol::requests::Request;
-use crate::protocol::turns::Rank;
 use crate::state::locking::CLAIM_MS;
 use crate::tests::groups::ask;
 

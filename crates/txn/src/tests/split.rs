@@ -45,7 +45,7 @@ fn hand_over_after(rewritten: usize, more_pieces: u64) -> (Memory, Reply) {
     let last = last.expect("an empty group is soon copied");
     let name = |key: usize| Name::copy_from_slice(&names::head(1, names::place_in(9_000, 5), &key.to_be_bytes()));
     for key in 0..rewritten {
-        parent.database.tx.state().note_for_copy(&[(name(key), None)]);
+        parent.database.tx.state().record_for_copy(&[(name(key), None)]);
     }
     let held = lock(&mut parent, slots);
     let pieces = last + more_pieces;

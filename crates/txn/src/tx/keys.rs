@@ -225,7 +225,7 @@ impl Tx {
         } else {
             KeyChange::Created
         };
-        state.note_event(
+        state.record_event(
             key,
             change,
             head.expiry.is_some() && head.expiry != old.and_then(|old| old.expiry),
@@ -266,7 +266,7 @@ impl Tx {
     #[inline]
     fn count_read(&self, key: &[u8], record: Option<&Bytes>) {
         if record.is_some() {
-            self.note_use(key);
+            self.record_use(key);
         }
         self.state().write_set.work.done += cost(record);
     }

@@ -25,11 +25,11 @@ use std::task::Poll;
 
 use bytes::Bytes;
 
+use crate::model::cleanups::Trim;
 use crate::model::context::JobContext;
 use crate::model::error::{Error, Result};
 use crate::model::limits::{HELD_BYTES_MAX, ITEM_BYTES};
 use crate::model::names::{Name, mixed};
-use crate::model::notes::Trim;
 use crate::model::page::{Direction, Page, Range};
 use crate::model::step::{Given, Step};
 use crate::state::job::last_page::LastPage;
@@ -145,7 +145,7 @@ impl Tx {
                 let mut state = self.state();
                 page.records
                     .iter()
-                    .for_each(|(name, record)| state.note_length(name, record.len()));
+                    .for_each(|(name, record)| state.remember_length(name, record.len()));
                 page
             }
             Given::Nothing | Given::Record(_) => panic!("the driver answers a scan with a page"),

@@ -60,7 +60,7 @@ impl Tx {
         self.state().settle();
     }
 
-    /// True if the job has done so much that it should end, if it can, and let others have their turn.
+    /// True if the job has done so much that it should end, if it can, and let others run.
     #[inline]
     pub fn should_yield(&self) -> bool {
         let State { write_set, scope, .. } = &*self.state();
@@ -71,7 +71,7 @@ impl Tx {
 
     /// What writes of this size count towards the job's limits: twice as much while the feed is on.
     pub fn weight_of(&self, bytes: usize) -> usize {
-        bytes << u8::from(self.state().write_set.feed_buffer.is_on)
+        self.state().write_set.weight_of(bytes)
     }
 
     /// Lets `encode` append to the job's replies. It is told how many bytes they may have, so that it can stop early,

@@ -96,7 +96,7 @@ impl Tx {
                 Need::Range(SlotRange { end, ..done })
             }
         };
-        let may_continue = state.note_obstacle(Some(Obstacle::Needs(need)));
+        let may_continue = state.record_obstacle(Some(Obstacle::Needs(need)));
         may_continue.then_some(true).ok_or(Error::OutOfReach)
     }
 

@@ -68,7 +68,7 @@ impl Tx {
     pub fn delete_unread(&self, name: Name, length: usize) {
         let mut state = self.state();
         if state.write_set.writes.get(&name).is_none() {
-            state.note_length(&name, length);
+            state.remember_length(&name, length);
         }
         state.write_set.write(name, None);
     }
@@ -82,7 +82,7 @@ impl Tx {
 
     /// Counts a use of an existing key, for eviction by LRU or LFU.
     #[inline]
-    pub(crate) fn note_use(&self, key: &[u8]) {
+    pub(crate) fn record_use(&self, key: &[u8]) {
         let state = &mut *self.state();
         if !state.has_size() || state.context.size.eviction == Eviction::Never {
             return;

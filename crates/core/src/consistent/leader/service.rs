@@ -400,7 +400,7 @@ impl Service {
             }
             (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
                 site.note_damage(key);
-                self.database.note_corrupt(records::name_of(key));
+                self.database.record_corrupt(records::name_of(key));
                 None
             }
             (State::Scanning(_, range), reply) => {

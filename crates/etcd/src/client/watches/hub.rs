@@ -188,13 +188,13 @@ impl Hub {
         let stream = self.stream(stream_id);
         let after_last = stream
             .behind
-            .range(stream.last_turn..)
-            .find(|id| **id != stream.last_turn);
+            .range(stream.last_served..)
+            .find(|id| **id != stream.last_served);
         if !stream.has_room() {
             return None;
         }
         let id = *after_last.or(stream.behind.first())?;
-        stream.last_turn = id;
+        stream.last_served = id;
         let watch = &stream.watches[&id];
         Some(CatchUp {
             watch: WatchId { stream: stream_id, id },

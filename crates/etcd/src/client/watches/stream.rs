@@ -45,8 +45,8 @@ pub(super) struct Stream {
     pub watches: BTreeMap<i64, Watch>,
     /// The watches that catch up alone.
     pub behind: BTreeSet<i64>,
-    /// The watch that has caught up last. Those that are behind take turns.
-    pub last_turn: i64,
+    /// The watch that has caught up last. Those that are behind are served in rotation.
+    pub last_served: i64,
     /// Where the search for a free watch id begins.
     next_id: i64,
     /// The highest revision that a response has named. A progress notification must not take the client back.

@@ -55,7 +55,9 @@ impl Additions {
             bytes += command.iter().take(WORDS_MAX).map(Bytes::len).sum::<usize>();
             command.get(..2) == Some(front) && words <= WORDS_MAX && bytes <= BYTES_MAX
         };
-        fits(first).then_some(())?;
+        if !fits(first) {
+            return None;
+        }
         let mut commands = vec![Vec::new(), rest.next_if(&mut fits)?];
         commands.extend(std::iter::from_fn(|| rest.next_if(&mut fits)));
         commands[0] = std::mem::take(first);

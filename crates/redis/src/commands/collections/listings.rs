@@ -121,7 +121,7 @@ async fn scan(tx: &Tx, words: &[Bytes], kind: Kind) -> Result<Reply> {
         if has_values {
             items.push(Reply::Bulk(collection.parts.hold(&entry.value).await?));
         } else if kind == SortedSet {
-            items.push(Reply::bulk(number::double_text(score_of(entry.note))));
+            items.push(Reply::bulk(number::double_text(score_of(entry.score))));
         }
     }
     Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(items)]))
@@ -179,7 +179,7 @@ async fn pairs(collection: &mut Collection<'_>, ranks: Ranks<'_>) -> Result<Vec<
         let entry = collection.member_at(rank).await?;
         let key = Reply::Bulk(collection.parts.hold(&entry.key).await?);
         let value = Reply::Bulk(collection.parts.hold(&entry.value).await?);
-        let score = Reply::Double(score_of(entry.note));
+        let score = Reply::Double(score_of(entry.score));
         pairs.push((key, if collection.kind == Hash { value } else { score }));
     }
     Ok(pairs)

@@ -272,7 +272,7 @@ impl<'a> Combination<'a> {
     /// The score of a member of the input at `index`, times that input's weight.
     fn weighted(&self, index: usize, input: &Collection, entry: &Entry) -> f64 {
         let is_one = input.kind == Set || self.ignores_scores;
-        self.weights[index] * if is_one { 1.0 } else { score_of(entry.note) }
+        self.weights[index] * if is_one { 1.0 } else { score_of(entry.score) }
     }
 }
 

@@ -151,7 +151,7 @@ async fn zrank(tx: &Tx, words: &[Bytes], end: End) -> Result<Reply> {
     let rank = set.rank_of(&words[2], &entry).await?;
     let rank = Reply::unsigned(if end == Low { rank } else { set.len() - 1 - rank });
     Ok(if has_score {
-        Reply::Array(vec![rank, Reply::Double(score_of(entry.note))])
+        Reply::Array(vec![rank, Reply::Double(score_of(entry.score))])
     } else {
         rank
     })

@@ -3,6 +3,7 @@
 mod fields;
 mod pieces;
 mod sizes;
+mod sweep;
 mod transactions;
 mod trims;
 

@@ -7,27 +7,27 @@
 //! the next is busy. It also keeps the lower locks if a group has been split: the bucket of the DynamoDB tables may
 //! split faster than all its groups can be locked.
 
+pub(crate) mod blocking;
 pub(crate) mod fetcher;
 pub(crate) mod passing_locks;
 pub(crate) mod script_copies;
 pub(crate) mod transaction;
-pub(crate) mod turns;
 
 use std::rc::Rc;
 
-use crate::coordinator::commit::turns::Turn;
+use crate::coordinator::commit::blocking::InheritedLocks;
 use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{Link, Report, TIMEOUT_MS};
 use crate::model::limits::PIPELINE_BYTES;
 use crate::model::root::Feed;
 use crate::model::slots::{SLOTS, SlotRange, SlotSet};
 use crate::mutants::{Mutant, active};
+use crate::protocol::blocking::QueuePosition;
 use crate::protocol::effects::Effects;
 use crate::protocol::locks::{
     GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS, LOCK_TIMEOUT_MS_MAX, LockHandle, LockMode, LockRequest, TxnId,
 };
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::protocol::turns::QueuePosition;
 use crate::state::held_locks::{GroupGrant, HeldLocks};
 
 /// How often a transaction over all slots asks a busy group again while it keeps the locks that it has. If it released
@@ -46,7 +46,7 @@ pub(crate) struct Coordinator {
     since_ms: Option<u64>,
     renewed_ms: u64,
     /// The locks that the next attempt inherits, if the last one has blocked on empty keys, as `BLPOP` does.
-    turn: Option<Turn>,
+    inherited: Option<InheritedLocks>,
     /// The client's position in the groups' queues, if the job blocks to take an element.
     position: Option<QueuePosition>,
     /// Above the [round](LockRequest::round) of every grant so far.
@@ -72,7 +72,7 @@ impl Coordinator {
             lock_timeout_ms: LOCK_TIMEOUT_MS,
             since_ms,
             renewed_ms: 0,
-            turn: None,
+            inherited: None,
             position: None,
             next_round: 0,
         }
@@ -94,14 +94,16 @@ impl Coordinator {
     pub(crate) async fn lock(&mut self, slots: &SlotSet, mode: LockMode, reads: &Reads) -> Option<HeldLocks> {
         let link = self.link.clone();
         let holds_up_all = mode != LockMode::Passing && slots.is_all() && self.map().ranges().count() > 1;
+        // If one group is down, locks on all the others would stop the whole bucket in vain.
         let asks_first = holds_up_all && link.state().context.has_split_recovery;
         if asks_first && !passing_locks::all_answer(&link).await {
             return None;
         }
         let mut parts = self.map().share_out(slots);
-        let turn = self.turn.take();
+        let inherited = self.inherited.take();
         let began_ms = link.now_ms();
-        let (txn, mut round) = (turn.as_ref()).map_or_else(|| (link.random(), 0), |turn| (turn.txn, turn.round));
+        let (txn, mut round) =
+            (inherited.as_ref()).map_or_else(|| (link.random(), 0), |inherited| (inherited.txn, inherited.round));
         let mut locks = HeldLocks {
             txn,
             mode,
@@ -113,6 +115,7 @@ impl Coordinator {
         let since_ms = *self.since_ms.get_or_insert(began_ms);
         self.renewed_ms = began_ms;
         let is_passing = mode == LockMode::Passing;
+        // After a refusal another one is likely, so begin with the lowest group, where waiting is safe.
         let mut at_once = if self.refusals == 0 || is_passing {
             parts.len()
         } else {
@@ -121,8 +124,8 @@ impl Coordinator {
         // The timeout grows with each refusal, so that a slow link does not fail for ever.
         let timeout_ms = (LOCK_TIMEOUT_MS << self.refusals.min(2)).min(LOCK_EXPIRY_MS / 2);
         // If all groups have just answered, a busy one is not stuck behind a dead one, so it is worth asking again.
-        let mut refusal = None;
         let mut repeats = if asks_first { REPEATS_MAX } else { 0 };
+        let mut refusal = None;
         while let Some(asked) = parts.chunks(at_once).next() {
             let primary = locks.grants.first().map_or(asked[0].0, |granted| granted.group);
             // Waiting can't deadlock for the lowest missing lock, nor for passing locks: those are for reads that need
@@ -139,7 +142,7 @@ impl Coordinator {
                 };
                 let wait_ms = if may_wait { self.lock_timeout_ms } else { 0 };
                 let request = match &self.position {
-                    Some(position) => position.request(wanted, reads, turn.as_ref()),
+                    Some(position) => position.request(wanted, reads, inherited.as_ref()),
                     None => Request::Lock(wanted, reads),
                 };
                 link.send(*group, &request, wait_ms, timeout_ms)
@@ -162,6 +165,7 @@ impl Coordinator {
                             grant: *grant,
                         });
                     }
+                    // The group was asked not to wait. The next round asks the lowest busy group alone, and waits.
                     Some(Reply::Busy) if !may_wait => has_gap = true,
                     Some(Reply::Busy) if repeats > 0 => {
                         repeats -= 1;
@@ -188,6 +192,7 @@ impl Coordinator {
                 link.await_map().await;
             }
             let map = self.map();
+            // A map that does not show the split yet would send the next round to the same group.
             let is_map_behind = moved.iter().any(|(group, slot)| map.group_of(*slot) == *group);
             if refusal.is_some() || is_map_behind || link.is_cancelled() {
                 break;
@@ -202,6 +207,8 @@ impl Coordinator {
         locks.slack_ms = link.now_ms() - began_ms + 1;
         if parts.is_empty() {
             let context = link.state().context;
+            // The transaction's date must not precede an earlier commit in any of its groups, whatever this node's
+            // clock says.
             let dates = locks.grants.iter().map(|granted| granted.grant.wall_ms);
             let latest = if active(Mutant::OwnDateOnly) {
                 0
@@ -216,8 +223,8 @@ impl Coordinator {
             return Some(locks);
         }
         self.release(&locks);
-        if let Some(turn) = turn {
-            turn.give_up(&link);
+        if let Some(inherited) = inherited {
+            inherited.give_up(&link);
         }
         self.refusals += 1;
         match refusal {
@@ -225,7 +232,7 @@ impl Coordinator {
                 self.wait_longer();
                 link.sleep(1 + link.random() % 20).await;
             }
-            Some((group, Some(Reply::OutOfTurn))) => self.queue_in(group, slots).await,
+            Some((group, Some(Reply::NotFirstInQueue))) => self.queue_in(group, slots).await,
             // The group seems to be down. Wait for it here, while no lock is held.
             Some((group, None)) => {
                 let is_committed = false;
@@ -249,7 +256,7 @@ impl Coordinator {
                 age_ms: 0,
                 round: 0,
             };
-            self.turn = Some(position.queue(&self.link, group, wanted).await);
+            self.inherited = Some(position.queue(&self.link, group, wanted).await);
             // With its old age, the transaction would overtake those clients in the other groups' lock queues.
             self.refusals = 0;
             self.since_ms = None;
@@ -259,8 +266,8 @@ impl Coordinator {
     /// Gives up the job's inherited locks and its claims (the keys that it has reserved against clients who blocked
     /// later), once the job stops blocking.
     fn leave(&mut self) {
-        if let Some(turn) = self.turn.take() {
-            turn.give_up(&self.link);
+        if let Some(inherited) = self.inherited.take() {
+            inherited.give_up(&self.link);
         }
         if let Some(position) = self.position.take() {
             position.leave(&self.link);
@@ -321,6 +328,7 @@ impl Coordinator {
             self.renew(locks);
         }
         let replies = self.link.answers(numbers).await;
+        // The primary has not been asked to decide, so an abort is safe even if a silent group has prepared.
         if replies.iter().any(|reply| *reply != Some(Reply::Done)) || self.link.is_cancelled() {
             self.release(locks);
             return CommitOutcome::Aborted;
@@ -328,6 +336,7 @@ impl Coordinator {
         if is_long {
             self.link.tell(primary, &Request::Renew(locks.txn));
         }
+        // From here on the transaction may commit, so a client that times out must be told "unknown".
         self.link.report(Report::InDoubt(true));
         let others = others_of(locks);
         let effects = own;
@@ -342,6 +351,8 @@ impl Coordinator {
                 self.release(locks);
                 CommitOutcome::Aborted
             }
+            // The locks stay: a release would abort prepared groups although the primary may have committed. They ask
+            // the primary themselves.
             None => CommitOutcome::Unknown,
         }
     }

@@ -6,8 +6,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::coordinator::checkpoints::{self, AlignError};
+use crate::coordinator::commit::blocking::{self, InheritedLocks};
 use crate::coordinator::commit::fetcher::{Failure, Fetcher};
-use crate::coordinator::commit::turns::{self, Turn};
 use crate::coordinator::commit::{CommitOutcome, Coordinator, passing_locks, script_copies};
 use crate::coordinator::routing::map::{Map, Needs};
 use crate::coordinator::task::{CoordinatorTask, Report};
@@ -26,9 +26,9 @@ use crate::model::script_records::Script;
 use crate::model::slots::{SLOTS, SlotSet};
 use crate::model::step::{Done, Ending, Given, Step};
 use crate::mutants::{Mutant, active};
+use crate::protocol::blocking::QueuePosition;
 use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LockMode};
 use crate::protocol::requests::{Reads, Reply, Request};
-use crate::protocol::turns::QueuePosition;
 use crate::scripts::Misses;
 use crate::state::held_locks::HeldLocks;
 use crate::state::scope::Scope;
@@ -64,8 +64,8 @@ impl CoordinatorTask {
                 && !link.is_cancelled()
                 && matches!(checkpoints::cover_all(&link).await, Err(AlignError::Again))
             {}
-            let takes_turns = wait_ms > 0 && job.may_write() && context.has_split_recovery;
-            let position = takes_turns.then(|| QueuePosition::new(&link, since_ms));
+            let is_queued = wait_ms > 0 && job.may_write() && context.has_split_recovery;
+            let position = is_queued.then(|| QueuePosition::new(&link, since_ms));
             // The time that a client has spent blocked on empty keys must not move it ahead in the lock queues.
             let since_ms = if wait_ms == 0 { since_ms } else { None };
             let mut transaction = Transaction {
@@ -129,7 +129,11 @@ impl Transaction {
             self.coordinator.release(&locks);
             return false;
         }
-        if mode == LockMode::Passing && self.page != Some(ListedPage::Statistics) && locks.differ_in_flushes() {
+        if mode == LockMode::Passing
+            && self.page != Some(ListedPage::Statistics)
+            && locks.differ_in_flushes()
+            && !active(Mutant::ScanIgnoresFlush)
+        {
             // A flush is under way, and the listing would miss the keys that the flush's transaction writes again.
             // Retry with shared locks, which wait for its end.
             self.page = None;
@@ -139,6 +143,7 @@ impl Transaction {
         }
         let link = self.coordinator.link.clone();
         let ran = self.run(&mut locks).await;
+        // The job has named a script that its first group lacks. Another group may have it, so this run does not count.
         if ran.is_some() && !self.missed.is_empty() {
             self.coordinator.release(&locks);
             self.seek_scripts(locks.primary()).await;
@@ -151,23 +156,25 @@ impl Transaction {
                     link.state().held_bytes = 0;
                     let mut position = self.coordinator.position.take();
                     let until_ms = self.waits_until_ms;
-                    let groups = turns::await_elements(&link, &locks, signals, position.as_mut(), until_ms).await;
+                    let groups = blocking::await_elements(&link, &locks, signals, position.as_mut(), until_ms).await;
                     let txn = locks.txn;
                     let round = self.coordinator.next_round;
-                    let turn = groups.map(|groups| Turn {
+                    let inherited = groups.map(|groups| InheritedLocks {
                         txn,
                         round,
                         groups,
                         follows_wait: true,
                     });
                     self.coordinator = Coordinator {
-                        turn,
+                        inherited,
                         position,
                         ..Coordinator::new(link, None)
                     };
                     return false;
                 }
                 other => {
+                    // The job needs more slots. To wait for them while holding higher ones could deadlock, so the next
+                    // attempt locks all of them in order.
                     if let Ending::Redirected(redirect) = other {
                         self.needs.add(redirect.need);
                     }
@@ -183,7 +190,9 @@ impl Transaction {
             }
         };
         if mode != LockMode::Exclusive {
+            // Even a reader may write, as when it deletes an expired key. It then runs again with exclusive locks.
             self.needs.writes = !done.writes.is_empty();
+            // The reads are a snapshot only if every group has kept its lock until now.
             let confirm = |index| (locks.group(index), Request::Confirm(locks.handle(index)));
             let all = (0..locks.grants.len()).map(confirm);
             let are_held = (link.call_all(all).await.iter()).all(|reply| *reply == Some(Reply::Done));
@@ -200,10 +209,13 @@ impl Transaction {
         if outcome == CommitOutcome::Committed {
             let holders = Vec::from_iter(locks.groups());
             script_copies::spread(&link, &holders, scripts);
+            // The client need not wait for the other groups: their slots stay locked until they have applied the
+            // commit.
             self.answer(replies, done.published);
             self.coordinator.leave();
             self.coordinator.finish(&locks).await;
         }
+        // After an unknown outcome, another attempt could apply the job twice.
         outcome != CommitOutcome::Aborted
     }
 
@@ -237,6 +249,7 @@ impl Transaction {
         loop {
             match map.directory.plan(language, &self.job) {
                 Ok(plan) if is_fresh || self.needs.are_in(&plan) => return Some(plan),
+                // The job has needed more than its plan names, so the cached records behind the plan may be stale.
                 Ok(plan) => {
                     map.directory.forget(&plan);
                     is_fresh = true;
@@ -279,6 +292,7 @@ impl Transaction {
             // A group of release 0.3.0 does not tell of its feed, and takes no request that is longer than a job.
             limits.writes_bytes = (limits.writes_bytes / 2).min(limits.job_bytes - ENVELOPE_BYTES);
         } else if locks.has_feed() {
+            // The change feed logs each write a second time.
             limits.writes_bytes /= 2;
         }
         let mut database = Database::new(self.languages.clone());

@@ -58,7 +58,9 @@ async fn take_offer(link: &Link, parent: GroupNumber, child: GroupNumber, offer:
         };
         if !piece.writes.is_empty() {
             let reply = link.call(child, &Request::Take { attempt, piece }).await?;
-            matches!(reply, Reply::Keys(_)).then_some(())?;
+            if !matches!(reply, Reply::Keys(_)) {
+                return None;
+            }
         }
     }
     (resume(link, child, offer, true).await? == Child::Serves).then_some(())

@@ -55,7 +55,8 @@ pub struct Opening {
     pub checkpoint: Checkpoint,
 }
 
-/// A point in a bucket's history. Every write that was acknowledged before it has a revision up to the mark's.
+/// A backup point: a point in a bucket's history. Every write that was acknowledged before it has a revision up to the
+/// mark's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
     pub revision: u64,

@@ -1,8 +1,8 @@
 //! Estimates the backlog of the expiry sweep. The estimate uses only what the sweep and the writers read anyway, so it
 //! costs no read at any size. A new leader learns it anew.
 //!
-//! The sweep runs one *piece*, a bounded run, in each round of the leader, and a round may create more garbage than a
-//! piece deletes. So while there is a backlog, writers earn *credit* for the sweep, which buys further pieces.
+//! The sweep runs one *step*, a bounded run, in each round of the leader, and a round may create more garbage than a
+//! step deletes. So while there is a backlog, writers earn *credit* for the sweep, which buys further steps.
 
 use crate::model::limits::PIPELINE_WORK;
 use crate::model::root::Root;
@@ -14,10 +14,10 @@ pub(crate) const BEHIND_MS_MIN: u64 = 1_000;
 const EXTRAPOLATION_MAX: u64 = 16;
 /// The credit that a writer earns for each unit of its work. Deleting a key is less than twice the work of writing it.
 const CREDIT_PER_WORK: usize = 2;
-/// An extra piece runs only once there is this much credit.
+/// An extra step runs only once there is this much credit.
 pub(crate) const CREDIT_MIN: usize = 1_000;
-/// A piece costs at least this much credit, even if it deletes nothing.
-const PIECE_WORK_MIN: usize = 100;
+/// A step costs at least this much credit, even if it deletes nothing.
+const STEP_WORK_MIN: usize = 100;
 /// Clients wait while credit is spent, so credit is capped at what the longest pipeline earns.
 const CREDIT_MAX: usize = CREDIT_PER_WORK * PIPELINE_WORK;
 
@@ -70,33 +70,33 @@ impl Behind {
 /// sweep has caught up.
 #[derive(Default)]
 pub(crate) struct Backlog {
-    /// When the last piece began.
+    /// When the last step began.
     pub now_ms: u64,
-    /// How many notes (stored reminders to delete unused records) wait in a split bucket. Its notes are not numbered,
-    /// so the counters in the root record can't tell.
-    pub notes: u64,
+    /// How many cleanup tasks (stored reminders to delete unused records) wait in a split bucket. Its cleanup tasks are
+    /// not numbered, so the counters in the root record can't tell.
+    pub cleanups: u64,
     pub trimmed_elements: u64,
     pub flushed_keys: u64,
-    /// Since when every piece has ended with notes or a flushed generation still to sweep.
+    /// Since when every step has ended with cleanup tasks or a flushed generation still to sweep.
     orphans_since_ms: Option<u64>,
     /// Indexed by [`TimeIndex`]; `None` where the sweep has caught up.
     pub indexes: [Option<Behind>; 3],
-    /// The work that the sweep may do in addition to its one piece in each round.
+    /// The work that the sweep may do in addition to its one step in each round.
     pub credit: usize,
 }
 
 impl Backlog {
-    /// Records whether notes or flushed generations are left after a piece of the sweep.
-    pub(crate) fn on_orphans(&mut self, has_notes: bool, has_flushes: bool) {
-        if !has_notes {
-            self.notes = 0;
+    /// Records whether cleanup tasks or flushed generations are left after a step of the sweep.
+    pub(crate) fn on_orphans(&mut self, has_cleanups: bool, has_flushes: bool) {
+        if !has_cleanups {
+            self.cleanups = 0;
             self.trimmed_elements = 0;
         }
         if !has_flushes {
             self.flushed_keys = 0;
         }
         let since_ms = self.orphans_since_ms.unwrap_or(self.now_ms);
-        self.orphans_since_ms = (has_notes || has_flushes).then_some(since_ms);
+        self.orphans_since_ms = (has_cleanups || has_flushes).then_some(since_ms);
     }
 
     /// Adds the credit that a job which may write has earned with its work.
@@ -104,9 +104,9 @@ impl Backlog {
         self.credit = CREDIT_MAX.min(self.credit + work.saturating_mul(CREDIT_PER_WORK).min(CREDIT_MAX));
     }
 
-    /// Charges the work of a piece to the credit. Without a backlog, no credit is saved up.
-    pub(crate) fn on_piece(&mut self, work: usize, root: &Root) {
-        let left = self.credit.saturating_sub(work.max(PIECE_WORK_MIN));
+    /// Charges the work of a step to the credit. Without a backlog, no credit is saved up.
+    pub(crate) fn on_step(&mut self, work: usize, root: &Root) {
+        let left = self.credit.saturating_sub(work.max(STEP_WORK_MIN));
         self.credit = if self.estimate(root).records > 0 { left } else { 0 };
     }
 
@@ -115,8 +115,8 @@ impl Backlog {
         let [keys, changes, of_language] = self.indexes.map(of_index).map(Option::unwrap_or_default);
         let is_old = |since_ms: u64| self.now_ms.saturating_sub(since_ms) >= BEHIND_MS_MIN;
         let orphans = if self.orphans_since_ms.is_some_and(is_old) {
-            let notes = self.notes.max(root.notes.saturating_sub(root.notes_swept));
-            (notes + self.trimmed_elements + self.flushed_keys).max(1)
+            let cleanups = self.cleanups.max(root.cleanups.saturating_sub(root.cleanups_swept));
+            (cleanups + self.trimmed_elements + self.flushed_keys).max(1)
         } else {
             0
         };

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::Name;
 
-/// How many expired keys a *piece*, one bounded run of the sweep, deletes. Each costs a read, and clients wait
+/// How many expired keys a *step*, one bounded run of the sweep, deletes. Each costs a read, and clients wait
 /// meanwhile.
-pub(crate) const EXPIRIES_PER_PIECE: u32 = 128;
+pub(crate) const EXPIRIES_PER_STEP: u32 = 128;
 
 /// Where the expiry sweep stands. A new leader begins at the start.
 #[derive(Default)]
@@ -18,13 +18,13 @@ pub(crate) struct SweepCursors {
     pub expiries_from: ExpiryCursor,
     /// The due entries of the expiry index whose keys could not be read.
     pub skipped_expiries: BTreeSet<Name>,
-    /// How many ttls were set since the last piece. The next piece grows by as much, to keep up with the writers.
+    /// How many ttls were set since the last step. The next step grows by as much, to keep up with the writers.
     pub expiries_added: u32,
     pub answers_due_ms: u64,
     pub answers_from: Bytes,
-    /// In a split bucket: no note (a stored reminder to delete unused records) lies below this name, and none at all if
-    /// it is `None`.
-    pub notes_from: Option<Name>,
+    /// In a split bucket: no cleanup task (a stored reminder to delete unused records) lies below this name, and none
+    /// at all if it is `None`.
+    pub cleanups_from: Option<Name>,
     /// In a split bucket: the oldest flushed generation (the keys that one flush has deleted) has nothing below this
     /// name.
     pub flushed_from: Name,
@@ -57,12 +57,12 @@ impl ExpiryCursor {
 }
 
 impl SweepCursors {
-    pub(crate) fn on_note(&mut self, name: &Name) {
-        self.notes_from = Some(self.notes_from.as_ref().map_or(name, |from| from.min(name)).clone());
+    pub(crate) fn on_cleanup(&mut self, name: &Name) {
+        self.cleanups_from = Some(self.cleanups_from.as_ref().map_or(name, |from| from.min(name)).clone());
     }
 
     pub(crate) fn on_expiry(&mut self, at_ms: u64) {
-        self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_PIECE);
+        self.expiries_added = (self.expiries_added + 1).min(PAGE_RECORDS_MAX - EXPIRIES_PER_STEP);
         if at_ms <= self.expiries_from.at_ms {
             self.expiries_from = ExpiryCursor::at(at_ms);
         }

@@ -1,24 +1,24 @@
 //! What a leader remembers about sweeping trimmed elements: how much work is due, and which attempts have failed. A
-//! *trim* cuts elements off a collection, and leaves a *note* so that the expiry sweep deletes them later, in bounded
-//! runs called *pieces*.
+//! *trim* cuts elements off a collection, and leaves a *cleanup task* so that the expiry sweep deletes them later, in
+//! bounded runs called *steps*.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::model::names::Name;
 
-/// The work that a piece spends on trims while few clients write. Clients wait meanwhile.
-pub(crate) const PIECE_WORK_MIN: usize = 2_000;
-/// The most work that a piece spends on trims under any load. What it writes stays well within the limit of a job.
-const PIECE_WORK_MAX: usize = 20_000;
+/// The work that a step spends on trims while few clients write. Clients wait meanwhile.
+pub(crate) const STEP_WORK_MIN: usize = 2_000;
+/// The most work that a step spends on trims under any load. What it writes stays well within the limit of a job.
+const STEP_WORK_MAX: usize = 20_000;
 /// The most corrupt records that a leader remembers. One that it forgets costs another abort.
 const CORRUPT_MAX: usize = 1_024;
-/// The most notes of deleted keys that eviction can follow ahead of their turn.
-const LATEST_NOTES_MAX: usize = 32;
+/// The most cleanup tasks of deleted keys that eviction can run ahead of earlier ones.
+const LATEST_CLEANUPS_MAX: usize = 32;
 
 /// What a leader remembers of trims. An abort does not roll it back.
 #[derive(Default)]
 pub(crate) struct Trims {
-    /// The work of the jobs that have written since the last piece.
+    /// The work of the jobs that have written since the last step.
     pub writers_work: usize,
     /// For each id: how many attempts in a row were aborted.
     pub aborts: BTreeMap<u64, u8>,
@@ -26,16 +26,16 @@ pub(crate) struct Trims {
     pub was_aborted: bool,
     /// The corrupt records that have aborted an attempt, and would abort every other.
     pub corrupt: BTreeSet<Name>,
-    /// The names of the latest notes of deleted keys, which may wait behind those of trims. Some may be gone.
-    pub latest_notes: VecDeque<Name>,
+    /// The names of the latest cleanup tasks of deleted keys, which may wait behind those of trims. Some may be gone.
+    pub latest_cleanups: VecDeque<Name>,
 }
 
 impl Trims {
-    pub(crate) fn on_note_of_key(&mut self, name: &Name) {
-        if self.latest_notes.len() == LATEST_NOTES_MAX {
-            self.latest_notes.pop_front();
+    pub(crate) fn on_cleanup_of_key(&mut self, name: &Name) {
+        if self.latest_cleanups.len() == LATEST_CLEANUPS_MAX {
+            self.latest_cleanups.pop_front();
         }
-        self.latest_notes.push_back(name.clone());
+        self.latest_cleanups.push_back(name.clone());
     }
 
     /// Reports that the running job is aborted at a corrupt record. The next attempt can skip that record, so this
@@ -49,13 +49,13 @@ impl Trims {
         }
     }
 
-    /// How much work the next piece may do. It grows with that of the writers, to keep up with them.
+    /// How much work the next step may do. It grows with that of the writers, to keep up with them.
     pub(crate) fn take_work(&mut self) -> usize {
         let writers_work = std::mem::take(&mut self.writers_work);
-        // On a slow disk, the last piece may have run into the deadline of a job, so try a much smaller one.
+        // On a slow disk, the last step may have run into the deadline of a job, so try a much smaller one.
         if std::mem::take(&mut self.was_aborted) {
-            return PIECE_WORK_MIN / 10;
+            return STEP_WORK_MIN / 10;
         }
-        writers_work.saturating_mul(2).clamp(PIECE_WORK_MIN, PIECE_WORK_MAX)
+        writers_work.saturating_mul(2).clamp(STEP_WORK_MIN, STEP_WORK_MAX)
     }
 }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::model::context::Asker;
 use crate::model::slots::SlotSet;
-use crate::protocol::turns::Rank;
+use crate::protocol::blocking::Rank;
 
 pub(crate) struct Claim {
     pub rank: Rank,

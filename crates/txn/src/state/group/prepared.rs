@@ -79,7 +79,7 @@ impl PreparedTransactions {
     }
 
     /// Tracks whether the prepared transaction at this index is large.
-    pub(crate) fn note_size(&mut self, index: u32, effects: &Effects) {
+    pub(crate) fn remember_size(&mut self, index: u32, effects: &Effects) {
         self.large.extend(effects.is_large().then_some(index));
     }
 

@@ -4,7 +4,7 @@
 
 use crate::protocol::locks::{GroupNumber, TxnId};
 
-/// A piece of recovery that a group's leader needs;
+/// Recovery work that a group's leader needs;
 /// [`CoordinatorTask::recovery`](crate::groups::CoordinatorTask::recovery) runs it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RecoveryAction {

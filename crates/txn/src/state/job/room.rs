@@ -1,4 +1,4 @@
-//! What the running job notes for the size limit of its bucket, and for eviction.
+//! What the running job records for the size limit of its bucket, and for eviction.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Notes that the key with this hash is used. False if that was counted just before: an operation reads a key's
+    /// Records that the key with this hash is used. False if that was counted just before: an operation reads a key's
     /// main record again when it writes it.
     pub(crate) fn is_new_use(&mut self, hash: u64) -> bool {
         let is_new = !self.used.contains(&hash);

@@ -21,7 +21,7 @@ pub(crate) struct Signals {
 }
 
 /// A savepoint's part of [`Signals`]: the lengths of the lists, and their bytes.
-pub(crate) struct SignalsMark {
+pub(crate) struct SignalsSavepoint {
     of_keys: usize,
     published: usize,
     bytes: usize,
@@ -45,8 +45,8 @@ impl Signals {
         self.bytes
     }
 
-    pub(crate) fn mark(&self) -> SignalsMark {
-        SignalsMark {
+    pub(crate) fn savepoint(&self) -> SignalsSavepoint {
+        SignalsSavepoint {
             of_keys: self.of_keys.len(),
             published: self.published.len(),
             bytes: self.bytes,
@@ -54,10 +54,10 @@ impl Signals {
     }
 
     /// Rolls back to a savepoint. The job then waits for nothing.
-    pub(crate) fn undo(&mut self, mark: SignalsMark) {
-        self.of_keys.truncate(mark.of_keys);
-        self.published.truncate(mark.published);
-        self.bytes = mark.bytes;
+    pub(crate) fn undo(&mut self, savepoint: SignalsSavepoint) {
+        self.of_keys.truncate(savepoint.of_keys);
+        self.published.truncate(savepoint.published);
+        self.bytes = savepoint.bytes;
         self.waits.clear();
     }
 }

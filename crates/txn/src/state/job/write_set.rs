@@ -11,9 +11,9 @@ use crate::state::job::access_checks::AccessChecks;
 use crate::state::job::feed_buffer::FeedBuffer;
 use crate::state::job::last_page::LastPage;
 use crate::state::job::room::Room;
-use crate::state::job::signals::{Signals, SignalsMark};
+use crate::state::job::signals::{Signals, SignalsSavepoint};
 use crate::state::job::work::{Work, cost};
-use crate::state::job::writes::{Mark, Writes};
+use crate::state::job::writes::{Writes, WritesSavepoint};
 
 /// What the running job has done so far. The feed, eviction, waking and the checks of split buckets each have a part.
 #[derive(Default)]
@@ -64,10 +64,10 @@ pub(crate) struct WriteSet {
 /// `WriteSet`.
 pub(crate) struct Savepoint {
     /// The position in `WriteSet::writes` after which writes are undone.
-    pub mark: Mark,
+    pub writes: WritesSavepoint,
     pub root: Root,
     pub replies_bytes: usize,
-    pub signals: SignalsMark,
+    pub signals: SignalsSavepoint,
     pub expired: usize,
     pub events: usize,
     pub deleted: Deleted,
@@ -90,11 +90,16 @@ impl Traces {
 }
 
 impl WriteSet {
-    /// What the job counts towards the limit on writes. Records count twice while the change feed is on, which logs
-    /// them again.
+    /// What the job counts towards the limit on writes.
     #[inline]
     pub(crate) fn written_bytes(&self) -> usize {
-        (self.writes.bytes() << u8::from(self.feed_buffer.is_on)) + self.feed_buffer.bytes + self.signals.bytes()
+        self.weight_of(self.writes.bytes()) + self.feed_buffer.bytes + self.signals.bytes()
+    }
+
+    /// Records count twice while the change feed is on, which logs them again.
+    #[inline]
+    pub(crate) fn weight_of(&self, bytes: usize) -> usize {
+        if self.feed_buffer.is_on { 2 * bytes } else { bytes }
     }
 
     pub(crate) fn write(&mut self, name: Name, value: Option<Bytes>) {

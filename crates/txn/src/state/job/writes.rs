@@ -1,4 +1,4 @@
-//! The records that a job has written. Nested marks are savepoints to which an operation can roll back.
+//! The records that a job has written. An operation can roll back to a savepoint, and savepoints nest.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +18,17 @@ const KEPT_WRITES_MAX: usize = 128;
 pub(crate) struct Writes {
     /// Each name once, in the order of their first writes.
     records: Vec<Write>,
-    /// For each of `records`: the innermost mark that was open at its last write.
+    /// For each of `records`: the innermost savepoint that was open at its last write.
     written_under: Vec<u64>,
     /// The positions in `records`, each after the hash of its name.
     positions: HashTable<(u64, usize)>,
     /// The positions of the first of `records`, by name. Only scans need them, so they are added when one asks.
     sorted: BTreeMap<Name, usize>,
-    /// What writes have replaced: once for each name and open mark, however often a script writes the name.
+    /// What writes have replaced: once for each name and open savepoint, however often a script writes the name.
     replaced: Vec<Replaced>,
-    /// How many marks were set.
-    marks: u64,
-    /// The number of the innermost open mark; 0 if none is open.
+    /// How many savepoints were set.
+    savepoints: u64,
+    /// The number of the innermost open savepoint; 0 if none is open.
     open: u64,
     bytes: usize,
     /// The seed of the hashes. Clients don't know it, so they can't choose names that collide.
@@ -49,13 +49,13 @@ struct Old {
 }
 
 impl Replaced {
-    /// True if undoing the mark must bring the old value back.
-    fn precedes(&self, mark: u64) -> bool {
-        self.old.as_ref().map_or(0, |old| old.written_under) < mark
+    /// True if undoing the savepoint must bring the old value back.
+    fn precedes(&self, savepoint: u64) -> bool {
+        self.old.as_ref().map_or(0, |old| old.written_under) < savepoint
     }
 }
 
-pub(crate) struct Mark {
+pub(crate) struct WritesSavepoint {
     outer: u64,
     replaced: usize,
     bytes: usize,
@@ -130,29 +130,29 @@ impl Writes {
         }
     }
 
-    /// What was written since the innermost open mark, each name once.
-    pub(crate) fn since(&self, mark: &Mark) -> impl Iterator<Item = &Write> + use<'_> {
-        let replaced = self.replaced[mark.replaced..].iter();
+    /// What was written since the innermost open savepoint, each name once.
+    pub(crate) fn since(&self, savepoint: &WritesSavepoint) -> impl Iterator<Item = &Write> + use<'_> {
+        let replaced = self.replaced[savepoint.replaced..].iter();
         replaced.map(|replaced| &self.records[replaced.position])
     }
 
     #[inline]
-    pub(crate) fn mark(&mut self) -> Mark {
-        self.marks += 1;
-        Mark {
-            outer: std::mem::replace(&mut self.open, self.marks),
+    pub(crate) fn savepoint(&mut self) -> WritesSavepoint {
+        self.savepoints += 1;
+        WritesSavepoint {
+            outer: std::mem::replace(&mut self.open, self.savepoints),
             replaced: self.replaced.len(),
             bytes: self.bytes,
         }
     }
 
-    /// Closes a mark and keeps its writes, which now belong to the enclosing mark.
+    /// Closes a savepoint and keeps its writes, which now belong to the enclosing savepoint.
     #[inline]
-    pub(crate) fn keep(&mut self, mark: Mark) {
-        self.open = mark.outer;
-        let mut kept = mark.replaced;
-        for at in mark.replaced..self.replaced.len() {
-            if self.replaced[at].precedes(mark.outer) {
+    pub(crate) fn keep(&mut self, savepoint: WritesSavepoint) {
+        self.open = savepoint.outer;
+        let mut kept = savepoint.replaced;
+        for at in savepoint.replaced..self.replaced.len() {
+            if self.replaced[at].precedes(savepoint.outer) {
                 self.replaced.swap(kept, at);
                 kept += 1;
             }
@@ -160,15 +160,15 @@ impl Writes {
         self.replaced.truncate(kept);
     }
 
-    pub(crate) fn undo(&mut self, mark: Mark) {
-        self.open = mark.outer;
-        self.bytes = mark.bytes;
-        if mark.bytes == 0 {
+    pub(crate) fn undo(&mut self, savepoint: WritesSavepoint) {
+        self.open = savepoint.outer;
+        self.bytes = savepoint.bytes;
+        if savepoint.bytes == 0 {
             // Clear all at once: a long job that is stopped must not need seconds more to roll back.
             self.records.clear();
             return self.clear_indexes();
         }
-        while self.replaced.len() > mark.replaced
+        while self.replaced.len() > savepoint.replaced
             && let Some(Replaced { position, old }) = self.replaced.pop()
         {
             match old {
@@ -248,9 +248,9 @@ mod tests {
         let mut writes = Writes::default();
         writes.put("name".into(), Some("first".into()));
         let bytes = writes.bytes();
-        let script = writes.mark();
+        let script = writes.savepoint();
         for _ in 0..10 {
-            let command = writes.mark();
+            let command = writes.savepoint();
             writes.put("name".into(), None);
             writes.keep(command);
         }
@@ -261,10 +261,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nested_marks_roll_back_as_copies_of_a_map_would(actions in vec((0..6_u8, 0..8_u8), 0..120)) {
+        fn nested_savepoints_roll_back_as_copies_of_a_map_would(actions in vec((0..6_u8, 0..8_u8), 0..120)) {
             let mut writes = Writes::default();
             let mut model = BTreeMap::new();
-            let mut marks = Vec::new();
+            let mut savepoints = Vec::new();
             for (step, (action, number)) in actions.into_iter().enumerate() {
                 let name = Name::copy_from_slice(&[number]);
                 match action {
@@ -273,10 +273,10 @@ mod tests {
                         writes.put(name.clone(), value.clone());
                         model.insert(name.clone(), value);
                     }
-                    2 => marks.push((writes.mark(), model.clone())),
-                    3 if let Some((mark, _)) = marks.pop() => writes.keep(mark),
-                    4 if let Some((mark, before)) = marks.pop() => {
-                        writes.undo(mark);
+                    2 => savepoints.push((writes.savepoint(), model.clone())),
+                    3 if let Some((savepoint, _)) = savepoints.pop() => writes.keep(savepoint),
+                    4 if let Some((savepoint, before)) = savepoints.pop() => {
+                        writes.undo(savepoint);
                         model = before;
                     }
                     _ => {

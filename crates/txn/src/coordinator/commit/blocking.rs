@@ -1,18 +1,18 @@
 //! The coordinator's side of a job that blocks on keys of several groups, as `BLPOP` may. Blocked clients are served in
 //! order. While a client is out of a group's queue, it *claims* its keys so that later ones can't overtake it.
-//! [`crate::participant::turns`] describes the protocol.
+//! [`crate::participant::blocking`] describes the protocol.
 
 use bytes::Bytes;
 
 use crate::coordinator::task::{Link, TIMEOUT_MS};
 use crate::model::slots::{SlotSet, slot_of};
+use crate::protocol::blocking::{AWAIT_MS_MAX, QueuePosition, Rank};
 use crate::protocol::locks::{GroupNumber, LOCK_EXPIRY_MS, LOCK_TIMEOUT_MS_MAX, LockRequest, TxnId};
 use crate::protocol::requests::{Reads, Request};
-use crate::protocol::turns::{AWAIT_MS_MAX, QueuePosition, Rank};
 use crate::state::held_locks::{GrantSignal, HeldLocks};
 
 /// The locks that groups may have granted again to a waiting transaction, or may still grant.
-pub(crate) struct Turn {
+pub(crate) struct InheritedLocks {
     pub txn: TxnId,
     /// The first `LockRequest::round` of the next attempt. It is above all earlier ones, so the groups give the locks
     /// new tickets (ids of grants), and a delayed release of an old grant can't end them.
@@ -36,14 +36,14 @@ impl QueuePosition {
     }
 
     /// Builds the lock request of an attempt. Directly after a wait, it claims the keys in its slots.
-    pub(crate) fn request(&self, wanted: LockRequest, reads: Reads, turn: Option<&Turn>) -> Request {
-        let follows_wait = turn.is_some_and(|turn| turn.follows_wait);
+    pub(crate) fn request(&self, wanted: LockRequest, reads: Reads, inherited: Option<&InheritedLocks>) -> Request {
+        let follows_wait = inherited.is_some_and(|inherited| inherited.follows_wait);
         let is_claimed = |signal: &&Bytes| follows_wait && wanted.slots.around(slot_of(&signal[1..])).is_some();
         let position = Self {
             rank: self.rank,
             signals: self.signals.iter().filter(is_claimed).cloned().collect(),
         };
-        Request::LockInTurn {
+        Request::LockInQueue {
             wanted,
             reads,
             position,
@@ -52,11 +52,11 @@ impl QueuePosition {
     }
 
     /// Waits in a group until the earlier clients there have been served. The job must hold no lock.
-    pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: LockRequest) -> Turn {
+    pub(crate) async fn queue(&self, link: &Link, group: GroupNumber, wanted: LockRequest) -> InheritedLocks {
         let txn = wanted.txn;
         let rank = self.rank;
         let signals = Vec::new();
-        let request = Request::LockInTurn {
+        let request = Request::LockInQueue {
             wanted,
             reads: Reads::default(),
             position: Self { rank, signals },
@@ -64,7 +64,7 @@ impl QueuePosition {
         };
         link.answer(link.send(group, &request, LOCK_TIMEOUT_MS_MAX, LOCK_EXPIRY_MS / 2))
             .await;
-        Turn {
+        InheritedLocks {
             txn,
             round: 1,
             groups: vec![group],
@@ -80,7 +80,7 @@ impl QueuePosition {
     }
 }
 
-impl Turn {
+impl InheritedLocks {
     /// Releases the locks, because no attempt will inherit them.
     pub(crate) fn give_up(self, link: &Link) {
         let txn = self.txn;
@@ -90,7 +90,8 @@ impl Turn {
 }
 
 /// For a job that has found no element: unlocks, and waits until some group may have one. Returns the groups that keep
-/// the job's turn; `None` for a job without a position, such as a reader, which takes no element from anybody.
+/// the job's queue position; `None` for a job without a position, such as a reader, which takes no element from
+/// anybody.
 pub(crate) async fn await_elements(
     link: &Link,
     locks: &HeldLocks,
@@ -117,7 +118,7 @@ pub(crate) async fn await_elements(
             continue;
         }
         let request = match rank {
-            Some(rank) => Request::AwaitTurn(held, QueuePosition { rank, signals }),
+            Some(rank) => Request::AwaitInQueue(held, QueuePosition { rank, signals }),
             None => Request::Await(held, signals),
         };
         numbers.push(link.send(group, &request, wait_ms, TIMEOUT_MS));

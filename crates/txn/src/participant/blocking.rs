@@ -1,5 +1,5 @@
 //! A job that blocks on keys of several groups, as `BLPOP` may. It gives its locks back, and waits in each group's
-//! queue like any other client. The group in which its turn comes locks the slots for it again at once. The next
+//! queue like any other client. The group in whose queue it comes first locks the slots for it again at once. The next
 //! attempt has the same transaction id, and so inherits that lock.
 //!
 //! If the job then meets a lock, it has to wait, or to give its own locks back. So from the end of one wait to the next
@@ -12,14 +12,14 @@ use crate::model::limits::KEY_BYTES_MAX;
 use crate::model::redirect::Obstacle;
 use crate::model::slots::SlotSet;
 use crate::participant::commit::{self, take_lock};
+use crate::protocol::blocking::{AWAIT_MS_MAX, QueuePosition, Rank};
 use crate::protocol::locks::{LOCK_EXPIRY_MS, LockHandle, LockRequest};
 use crate::protocol::requests::{Reads, Reply};
-use crate::protocol::turns::{AWAIT_MS_MAX, QueuePosition, Rank};
 use crate::state::group::locks::Waiter;
 use crate::state::leader::State;
 use crate::tx::Tx;
 
-/// Serves `Request::LockInTurn`.
+/// Serves `Request::LockInQueue`.
 pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: QueuePosition, queues: bool) -> Reply {
     position.keys().for_each(|key| tx.state().claim(position.rank, key));
     let is_held = tx.state().group().locks.held.contains_key(&wanted.txn);
@@ -32,7 +32,7 @@ pub(crate) async fn lock(tx: &Tx, wanted: LockRequest, reads: Reads, position: Q
             let signal = state.await_slot(slot);
             state.write_set.signals.waits.push(signal);
         }
-        return Reply::OutOfTurn;
+        return Reply::NotFirstInQueue;
     }
     commit::lock(tx, wanted, reads).await
 }
@@ -44,7 +44,7 @@ pub(crate) fn leave(state: &mut State, rank: Rank) -> Reply {
     Reply::Done
 }
 
-/// Serves `Request::AwaitTurn`, which runs when it arrives, at each of its signals, and when its wait ends.
+/// Serves `Request::AwaitInQueue`, which runs when it arrives, at each of its signals, and when its wait ends.
 pub(crate) async fn wait(tx: &Tx, held: LockHandle, position: QueuePosition) -> Reply {
     tx.state().write_set.is_provisional = true;
     let slots = {

@@ -1,5 +1,5 @@
-//! Notes: stored reminders for the expiry sweep to delete records that no key uses any more. Deleting a large key only
-//! writes a note, so it takes constant time.
+//! Cleanup tasks: stored reminders for the expiry sweep to delete records that no key uses any more. Deleting a large
+//! key only writes a cleanup task, so it takes constant time.
 
 use bytes::Bytes;
 
@@ -10,14 +10,14 @@ use crate::model::root::GENERATIONS;
 
 /// Points to orphaned records: those under an id, or those of a whole generation. It is stored as `generation | id, or
 /// 0 for the whole generation | name to continue from`.
-pub(crate) struct Note {
+pub(crate) struct CleanupTask {
     pub generation: u16,
     pub id: Option<u64>,
     pub from: Bytes,
 }
 
-/// The note of a trim, stored as `0 | id | number`. The note of a deleted key begins with a generation, which is never
-/// 0.
+/// The cleanup task of a trim, stored as `0 | id | number`. The cleanup task of a deleted key begins with a generation,
+/// which is never 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trim {
     /// The id under which the trimmed records are stored. Their key may have been deleted or renamed.
@@ -26,7 +26,7 @@ pub struct Trim {
     pub number: u64,
 }
 
-impl Note {
+impl CleanupTask {
     pub(crate) fn new(generation: u16, id: Option<u64>) -> Self {
         Self {
             generation,
