@@ -5,6 +5,7 @@
 //! ```
 
 use bytes::{Buf, Bytes, BytesMut};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 use crate::limits::REQUEST_BYTES_MAX;
 use crate::protocol::error::{Code, Error, Result};
@@ -63,12 +64,6 @@ pub fn prefix(length: usize) -> Result<[u8; PREFIX_BYTES]> {
 
 /// The value of the trailer `grpc-message`, in which all but printable ASCII is percent-encoded.
 pub fn message_trailer(error: &Error) -> String {
-    let mut text = String::with_capacity(error.message.len());
-    for byte in error.message.bytes() {
-        match byte {
-            b' '..=b'~' if byte != b'%' => text.push(byte.into()),
-            _ => text.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    text
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(&error.message, ESCAPED).to_string()
 }

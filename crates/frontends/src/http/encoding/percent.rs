@@ -2,8 +2,10 @@
 //! outside of the unreserved characters, in upper-case hex.
 
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, percent_encode};
 
-const HEX: &[u8; 16] = b"0123456789ABCDEF";
+/// All but the unreserved characters.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A `%` that two hex digits do not follow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -19,23 +21,18 @@ pub struct BadEscape {
 /// `BadEscape` at the first `%` without two hex digits.
 pub fn decode(text: &str) -> Result<Bytes, BadEscape> {
     let text = text.as_bytes();
-    let Some(first) = memchr::memchr(b'%', text) else {
+    if memchr::memchr(b'%', text).is_none() {
         return Ok(Bytes::copy_from_slice(text));
-    };
-    let mut out = Vec::with_capacity(text.len());
-    out.extend_from_slice(&text[..first]);
-    let mut at = first;
-    while at < text.len() {
-        if text[at] == b'%' {
-            let digits = text.get(at + 1).zip(text.get(at + 2));
-            let byte = digits.and_then(|(&high, &low)| Some(digit(high)? << 4 | digit(low)?));
-            out.push(byte.ok_or(BadEscape { at })?);
-            at += 3;
-        } else {
-            out.push(text[at]);
-            at += 1;
+    }
+    // The library keeps a bad escape as it is, which would name another key than the client has meant.
+    for at in memchr::memchr_iter(b'%', text) {
+        let digits = text.get(at + 1..at + 3);
+        if !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
+            return Err(BadEscape { at });
         }
     }
+    let mut out = Vec::with_capacity(text.len());
+    out.extend(percent_decode(text));
     Ok(Bytes::from(out))
 }
 
@@ -50,19 +47,7 @@ pub fn encode(bytes: &[u8]) -> String {
 /// Appends `bytes`, percent-encoded.
 pub fn encode_into(bytes: &[u8], out: &mut String) {
     out.reserve(bytes.len());
-    for &byte in bytes {
-        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
-            out.push(char::from(byte));
-        } else {
-            out.push('%');
-            out.push(char::from(HEX[usize::from(byte >> 4)]));
-            out.push(char::from(HEX[usize::from(byte & 15)]));
-        }
-    }
-}
-
-fn digit(character: u8) -> Option<u8> {
-    char::from(character).to_digit(16).map(|digit| digit as u8)
+    out.extend(percent_encode(bytes, ESCAPED));
 }
 
 #[cfg(test)]

@@ -26,6 +26,9 @@ use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
+/// Runs a command that is not sent to a consistent bucket's leader, and says what the connection does next.
+pub(crate) type Handler = fn(&mut Call<'_>) -> Result<CommandPlan, Refused>;
+
 /// Collecting the node's facts counts as this many steps of work, plus `CLIENT_STEPS` for each client. A connection
 /// that has done many steps pauses for the others.
 const FACTS_STEPS: usize = 8_192;

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::resp::commands::all;
+use crate::resp::table::CommandSpec;
 use crate::resp::table::usage::{Argument, USAGES, Usage};
-use crate::resp::table::{self, CommandSpec};
 use crate::resp::wire::writer::Writer;
 
 /// Describes the commands and subcommands (`client|kill`) of these names, and skips unknown ones. Each is described
@@ -27,7 +28,7 @@ struct Entry {
 }
 
 fn find(wanted: &[u8]) -> Option<Entry> {
-    let spec = table::find(wanted.split(|byte| *byte == b'|').next()?)?;
+    let spec = all::find(wanted.split(|byte| *byte == b'|').next()?)?;
     let (name, usage) = USAGES.get_key_value(spec.name)?;
     let mut candidates = std::iter::once((name, usage)).chain(&usage.subcommands);
     let (name, usage) = candidates.find(|(name, _)| name.as_bytes().eq_ignore_ascii_case(wanted))?;

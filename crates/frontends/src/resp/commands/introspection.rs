@@ -3,9 +3,10 @@
 use crate::resp::commands::call::{Call, CommandPlan};
 use torc_redis::{are_movable, key_positions};
 
+use crate::resp::commands::all::{self, COMMANDS};
 use crate::resp::commands::docs;
 use crate::resp::matcher::keep_matching;
-use crate::resp::table::{self, BLOCKING, COMMANDS, CommandSpec, FAST, NO_MULTI, READ, WRITE};
+use crate::resp::table::{BLOCKING, CommandSpec, FAST, NO_MULTI, READ, WRITE};
 use crate::resp::wire::refused::Refused;
 use crate::resp::wire::writer::Writer;
 
@@ -28,7 +29,7 @@ pub(crate) fn command(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     }
     let subcommand = call.args.at(1).to_ascii_lowercase();
     let named: Vec<_> = (2..call.args.len())
-        .map(|index| table::find(call.args.at(index)))
+        .map(|index| all::find(call.args.at(index)))
         .collect();
     match subcommand.as_slice() {
         b"count" if named.is_empty() => call.reply.integer(all().count() as i64),

@@ -1,6 +1,7 @@
 //! Command handlers: one file per group, one function per command.
 
 pub(crate) mod acl;
+pub(crate) mod all;
 pub(crate) mod auth;
 pub(crate) mod call;
 pub(crate) mod client;

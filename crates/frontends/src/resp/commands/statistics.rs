@@ -6,9 +6,10 @@ use torc_core::access::Need;
 use torc_redis::Reply;
 
 use crate::resp::access;
+use crate::resp::commands::all::{self, COMMANDS};
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::statistics::{SlowCommand, Spike, Statistics};
-use crate::resp::table::{self, COMMANDS, CommandSpec};
+use crate::resp::table::CommandSpec;
 use crate::resp::wire::refused::Refused;
 
 /// The only event of LATENCY that Torc records: a slow command.
@@ -92,7 +93,7 @@ pub(crate) fn latency(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
             Reply::flag(is_reset)
         }
         (b"histogram", words) => {
-            let named = Vec::from_iter(args.words().skip(2).filter_map(|name| Some(table::find(name)?.number)));
+            let named = Vec::from_iter(args.words().skip(2).filter_map(|name| Some(all::find(name)?.number)));
             let shown = called(statistics).filter(|spec| words == 2 || named.contains(&spec.number));
             Reply::Map(
                 shown

@@ -12,6 +12,7 @@ use torc_core::model::bucket::Mode;
 use torc_redis::{Job, JobBuilder, RedisJob};
 
 use crate::resp::access;
+use crate::resp::commands::all;
 use crate::resp::commands::call::{Call, CommandPlan};
 use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
@@ -19,7 +20,7 @@ use crate::resp::session::Session;
 use crate::resp::session::choice::BucketChoice;
 use crate::resp::session::transaction::{Checked, TRANSACTION_BYTES_MAX, Transaction};
 use crate::resp::session::watches::{WATCHED_BYTES_MAX, Watches};
-use crate::resp::table::{self, CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
+use crate::resp::table::{CommandSpec, DATA, IN_JOB, NO_MULTI, SCRIPT};
 use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::Refused;
 
@@ -183,7 +184,7 @@ pub(crate) fn exec(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 fn check_again(call: &mut Call<'_>, transaction: &Transaction, is_job: bool) -> Result<(), Refused> {
     let mut moved_to = None;
     for args in transaction.commands.iter().map(OwnedArgs::args) {
-        let Some(spec) = table::find(args.at(0)) else { continue };
+        let Some(spec) = all::find(args.at(0)) else { continue };
         if let Err(denied) = check(spec, args, moved_to.as_ref(), call.session, call.host) {
             return Err(aborted(&access::refusal(spec, &denied, call.host)));
         }
@@ -212,7 +213,7 @@ fn as_job(
     let mut own = Vec::with_capacity(commands.len());
     for command in commands {
         let args = command.args();
-        let Some(spec) = table::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) else {
+        let Some(spec) = all::find(args.at(0)).filter(|spec| spec.has(DATA) || spec.has(IN_JOB)) else {
             own.push(Some(command));
             continue;
         };

@@ -6,10 +6,11 @@ use torc_core::access::{Denied, Need, Permit, Rights, allows};
 
 use super::Connection;
 use crate::resp::access::{self, NO_KEY};
+use crate::resp::commands::all;
 use crate::resp::commands::transactions;
 use crate::resp::host::Host;
 use crate::resp::table::needs::Needs;
-use crate::resp::table::{self, AT_ONCE, CommandSpec, SUBSCRIBED, unsupported};
+use crate::resp::table::{AT_ONCE, CommandSpec, SUBSCRIBED, unsupported};
 use crate::resp::wire::args::Args;
 use crate::resp::wire::refused::Refused;
 
@@ -69,7 +70,7 @@ impl Connection {
             self.is_closing = true;
             return Err(Refused::of(too_much()));
         }
-        let found = table::find(args.at(0));
+        let found = all::find(args.at(0));
         let needs_no_key = found.is_some_and(|spec| spec.needs == Needs::Nothing);
         match allows(
             &Rights::Unauthenticated,
@@ -105,7 +106,7 @@ impl Connection {
 
     #[inline]
     fn look_up(&self, args: Args<'_>) -> Result<&'static CommandSpec, Refused> {
-        let Some(spec) = table::find(args.at(0)) else {
+        let Some(spec) = all::find(args.at(0)) else {
             return Err(unsupported::refusal(args.at(0)).unwrap_or_else(|| unknown_command(args)));
         };
         if !spec.takes(args.len()) {

@@ -10,13 +10,14 @@ use torc_redis::{RedisJob, Reply};
 
 use super::Connection;
 use crate::requests::{Operation, Verdict};
+use crate::resp::commands::all;
 use crate::resp::commands::call::CommandPlan;
 use crate::resp::consistent::job::{JobPurpose, JobRun};
 use crate::resp::host::Host;
 use crate::resp::pipeline::{Begun, PendingState};
 use crate::resp::session::Session;
 use crate::resp::statistics::{ReplyKind, SlowCommand};
-use crate::resp::table::{self, CommandSpec, DATA, READ};
+use crate::resp::table::{CommandSpec, DATA, READ};
 use crate::resp::wire::args::Args;
 
 /// The operation under which the metrics count a handled command. `None` if it is not about data, or if it is counted
@@ -149,7 +150,7 @@ impl Session {
         let mut commands = run.job.commands();
         let mut passed = 0;
         for (at, (name, reply)) in run.job.names().zip(replies).enumerate() {
-            let Some(spec) = table::find(name) else { continue };
+            let Some(spec) = all::find(name) else { continue };
             self.count(spec, time_us, ReplyKind::of_reply(spec, reply), host, || {
                 let words = commands
                     .nth(at - std::mem::replace(&mut passed, at + 1))
@@ -215,7 +216,7 @@ impl Connection {
     /// Counts a command that is refused before it has begun.
     #[cold]
     pub(super) fn count_rejected(&self, args: Args<'_>) {
-        if let Some(spec) = table::find(args.at(0)) {
+        if let Some(spec) = all::find(args.at(0)) {
             self.session.shared.statistics.of(spec).rejected.fetch_add(1, Relaxed);
         }
     }

@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use torc_redis::Reply;
 
 use crate::resp::mutex::lock;
-use crate::resp::table::{COMMANDS, CommandSpec, READ};
+use crate::resp::table::{CommandSpec, NUMBERS_END, READ};
 pub(crate) use slow_log::{SlowCommand, SlowLog, Spike};
 
 /// Bucket n of a histogram counts times of up to 2^n microseconds.
@@ -84,7 +84,7 @@ impl Counts {
 impl Default for Statistics {
     fn default() -> Self {
         Self {
-            commands: COMMANDS.iter().map(|_| Counts::default()).collect(),
+            commands: (0..NUMBERS_END).map(|_| Counts::default()).collect(),
             errors: Mutex::default(),
             totals: Default::default(),
             slow_log: SlowLog::default(),

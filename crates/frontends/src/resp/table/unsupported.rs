@@ -44,18 +44,19 @@ pub(crate) fn refusal(name: &[u8]) -> Option<Refused> {
 }
 
 #[cfg(test)]
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    ABSENT.iter().flat_map(|absent| absent.names.iter().copied())
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resp::table;
 
     #[test]
-    fn what_is_missing_is_not_there_and_the_reference_names_it() {
+    fn the_reference_names_what_is_missing() {
         let page = include_str!("../../../../../docs/reference/redis.md");
         for absent in ABSENT {
             assert!(absent.names.is_sorted(), "{}", absent.what);
-            for name in absent.names {
-                assert!(table::find(name.as_bytes()).is_none(), "{name} is there");
-            }
             let names: Vec<String> = absent
                 .names
                 .iter()

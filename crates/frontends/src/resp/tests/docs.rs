@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::resp::table::COMMANDS;
+use crate::resp::commands::all::COMMANDS;
 use crate::resp::table::usage::{Argument, USAGES};
 use crate::resp::tests::node::Client;
 

@@ -6,10 +6,11 @@ use proptest::prelude::*;
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 
+use crate::resp::commands::all::COMMANDS;
 use crate::resp::commands::handlers::{handler_of, merging_handler_of};
 use crate::resp::connection::Connection;
 use crate::resp::session::transaction::TRANSACTION_BYTES_MAX;
-use crate::resp::table::{BLOCKING, COMMANDS, CommandSpec, NO_MULTI};
+use crate::resp::table::{BLOCKING, CommandSpec, NO_MULTI};
 use crate::resp::tests::merging::merging;
 use crate::resp::tests::node::{Client, World, command};
 use crate::resp::wire::parser;
