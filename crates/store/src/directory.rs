@@ -19,7 +19,7 @@ use crate::api::error::OpenError;
 use crate::api::options::StoreOptions;
 use crate::base;
 use crate::disk::errors::is_absent;
-use crate::disk::files::{create, is_displaced, is_shared, open, sync_parent};
+use crate::disk::files::{create, is_displaced, is_shared, open, sync_ancestors, sync_parent};
 use crate::disk::missing::Missing;
 use crate::disk::replace::{move_aside, replace};
 use crate::wal::format::Salt;
@@ -111,6 +111,7 @@ impl Directory {
     /// Marks the new store as complete and durable: from now on it must exist.
     pub(crate) fn complete(&self) -> io::Result<()> {
         if self.is_new {
+            sync_ancestors(&self.dir)?;
             File::open(tables_dir(&self.dir))?.sync_all()?;
             File::open(self.dir.join(STORE))?.sync_all()?;
             std::fs::rename(self.dir.join(UNFINISHED), self.dir.join(IDENTITY))?;
@@ -262,8 +263,11 @@ fn create_identity(options: &StoreOptions, leftovers: &[PathBuf]) -> io::Result<
         sync_parent(left)?;
     }
     let salt = getrandom::u64()?;
-    write_identity(&dir.join(UNFINISHED), FIRST_FORMAT, &owner_lines(options, salt))?;
-    File::open(dir)?.sync_all().map(|()| salt)
+    let text = identity_text(FIRST_FORMAT, &owner_lines(options, salt));
+    // A loss of power may bring back a leftover that a killed start has deleted. Without an unfinished identity that
+    // would count as damage, so the earlier identity is replaced atomically.
+    replace(&dir.join(UNFINISHED), |file| file.write_all_at(text.as_bytes(), 0))?;
+    Ok(salt)
 }
 
 /// Checks whether a store can be opened in `options.dir`. It only reads and takes no lock, so another process may have

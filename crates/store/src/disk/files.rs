@@ -42,6 +42,24 @@ pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
 }
 
+/// Makes the path to a folder durable, whichever program has created its parts.
+pub(crate) fn sync_ancestors(folder: &Path) -> io::Result<()> {
+    let folder = folder.canonicalize()?;
+    let device = folder.metadata()?.dev();
+    for ancestor in folder.ancestors().skip(1) {
+        // The path to a mount point was there before, and its file system may not support syncs.
+        if ancestor.metadata()?.dev() != device {
+            break;
+        }
+        match File::open(ancestor) {
+            // This account may pass through a folder that it can't read, and so can't sync.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
+            opened => opened?.sync_all()?,
+        }
+    }
+    Ok(())
+}
+
 /// True unless the file system of this file or folder says that less is free.
 pub(crate) fn has_room(file: &File, bytes: u64) -> bool {
     !rustix::fs::fstatvfs(file).is_ok_and(|stat| stat.f_bavail.saturating_mul(stat.f_frsize) < bytes)

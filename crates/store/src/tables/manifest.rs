@@ -55,6 +55,14 @@ pub(super) fn verify(dir: &Path) -> io::Result<u64> {
     }
 }
 
+/// Like [`verify`], and makes that manifest durable: a kill or an error may have come between the switch to it and its
+/// sync. Opening a tree deletes the older manifests and their files, so a loss of power must not undo the switch.
+pub(super) fn verify_and_sync(dir: &Path) -> io::Result<u64> {
+    let number = verify(dir)?;
+    File::open(dir)?.sync_all()?;
+    Ok(number)
+}
+
 /// Writes the manifest `number + 1`: a changed copy of the manifest `number`, which is that of `tree`. It is not in
 /// force yet. These sections change:
 ///

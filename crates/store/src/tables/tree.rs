@@ -124,7 +124,7 @@ impl Tree {
         filter_bytes_max: u64,
         errors: &Arc<ReadErrors>,
     ) -> io::Result<Self> {
-        let manifest_number = exists(dir)?.then(|| manifest::verify(dir)).transpose()?;
+        let manifest_number = exists(dir)?.then(|| manifest::verify_and_sync(dir)).transpose()?;
         let _hidden = manifest_number.map(|number| foreign::hide(dir, number)).transpose()?;
         let unmarked = manifest_number
             .map(|number| kept::keep_unlisted(dir, number))
@@ -352,7 +352,7 @@ impl Tree {
 
     fn reopen(&self) -> io::Result<()> {
         self.has_earlier_scans.store(true, Relaxed);
-        let number = manifest::verify(&self.dir)?;
+        let number = manifest::verify_and_sync(&self.dir)?;
         if number < self.read().version_id {
             return Err(unusable(
                 "an older list of tables has taken the place of the current one",

@@ -41,6 +41,10 @@ pub(crate) struct Recovered {
 /// `Damaged`, with file and offset, or the file system's error.
 pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     std::fs::create_dir_all(dir).map_err(OpenError::io(dir))?;
+    let directory = File::open(dir).map_err(OpenError::io(dir))?;
+    // A killed process may have left its newest segment's name unsynced. If the next segment's name became durable
+    // first, a loss of power would leave a gap.
+    directory.sync_all().map_err(OpenError::io(dir))?;
     remove_spares(dir).map_err(OpenError::io(dir))?;
     let numbers = numbers_in(dir, salt).map_err(OpenError::io(dir))?;
     let mut segments = Vec::<IndexedSegment>::new();
@@ -96,7 +100,6 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
     {
         last.segment.own(&last_path).map_err(OpenError::io(&last_path))?;
     }
-    let directory = File::open(dir).map_err(OpenError::io(dir))?;
     let spare = if has_room(&directory, ROOM_BYTES_MIN) {
         None
     } else {

@@ -21,7 +21,7 @@ const GROUP: GroupId = GroupId(1);
 type Model = BTreeMap<u64, Bytes>;
 
 /// The data of an entry. A value of `None` removes its record.
-fn data(changes: &[(u64, Option<&[u8]>)]) -> Bytes {
+pub fn data(changes: &[(u64, Option<&[u8]>)]) -> Bytes {
     let mut data = Vec::new();
     for (number, value) in changes {
         data.push(8);
@@ -41,7 +41,7 @@ fn data(changes: &[(u64, Option<&[u8]>)]) -> Bytes {
 }
 
 /// Stores an entry, and drops the one a hundred before it.
-fn log(index: u64, data: &Bytes) -> StoreOp {
+pub fn log(index: u64, data: &Bytes) -> StoreOp {
     let content = Content::Data(data.clone());
     StoreOp::ChangeLog(Box::new(LogChange {
         group: GROUP,
@@ -53,7 +53,7 @@ fn log(index: u64, data: &Bytes) -> StoreOp {
     }))
 }
 
-fn apply(entries: &[(u64, Bytes)], may_refer: bool) -> StoreOp {
+pub fn apply(entries: &[(u64, Bytes)], may_refer: bool) -> StoreOp {
     StoreOp::Apply(Apply {
         group: GROUP,
         bucket: BUCKET,

@@ -13,7 +13,7 @@ use crate::harness::{Dir, Tested};
 type Model = BTreeMap<GroupId, GroupLog>;
 
 /// Changes the model as a group could: more entries, others in place of some, a later start, or a log that begins anew.
-fn change(step: u64, model: &mut Model, group: GroupId) -> StoreOp {
+pub fn change(step: u64, model: &mut Model, group: GroupId) -> StoreOp {
     let log = model.entry(group).or_default();
     let draw = |below: u64| (step + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(step as u32) % below;
     let last = log.start + log.entries.len() as u64;

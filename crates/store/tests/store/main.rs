@@ -10,6 +10,7 @@ mod log;
 mod missing_files;
 mod model;
 mod opening;
+mod power_loss;
 mod records;
 mod reserve;
 mod scrub;
