@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use serde_json::Value;
+use torc_testkit::client::Client;
 
-use crate::client::Client;
 use crate::server::Server;
 
 const HEALING_TIME_MAX: Duration = Duration::from_secs(60);

@@ -5,15 +5,16 @@ mod bench;
 mod chaos;
 mod children;
 mod ci;
-mod client;
 mod dist;
 mod dynamodb;
 mod etcd;
+mod exports;
 mod frameworks;
 mod fuzz;
 mod go;
 mod hosts;
 mod leader;
+mod old_manual;
 mod packages;
 mod power_cuts;
 mod previous_release;
@@ -47,6 +48,10 @@ enum Task {
     Test,
     /// Check the rules of this tree that no compiler checks.
     Tidy,
+    /// Check that the packaged crates still export all that a release has exported.
+    Exports(exports::Options),
+    /// Run the command lines of the last release's manual with that release and with this tree, and compare.
+    OldManual(old_manual::Options),
     /// Make the clients ready that process tests use.
     Clients,
     /// Render the manual, with search, into target/site.
@@ -69,7 +74,7 @@ enum Task {
     Etcd(etcd::Options),
     /// Fuzz every parser that reads bytes from outside.
     Fuzz(fuzz::Options),
-    /// Run units of Redis's own test suite against a cluster, and write docs/reference/redis-suite.md.
+    /// Run units of Redis's own test suite against a cluster, and write the totals into docs/reference/redis.md.
     RedisSuite(redis_suite::Options),
     /// Run many seeds of the simulator (arguments are the simulator's: `--seeds N`).
     Sweep {
@@ -95,6 +100,8 @@ fn main() -> ExitCode {
         Task::Ci(options) => ci::run(&root, &options),
         Task::Test => ci::test(&root),
         Task::Tidy => tidy::run(&root),
+        Task::Exports(options) => exports::run(&root, &options),
+        Task::OldManual(options) => old_manual::run(&root, &options).map(drop),
         Task::Clients => ci::prepare_clients(&root).map(|clients| println!("ready: {clients}")),
         Task::Site => site::render(&root).map(|remark| println!("site: {remark}")),
         Task::Dist(options) => dist::run(&root, &options),

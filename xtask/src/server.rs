@@ -1,7 +1,6 @@
 //! The servers that tasks run: Redis, etcd or this tree's own Torc, on free ports with a folder of its own, ended when
 //! dropped.
 
-use std::io::{BufRead, BufReader};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -10,11 +9,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail};
 use rustix::process::{Pid, Signal};
 use serde::{Deserialize, Serialize};
+use torc_testkit::client::Client;
+pub use torc_testkit::node::torc_config;
 pub use torc_testkit::process::logged;
-use torc_testkit::{process, resp, wire};
+use torc_testkit::{dev, process, resp, wire};
 
 use crate::children;
-use crate::client::Client;
 
 const BUILD_TIME_MAX: Duration = Duration::from_secs(60 * 60);
 const READY_TIME_MAX: Duration = Duration::from_secs(120);
@@ -111,12 +111,7 @@ pub struct Server {
     pub pids: Vec<u32>,
 }
 
-/// `cluster.json` of `torc dev`.
-#[derive(Debug, Deserialize)]
-struct ClusterFile {
-    nodes: Vec<ClusterNode>,
-}
-
+/// A node in `cluster.json` of `torc dev`.
 #[derive(Debug, Deserialize)]
 struct ClusterNode {
     pid: u32,
@@ -356,29 +351,14 @@ impl Server {
             command.args(["--redis", "consistent"]);
         }
         let mut child = children::start(command.stdout(Stdio::piped()), "torc dev")?;
-        let stdout = child.stdout.take().context("torc dev has a stdout")?;
-        // The child is recorded first, so that a cluster that never gets ready is ended too.
+        let ready = dev::await_ready(&mut child, &self.folder);
+        // The child is recorded in any case, so that a cluster that never gets ready is ended too.
         self.children.push(child);
-        let (sender, lines) = std::sync::mpsc::channel();
-        std::thread::spawn(move || {
-            // Read to the end: a full pipe would stop the cluster.
-            for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                let _ = sender.send(line);
-            }
-        });
-        let started = Instant::now();
-        loop {
-            match lines.recv_timeout(READY_TIME_MAX.saturating_sub(started.elapsed())) {
-                Ok(line) if line.trim() == "ready" => break,
-                Ok(_) => {}
-                Err(_) => bail!("torc dev did not say `ready`; see {}/dev.log", self.folder.display()),
-            }
-        }
-        let file = std::fs::read_to_string(self.folder.join("cluster.json")).context("cluster.json of torc dev")?;
-        let cluster: ClusterFile = serde_json::from_str(&file).context("cluster.json of torc dev")?;
-        self.pids = cluster.nodes.iter().map(|node| node.pid).collect();
-        self.http = cluster.nodes.iter().map(|node| node.http.clone()).collect();
-        self.addresses = cluster.nodes.into_iter().map(|node| node.resp).collect();
+        let ready = ready.with_context(|| format!("see {}/dev.log", self.folder.display()))?;
+        let nodes: Vec<ClusterNode> = serde_json::from_value(ready.nodes.into())?;
+        self.pids = nodes.iter().map(|node| node.pid).collect();
+        self.http = nodes.iter().map(|node| node.http.clone()).collect();
+        self.addresses = nodes.into_iter().map(|node| node.resp).collect();
         Ok(())
     }
 
@@ -458,13 +438,6 @@ pub fn emptied(folder: PathBuf) -> anyhow::Result<PathBuf> {
     }
     std::fs::create_dir_all(&folder)?;
     Ok(folder)
-}
-
-/// The configuration of a node that is called as its folder; `more` are lines of it.
-pub fn torc_config(folder: &Path, base_port: u16, more: &str) -> String {
-    let name = toml::Value::String(folder.file_name().unwrap_or_default().display().to_string());
-    let folder = toml::Value::String(folder.display().to_string());
-    format!("name = {name}\ndir = {folder}\nbase_port = {base_port}\n{more}\n")
 }
 
 /// Whether a server says PONG: one that still loads its data says something else.

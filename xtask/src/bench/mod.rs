@@ -7,7 +7,6 @@
 mod context;
 mod entrants;
 mod measuring;
-mod nodes;
 mod options;
 mod parts;
 mod results;
@@ -26,14 +25,17 @@ use self::measuring::load::Generator;
 pub use self::options::Options;
 use self::options::Part;
 pub use self::parts::etcd::build as build_etcd;
-use self::parts::{counts, data_centres, etcd, level, merging, restarts, security, single, size, upkeep, ycsb};
+use self::parts::{counts, etcd, level, merging, security, single, size, upkeep, ycsb};
 use self::results::Results;
 use crate::server;
 
 const FOLDER: &str = "target/bench";
+const NOW_TESTS: &str = "the parts restarts and data-centres are tests: run \
+    `cargo test -p torc --test it -- --ignored merging::restarts nothing_crosses_the_link`";
 
 /// Builds, measures, prints, and writes `bench.json` and `bench.md` into `target/bench`.
 pub fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
+    ensure!(!options.wants(Part::Restarts) && options.restarts.is_none(), NOW_TESTS);
     let bench = prepare(root, options)?;
     let folder = root.join(FOLDER);
     let pace = options.common_pace();
@@ -122,8 +124,7 @@ fn measure(bench: &Bench, results: &mut Results) -> anyhow::Result<()> {
             Part::Upkeep => upkeep::measure(bench, disks, &mut results.upkeep)?,
             Part::Level => level::measure(bench, disks, &mut results.level)?,
             Part::Merging => merging::measure(bench, disks, &mut results.merging)?,
-            Part::Restarts => restarts::measure(bench, disks, &mut results.restarts)?,
-            Part::DataCentres => data_centres::measure(bench, disks, &mut results.data_centres)?,
+            Part::Restarts => unreachable!("`run` refuses it"),
             Part::Etcd => etcd::measure(bench, disks, &mut results.etcd)?,
             Part::Watches => etcd::watches::measure(bench, disks, &mut results.watches)?,
             Part::Security => results.security = Some(security::measure(root, bench, bench.before.as_deref())?),

@@ -34,7 +34,7 @@ pub struct Options {
     /// Measure this `torc` instead of one that is built now with the profile `release`.
     #[arg(long, value_name = "FILE")]
     pub(super) program: Option<PathBuf>,
-    /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security and data-centres.
+    /// An older `torc`. It replaces the other stores in single and ycsb, and is added in security.
     #[arg(long, value_name = "FILE")]
     pub(super) before: Option<PathBuf>,
     /// The other stores in single, ycsb and counts; with no name, none [default: all, or none with --before].
@@ -55,7 +55,7 @@ pub struct Options {
     /// Commands that a connection sends at once in single, ycsb and merging.
     #[arg(long, value_delimiter = ',', default_value = "1,16", value_parser = value_parser!(u64).range(1..))]
     pub(super) pipelines: Vec<u64>,
-    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep, merging, data-centres and counts.
+    /// Multiplies the keys and elements of single, etcd, ycsb, upkeep, merging and counts.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = positive)]
     scale: f64,
     /// Writes a second at which etcd's latency is compared [default: half of what the slowest side reaches], and keys
@@ -76,9 +76,9 @@ pub struct Options {
     /// For how long they may rise [default: 2 to 25, by the kind of keys]. With less, a short run shows growth.
     #[arg(long, value_name = "MINUTES", value_parser = positive)]
     pub(super) rise_minutes: Option<f64>,
-    /// How often a node is killed in the part `restarts`, and how often one is stopped.
-    #[arg(long, value_name = "COUNT", default_value_t = 100)]
-    pub(super) restarts: usize,
+    /// Only says where the part `restarts` is.
+    #[arg(long, hide = true)]
+    pub(super) restarts: Option<usize>,
     #[command(flatten)]
     pub(super) counts: CountsOptions,
 }
@@ -97,10 +97,9 @@ pub(super) enum Part {
     Level,
     /// INCR and SADD in a merging bucket, against HSET in an lww bucket.
     Merging,
-    /// The stored size of a counter whose nodes restart.
+    /// Only names the tests that check this.
+    #[value(hide = true, alias = "data-centres")]
     Restarts,
-    /// The latency of updates at local quorums, in two data centres 80 ms apart.
-    DataCentres,
     /// Three nodes against etcd.
     #[value(alias = "cluster")]
     Etcd,
@@ -267,7 +266,7 @@ impl Options {
     pub(super) fn wants(&self, part: Part) -> bool {
         // The other parts have nothing of Redis's to be checked against.
         let is_possible = !self.self_check || part == Part::Single;
-        let is_usual = !matches!(part, Part::Size | Part::Counts);
+        let is_usual = !matches!(part, Part::Size | Part::Counts | Part::Restarts);
         is_possible && self.only.map_or(is_usual, |only| only == part)
     }
 

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use serde::Serialize;
 
 use super::measuring::load::Disk;
-use super::parts::{counts, data_centres, etcd, level, merging, restarts, security, single, size, upkeep, ycsb};
+use super::parts::{counts, etcd, level, merging, security, single, size, upkeep, ycsb};
 
 /// All that was measured, as written to the JSON file.
 #[derive(Debug, Default, Serialize)]
@@ -32,10 +32,6 @@ pub struct Results {
     pub level: Option<level::Level>,
     /// The CPU time of counters and sets that merge.
     pub merging: Option<merging::Merging>,
-    /// The size of a counter whose nodes restart.
-    pub restarts: Option<restarts::Restarts>,
-    /// Latency at local quorums.
-    pub data_centres: Option<data_centres::DataCentres>,
     /// Three nodes against etcd.
     pub etcd: Option<etcd::AgainstEtcd>,
     /// Many watchers, and the cost of the change feed.
@@ -80,12 +76,6 @@ pub fn markdown(results: &Results) -> String {
     }
     if let Some(merging) = &results.merging {
         merging.append(&mut text);
-    }
-    if let Some(restarts) = &results.restarts {
-        restarts.append(&mut text);
-    }
-    if let Some(data_centres) = &results.data_centres {
-        data_centres.append(&mut text);
     }
     if let Some(etcd) = &results.etcd {
         etcd.append(&mut text);

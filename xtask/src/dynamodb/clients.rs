@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde_json::json;
+use torc_testkit::client::Client;
 
 use super::Tools;
 use crate::base::retry::retry_for;
 use crate::children::{self, Running};
-use crate::client::Client;
 use crate::leader::Leader;
 use crate::packages::{ensure_all, from_conda_forge};
 use crate::server::{self, Server};

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use torc_testkit::node::Node;
 
-use super::cluster::Node;
 use crate::base::draw::Draw;
 
 const WAIT_TIME_MAX: Duration = Duration::from_secs(300);
@@ -64,7 +64,7 @@ pub fn poll(mut holds: impl FnMut() -> anyhow::Result<bool>) -> anyhow::Result<(
 
 /// The folder in `/proc` of the node's thread with this name.
 fn thread_of(node: &Node, name: &str) -> anyhow::Result<PathBuf> {
-    let threads = std::fs::read_dir(format!("/proc/{}/task", node.process()?.pid()))?;
+    let threads = std::fs::read_dir(format!("/proc/{}/task", node.pid()?))?;
     let is_named = |path: &PathBuf| std::fs::read_to_string(path.join("comm")).is_ok_and(|comm| comm.trim() == name);
     let found = threads.flatten().map(|entry| entry.path()).find(is_named);
     found.with_context(|| format!("the node has no thread {name}"))

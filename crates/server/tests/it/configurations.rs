@@ -15,7 +15,9 @@ const CARTS: &str = "[[buckets]]\nname = 'carts'\nn = 2\nw = 'all'\n";
 fn list_members(cluster: &Cluster, at: usize, more: &str) {
     let node = &cluster[at];
     let mut text = format!("name = '{}'\ndir = {:?}\nmemory_max = '64MiB'\n", node.name, node.dir);
-    for Node { name, base_port, .. } in cluster.nodes.iter().cycle().skip(at).take(cluster.nodes.len()) {
+    for member in cluster.nodes.iter().cycle().skip(at).take(cluster.nodes.len()) {
+        let name = &member.name;
+        let base_port = member.base_port;
         text += &format!("[[members]]\nname = '{name}'\nbase_port = {base_port}\nrack = 'of-{name}'\n");
     }
     std::fs::write(&node.config, text + more).expect("a file");

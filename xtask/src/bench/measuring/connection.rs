@@ -22,13 +22,6 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Opens a connection to a bucket of Torc.
-    pub fn open_in(address: &str, bucket: &str) -> anyhow::Result<Self> {
-        let mut connection = Self::open(address, 0)?;
-        connection.ask(&["TORC.USE", bucket])?;
-        Ok(connection)
-    }
-
     /// Sends a command. The reply has to be a status, a number or a string.
     pub fn ask(&mut self, words: &[impl AsRef<[u8]>]) -> anyhow::Result<String> {
         let command = String::from_utf8_lossy(words[0].as_ref());

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::anyhow;
 use serde::Serialize;
 use serde_json::json;
+use torc_testkit::client::Client;
 
 use crate::bench::context::Bench;
 use crate::bench::measuring::connection::Connection;
@@ -15,7 +16,6 @@ use crate::bench::measuring::load::Disk;
 use crate::bench::measuring::numbers::grouped;
 use crate::bench::options::Life;
 use crate::children;
-use crate::client::Client;
 use crate::server::{Durability, Kind, Server};
 
 const CONNECTIONS: u64 = 48;

@@ -1,11 +1,9 @@
 //! The benchmarks themselves, one for each value of `--only`.
 
 pub mod counts;
-pub mod data_centres;
 pub mod etcd;
 pub mod level;
 pub mod merging;
-pub mod restarts;
 pub mod security;
 pub mod single;
 pub mod size;

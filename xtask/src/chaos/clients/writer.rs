@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use torc_testkit::client::Client;
+use torc_testkit::http::Answer;
 
 use super::known::Known;
 use crate::base::draw::Draw;
@@ -15,7 +17,6 @@ use crate::base::retry::retry_for;
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::node::Standing;
 use crate::chaos::options::Options;
-use crate::client::{Answer, Client};
 
 /// These keys get most requests. The others lie still for long, so no read or write repairs what a move has lost of
 /// them.
@@ -137,22 +138,23 @@ impl Writer {
         // What was never seen can't be deleted.
         let deletes = deletes && context.is_some();
         let number = self.keys[key].known.next(deletes);
+        let header = context.as_deref().map(|context| ("torc-context", context));
         let answer = if deletes {
             self.ask(key, &format!("delete {number}"), |client, url| {
-                client.delete(url, context.as_deref())
+                client.send("DELETE", url, header.as_slice(), "")
             })
         } else {
             let value = format!("{number} {}", "x".repeat(self.draw.below(VALUE_BYTES_MAX) as usize));
             self.ask(key, &format!("put {number}"), |client, url| {
-                client.put(url, context.as_deref(), &value)
+                client.send("PUT", url, header.as_slice(), &value)
             })
         };
         let mut tally = self.tally.lock().expect("no holder panics");
         match answer {
             Ok(answer) => {
                 tally.writes += 1;
-                tally.sloppy += u64::from(answer.sloppy);
-                self.keys[key].known.acknowledged(number, deletes, answer.context);
+                tally.sloppy += u64::from(is_sloppy(&answer));
+                self.keys[key].known.acknowledged(number, deletes, context_of(&answer));
             }
             Err(error) => *tally.errors.entry(format!("write: {error}")).or_default() += 1,
         }
@@ -172,7 +174,7 @@ impl Writer {
             }
             self.keys[key].known.shown_strictly(&shown);
         }
-        self.keys[key].known.shown(&shown, answer.context);
+        self.keys[key].known.shown(&shown, context_of(&answer));
         Ok(())
     }
 
@@ -200,7 +202,7 @@ impl Writer {
             .push(took.as_micros() as u32);
         let outcome = match &answer {
             Ok(answer) if answer.status != 204 => format!("{:?}", numbers(answer)),
-            Ok(answer) if answer.sloppy => "acknowledged with fallbacks".to_owned(),
+            Ok(answer) if is_sloppy(answer) => "acknowledged with fallbacks".to_owned(),
             Ok(_) => "acknowledged".to_owned(),
             Err(error) => error.clone(),
         };
@@ -246,21 +248,34 @@ impl Writer {
 
 /// The answer, if the request was carried out.
 fn served(answer: Answer) -> Result<Answer, String> {
+    let body = answer.json_or_null();
+    let error = body["error"]
+        .as_str()
+        .map_or_else(|| format!("status {}", answer.status), str::to_owned);
     match answer.status {
         200 | 204 | 300 => Ok(answer),
-        404 if answer.error() == "not_found" => Ok(answer),
-        _ if answer.is_unknown() => Err(format!("{} (unknown)", answer.error())),
-        _ => Err(answer.error()),
+        404 if error == "not_found" => Ok(answer),
+        500.. if body["outcome"] != "not_applied" => Err(format!("{error} (unknown)")),
+        _ => Err(error),
     }
+}
+
+fn context_of(answer: &Answer) -> Option<String> {
+    answer.header("torc-context").map(str::to_owned)
+}
+
+/// True if fallbacks have taken the write in place of replicas.
+fn is_sloppy(answer: &Answer) -> bool {
+    answer.header("torc-sloppy") == Some("true")
 }
 
 /// The numbers of all values that an answer shows: the text itself, or JSON with all siblings in base64.
 fn numbers(answer: &Answer) -> Vec<u64> {
     let number = |text: &str| text.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(0);
     match answer.status {
-        200 => vec![number(&answer.body)],
+        200 => vec![number(&answer.text())],
         300 => {
-            let body: serde_json::Value = serde_json::from_str(&answer.body).unwrap_or_default();
+            let body = answer.json_or_null();
             let siblings = body["siblings"].as_array().cloned().unwrap_or_default();
             let values = siblings
                 .iter()
@@ -306,9 +321,8 @@ mod tests {
     fn siblings_are_read_from_json() {
         let answer = Answer {
             status: 300,
-            context: None,
-            sloppy: false,
-            body: r#"{"siblings":[{"value":"MTIgeHh4"},{"value":"NyB4"}]}"#.to_owned(),
+            headers: Vec::new(),
+            body: r#"{"siblings":[{"value":"MTIgeHh4"},{"value":"NyB4"}]}"#.into(),
         };
         assert_eq!(numbers(&answer), [12, 7]);
     }

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
+use torc_testkit::client::Client;
 
 use super::access::Access;
 use super::node::{Node, Standing};
 use super::view::View;
 use crate::base::retry::retry_for;
-use crate::client::Client;
 use crate::server;
 
 /// Members and spare nodes together.
@@ -131,7 +131,7 @@ impl Cluster {
             node.start_empty(if members.is_empty() { &new } else { &members }, *capacity)?;
         }
         for node in &new {
-            retry_for(ORDER_TIME_MAX, || node.ask("/readyz")).with_context(|| node.last_words())?;
+            node.ready_within(ORDER_TIME_MAX)?;
             node.set_standing(Standing::Member);
         }
         Ok(new)

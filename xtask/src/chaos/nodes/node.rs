@@ -2,21 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::fs::Permissions;
+use std::ops::Deref;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use rustix::process::Signal;
 use serde_json::Value;
-use torc_testkit::process::{self, Process};
+use torc_testkit::client::Client;
+use torc_testkit::node;
 
 use super::access::Access;
 use super::view::View;
 use crate::base::retry::retry_for;
-use crate::client::Client;
 use crate::{children, server};
 
 const STOP_TIME_MAX: Duration = Duration::from_secs(30);
@@ -35,11 +36,10 @@ pub enum Standing {
 
 /// One node, running or not.
 pub struct Node {
-    pub name: String,
+    plain: node::Node,
     pub dc: String,
     /// The name of the node's machine: the node's own name, unless it shares one.
     pub machine: String,
-    pub dir: PathBuf,
     /// A bit was flipped in its directory.
     pub is_damaged: AtomicBool,
     /// Further settings, appended to the node's configuration.
@@ -47,12 +47,17 @@ pub struct Node {
     /// The program that the node runs from its next start on.
     pub program: Mutex<PathBuf>,
     pub access: Arc<Access>,
-    base_port: u16,
     partitions: u32,
-    config: PathBuf,
     standing: Mutex<Standing>,
-    process: Mutex<Option<Process>>,
     peak_bytes: AtomicU64,
+}
+
+impl Deref for Node {
+    type Target = node::Node;
+
+    fn deref(&self) -> &node::Node {
+        &self.plain
+    }
 }
 
 impl Node {
@@ -67,19 +72,15 @@ impl Node {
         access: &Arc<Access>,
     ) -> Self {
         Self {
-            dir: dir.join(&name),
-            config: dir.join(format!("{name}.toml")),
-            machine: name.clone(),
-            name,
+            plain: node::Node::new(&name, base_port, dir),
+            machine: name,
             dc,
             is_damaged: AtomicBool::new(false),
             settings: Mutex::default(),
             access: Arc::clone(access),
-            base_port,
             partitions,
             program: Mutex::new(program.to_owned()),
             standing: Mutex::new(Standing::Spare),
-            process: Mutex::new(None),
             peak_bytes: AtomicU64::new(0),
         }
     }
@@ -104,10 +105,7 @@ impl Node {
 
     /// Writes the node's configuration. `join` are the nodes that it asks if its directory is empty.
     pub fn configure(&self, join: &[&Self], capacity: u64) -> anyhow::Result<()> {
-        let join: Vec<_> = join
-            .iter()
-            .map(|node| format!("127.0.0.1:{}", node.base_port + 1))
-            .collect();
+        let join: Vec<_> = join.iter().map(|node| node.peer_address()).collect();
         let Self { dc, partitions, .. } = self;
         let settings = self.settings.lock().expect("no holder panics");
         // A node that is alone on its machine names none, as is the default.
@@ -119,10 +117,7 @@ impl Node {
             "join = {join:?}\ndc = {dc:?}\n{machine}capacity = {capacity}\npartitions = {partitions}\n\
              allow_faults = true\nmemory_max = \"{MEMORY_MAX_MIB}MiB\"\n{settings}"
         );
-        Ok(std::fs::write(
-            &self.config,
-            server::torc_config(&self.dir, self.base_port, &more),
-        )?)
+        self.write_config(&more)
     }
 
     /// A token that no node has yet.
@@ -181,48 +176,19 @@ impl Node {
             // A flipped bit may be met at any later start. The flag sets aside only data that can't be opened.
             .args(self.is_damaged.load(Ordering::Relaxed).then_some("--rebuild"))
             .env("TORC_CLOCK_OFFSET_MS", clock_offset_ms.to_string());
-        let process = Process::start(&mut command).context("cannot start `torc serve`")?;
-        *self.process.lock().expect("no holder panics") = Some(process);
-        Ok(())
-    }
-
-    /// True if its process has ended by itself.
-    pub fn has_ended(&self) -> bool {
-        let mut process = self.process.lock().expect("no holder panics");
-        process.as_mut().and_then(Process::status).is_some()
+        self.spawn(&mut command)
     }
 
     /// Waits until a node that was removed has ended by itself.
     pub fn await_end(&self) -> anyhow::Result<()> {
-        retry_for(STOP_TIME_MAX, || {
-            ensure!(self.has_ended(), "{} was removed and still runs", self.name);
-            Ok(())
-        })?;
-        self.kill();
+        self.peak_bytes();
+        self.ended_within(STOP_TIME_MAX).context("after its removal")?;
         self.set_standing(Standing::Spare);
         Ok(())
     }
 
-    /// All that its processes have said.
-    pub fn log(&self) -> String {
-        process::log_of(&self.config)
-    }
-
-    /// The last line of its log.
-    pub fn last_words(&self) -> String {
-        self.log().lines().last().unwrap_or_default().to_owned()
-    }
-
     pub fn resp_port(&self) -> u16 {
         self.base_port + 3
-    }
-
-    pub fn dynamodb_address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 4)
-    }
-
-    pub fn url(&self, path: &str) -> String {
-        format!("http://127.0.0.1:{}{path}", self.base_port + 2)
     }
 
     /// A GET that has to succeed.
@@ -256,27 +222,22 @@ impl Node {
 
     pub fn signal(&self, signal: Signal) {
         self.peak_bytes();
-        if let Some(process) = &mut *self.process.lock().expect("no holder panics")
-            && process.status().is_none()
-        {
-            let _ = process.signal(signal);
-        }
+        self.plain.signal(signal);
     }
 
     /// kill -9.
     pub fn kill(&self) {
         self.peak_bytes();
-        *self.process.lock().expect("no holder panics") = None;
+        self.plain.kill();
     }
 
     /// SIGTERM, and waits for a clean end.
     pub fn stop(&self) -> anyhow::Result<()> {
-        self.peak_bytes();
-        let Some(process) = self.process.lock().expect("no holder panics").take() else {
+        if !self.is_running() {
             return Ok(());
-        };
-        let status = process.stop(STOP_TIME_MAX);
-        let status = status.with_context(|| format!("{} still ran {STOP_TIME_MAX:?} after SIGTERM", self.name))?;
+        }
+        self.signal(Signal::TERM);
+        let status = self.ended_within(STOP_TIME_MAX)?;
         if !status.success() && self.standing() == Standing::Member {
             bail!("{} ended with {status}: {}", self.name, self.last_words());
         }
@@ -297,9 +258,6 @@ impl Node {
     }
 
     fn status_bytes(&self, field: &str) -> u64 {
-        let process = self.process.lock().expect("no holder panics");
-        process
-            .as_ref()
-            .map_or(0, |process| children::memory_bytes(process.pid(), field))
+        self.pid().map_or(0, |pid| children::memory_bytes(pid, field))
     }
 }

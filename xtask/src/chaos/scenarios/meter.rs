@@ -7,11 +7,11 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use torc_testkit::client::Client;
 
 use crate::chaos::clients::writer::{AT_LEAVER, Totals, Writer, all_at_once, under_load};
 use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::node::Node;
-use crate::client::Client;
 
 /// The capacities of the nodes in the order in which they join. The last ones leave first.
 pub const CAPACITIES: [u64; 9] = [4, 4, 1, 4, 4, 1, 4, 4, 1];

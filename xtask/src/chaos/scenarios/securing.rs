@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde_json::{Value, json};
+use torc_testkit::client::Client;
 
 use super::upgrade::{serve, step};
 use crate::base::retry::retry_for;
@@ -17,7 +18,6 @@ use crate::chaos::nodes::cluster::Cluster;
 use crate::chaos::nodes::connection::Connection;
 use crate::chaos::nodes::node::{Node, Standing};
 use crate::chaos::reporting::mark::Mark;
-use crate::client::Client;
 
 const EXCEPTIONS: [&str; 3] = ["plain_peers", "plain_clients", "anonymous"];
 const WAIT_TIME_MAX: Duration = Duration::from_secs(120);

@@ -115,8 +115,6 @@ impl Cluster {
         let at = self.nodes.len();
         let base_port = self.turn.base_port() + 10 * at as u16;
         let node = Node::new(&format!("n{}", at + 1), base_port, self.dir.path());
-        let name = &node.name;
-        let dir = node.dir.display();
         let common = &self.common;
         // Nodes of one, two and three threads: nothing that others see depends on their number.
         let shards = if common.contains("shards") {
@@ -124,8 +122,7 @@ impl Cluster {
         } else {
             format!("shards = {}", at % 3 + 1)
         };
-        let text = format!("name = \"{name}\"\ndir = \"{dir}\"\nbase_port = {base_port}\n{shards}\n{common}");
-        std::fs::write(&node.config, text).expect("a configuration file");
+        node.write_config(&format!("{shards}\n{common}")).expect("writable");
         self.nodes.push(node);
         &mut self.nodes[at]
     }

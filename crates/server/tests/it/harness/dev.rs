@@ -1,6 +1,5 @@
 //! A running `torc dev`; its nodes end with it.
 
-use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -8,6 +7,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use torc_testkit::dev::{Ready, await_ready};
 
 use super::node::TORC;
 use super::system::has_ended;
@@ -34,27 +34,13 @@ impl Dev {
             .process_group(0)
             .spawn()
             .expect("torc starts");
-        let out = BufReader::new(process.stdout.take().expect("a pipe"));
-        let mut lines = Vec::new();
-        for line in out.lines() {
-            lines.push(line.expect("text"));
-            if lines.last().is_some_and(|line| line == "ready") {
-                break;
-            }
-        }
-        if lines.last().is_none_or(|line| line != "ready") {
+        let Ready { lines, nodes } = await_ready(&mut process, dir).unwrap_or_else(|error| {
             let _ = process.kill();
             let _ = process.wait();
             let errors = std::fs::read_to_string(dir.with_extension("stderr")).unwrap_or_default();
-            panic!("never ready: {lines:?}\n{errors}");
-        }
-        let file = std::fs::read_to_string(dir.join("cluster.json")).expect("cluster.json is there when it is ready");
-        let file: Value = serde_json::from_str(&file).expect("JSON");
-        Self {
-            process,
-            lines,
-            nodes: file["nodes"].as_array().expect("nodes").clone(),
-        }
+            panic!("{error:#}\n{errors}");
+        });
+        Self { process, lines, nodes }
     }
 
     pub fn text(&self, node: usize, field: &str) -> &str {

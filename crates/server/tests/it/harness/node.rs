@@ -1,15 +1,15 @@
 //! One `torc serve` process: started, asked, killed.
 
-use std::path::{Path, PathBuf};
+use std::ops::{Deref, DerefMut};
+use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
-use torc_testkit::http::{self, Answer, Http};
-use torc_testkit::process::{self, Process};
+use torc_testkit::http::{Answer, Http};
+use torc_testkit::{node, process};
 
-use super::eventually;
 use super::resp::{Reply, Resp};
 
 /// The program under test.
@@ -19,28 +19,34 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A node, running or not.
 pub struct Node {
-    pub name: String,
-    pub base_port: u16,
-    pub dir: PathBuf,
-    pub config: PathBuf,
+    plain: node::Node,
     pub open_files_max: Option<u32>,
     /// What its clients show, at a secured node.
     pub key: Option<String>,
     pub variables: Vec<(&'static str, std::ffi::OsString)>,
-    process: Option<Process>,
+}
+
+impl Deref for Node {
+    type Target = node::Node;
+
+    fn deref(&self) -> &node::Node {
+        &self.plain
+    }
+}
+
+impl DerefMut for Node {
+    fn deref_mut(&mut self) -> &mut node::Node {
+        &mut self.plain
+    }
 }
 
 impl Node {
     pub fn new(name: &str, base_port: u16, dir: &Path) -> Self {
         Self {
-            name: name.to_owned(),
-            base_port,
-            dir: dir.join(name),
-            config: dir.join(format!("{name}.toml")),
+            plain: node::Node::new(name, base_port, dir),
             open_files_max: None,
             key: None,
             variables: Vec::new(),
-            process: None,
         }
     }
 
@@ -51,7 +57,7 @@ impl Node {
 
     /// The same with more flags.
     pub fn start_with(&mut self, flags: &[&str]) {
-        assert!(self.process.is_none(), "{} runs already", self.name);
+        assert!(!self.is_running(), "{} runs already", self.name);
         let torc = match self.open_files_max {
             None => Command::new(TORC),
             Some(most) => {
@@ -63,50 +69,28 @@ impl Node {
         };
         let mut command = process::serve(torc, &self.config).expect("a log file");
         command.args(flags).envs(self.variables.clone()).stdout(Stdio::null());
-        self.process = Some(Process::start(&mut command).expect("torc starts"));
+        self.spawn(&mut command).expect("torc starts");
     }
 
     /// Waits until the node says that its data can be relied on.
     pub fn await_ready(&mut self) {
-        let address = self.http_address();
-        eventually(&format!("{} ready", self.name), READY_TIME_MAX, || {
-            if let Some(status) = self.process.as_mut().and_then(Process::status) {
-                panic!("{} ended ({status}) before it was ready:\n{}", self.name, self.log());
-            }
-            http::is_ready(&address)
-        });
-    }
-
-    pub fn log(&self) -> String {
-        process::log_of(&self.config)
+        self.ready_within(READY_TIME_MAX).expect("the node gets ready");
     }
 
     pub fn is_running(&self) -> bool {
-        self.process.is_some()
+        self.plain.is_running()
     }
 
     pub fn pid(&self) -> u32 {
-        self.process.as_ref().map(Process::pid).expect("the node runs")
+        self.plain.pid().expect("the node runs")
     }
 
     pub fn http_address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 2)
+        self.plain.http_address()
     }
 
     pub fn resp_address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 3)
-    }
-
-    pub fn dynamodb_address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 4)
-    }
-
-    pub fn memcached_address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 5)
-    }
-
-    pub fn peer_address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 1)
+        self.plain.resp_address()
     }
 
     pub fn http(&self) -> Http {
@@ -171,7 +155,7 @@ impl Node {
 
     /// kill -9, and waits until it is dead.
     pub fn kill(&mut self) {
-        self.process = None;
+        self.plain.kill();
     }
 
     /// SIGTERM, and waits for a clean end.
@@ -181,15 +165,9 @@ impl Node {
         assert!(status.success(), "{} stopped with {status}:\n{}", self.name, self.log());
     }
 
-    pub fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().expect("the node runs");
-        process.signal(signal).expect("a child of ours");
-    }
-
     /// Waits until the process has ended.
     pub fn await_end(&mut self) -> ExitStatus {
-        let status = self.process.take().expect("the node runs").await_end(STOP_TIME_MAX);
-        status.unwrap_or_else(|| panic!("{} did not end within {STOP_TIME_MAX:?}", self.name))
+        self.ended_within(STOP_TIME_MAX).expect("the node ends")
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use torc_testkit::wan::{Link, Wan};
 
+use super::data::using;
 use crate::harness::{Cluster, Node, Reply, Resp, Settings, done, eventually, quick_disk, torc};
 
 const NODES: usize = 6;
@@ -27,10 +28,7 @@ const FIVE_MINUTES: Duration = Duration::from_secs(5 * 60);
 fn an_increment_at_local_quorum_is_answered_while_nothing_crosses_the_link() {
     let (cluster, wan) = start();
     let keys = Vec::from_iter((0..KEYS).map(|number| format!("counter-{number}")));
-    let primary = |key| cluster[0].json(&format!("/v1/ring?bucket={BUCKET}&key={key}"))["homes"][0].take();
-    let primaries = Vec::from_iter(keys.iter().map(primary));
-    let is_east = |name: &Value| cluster.nodes[..NODES / 2].iter().any(|node| *name == node.name);
-    assert!(primaries.iter().any(is_east) && !primaries.iter().all(is_east));
+    assert_primaries_on_both_sides(&cluster, BUCKET, &keys);
     let mut clients = Vec::from_iter(cluster.nodes.iter().map(connect));
 
     // No node knows yet that the link is gone, so one that relied on the other side would ask it in vain.
@@ -50,6 +48,27 @@ fn an_increment_at_local_quorum_is_answered_while_nothing_crosses_the_link() {
         ..Written::default()
     };
     written.check(&cluster);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn other_updates_at_local_quorum_are_answered_while_nothing_crosses_the_link() {
+    let (cluster, wan) = start();
+    make_bucket(&cluster, "plain", "lww");
+    let keys = Vec::from_iter((0..KEYS).map(|number| format!("key-{number}")));
+    let mut clients = [("plain", "HSET KEY field value"), (BUCKET, "SADD KEY member")].map(|(bucket, write)| {
+        assert_primaries_on_both_sides(&cluster, bucket, &keys);
+        (using(&cluster[0], bucket), write)
+    });
+    wan.set(Link::Held);
+    for key in &keys {
+        for (client, write) in &mut clients {
+            for line in [*write, "EXPIRE KEY 3600", "DEL KEY"].map(|line| line.replace("KEY", key)) {
+                assert_eq!(client.call(&line), Reply::Integer(1), "{line}");
+            }
+        }
+    }
+    assert_cut(&cluster[0]);
 }
 
 #[test]
@@ -121,18 +140,19 @@ fn start() -> (Cluster, Wan) {
         std::fs::write(&node.config, wan.settings(at) + &rest.join("\n")).expect("writable");
     }
     cluster.start_all();
-    let placement = json!({"east": 3, "west": 3});
-    let quorum = "local_quorum";
-    let settings = json!({"conflict": "merge", "placement": placement, "r": quorum, "w": quorum});
-    cluster.make_bucket(BUCKET, &settings.to_string());
-    done(&torc(&cluster, &["cluster", "wait", "--timeout", "60"]));
+    make_bucket(&cluster, BUCKET, "merge");
     (cluster, wan)
 }
 
+fn make_bucket(cluster: &Cluster, name: &str, conflict: &str) {
+    let placement = json!({"east": 3, "west": 3});
+    let settings = json!({"conflict": conflict, "placement": placement, "r": "local_quorum", "w": "local_quorum"});
+    cluster.make_bucket(name, &settings.to_string());
+    done(&torc(cluster, &["cluster", "wait", "--timeout", "60"]));
+}
+
 fn connect(node: &Node) -> Resp {
-    let mut client = node.resp();
-    assert_eq!(client.call(&format!("TORC.USE {BUCKET}")), Reply::ok());
-    client
+    using(node, BUCKET)
 }
 
 /// A read that needs both data centres.
@@ -140,6 +160,13 @@ fn read_across(node: &Node) -> Reply {
     let mut client = connect(node);
     assert_eq!(client.call("TORC.QUORUM each_quorum each_quorum"), Reply::ok());
     client.call("GET absent")
+}
+
+fn assert_primaries_on_both_sides(cluster: &Cluster, bucket: &str, keys: &[String]) {
+    let primary = |key| cluster[0].json(&format!("/v1/ring?bucket={bucket}&key={key}"))["homes"][0].take();
+    let primaries = Vec::from_iter(keys.iter().map(primary));
+    let is_east = |name: &Value| cluster.nodes[..NODES / 2].iter().any(|node| *name == node.name);
+    assert!(primaries.iter().any(is_east) && !primaries.iter().all(is_east));
 }
 
 fn assert_cut(node: &Node) {

@@ -3,3 +3,4 @@
 mod commands;
 mod data;
 mod data_centres;
+mod restarts;

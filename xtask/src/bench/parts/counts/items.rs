@@ -3,8 +3,7 @@
 use std::time::SystemTime;
 
 use serde_json::{Value, json};
-
-use crate::client::DYNAMODB_HEADERS;
+use torc_testkit::client::DYNAMODB_HEADERS;
 
 pub const TABLE: &str = "small";
 /// The items of the table, before `--scale`. Each has a partition of its own.

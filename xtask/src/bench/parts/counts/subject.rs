@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use serde_json::json;
+use torc_testkit::client::Client;
 use torc_testkit::process;
 
 use super::callgrind::{Callgrind, WAIT_TIME_MAX};
@@ -22,7 +23,6 @@ use crate::bench::entrants::Mode;
 use crate::bench::measuring::connection::Connection;
 use crate::bench::options::Case;
 use crate::bench::rival::Rival;
-use crate::client::Client;
 use crate::leader::Leader;
 use crate::server::{self, Durability};
 

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
+use torc_testkit::client::Client;
 
 use super::{RUN_TIME_MAX, build};
 use crate::bench::context::Bench;
@@ -12,7 +13,6 @@ use crate::bench::measuring::load::Disk;
 use crate::bench::measuring::numbers::grouped;
 use crate::bench::measuring::run::{Pace, Run, Runs};
 use crate::children;
-use crate::client::Client;
 use crate::server::{Durability, Kind, Server};
 
 const PACE: Pace = Pace {

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use serde_json::json;
+use torc_testkit::client::Client;
 
 use crate::base::retry::retry_for;
 use crate::bench::context::KEYS;
-use crate::client::Client;
 use crate::{children, server};
 
 pub const USER: &str = "bench";

@@ -40,7 +40,7 @@ struct Cost {
 
 pub fn measure(bench: &Bench, count: u64, stages: &mut Vec<Stage>) -> anyhow::Result<()> {
     let folder = bench.fresh("size")?;
-    let mut node = Node::new(bench, folder.join("n1"), server::free_base_port()?, "")?;
+    let mut node = Node::new(bench, &folder, "n1", server::free_base_port()?, "")?;
     node.start()?;
     node.await_ready()?;
     let read_time = Duration::from_secs_f64(READ_FACTOR * bench.generator.seconds);
@@ -56,7 +56,7 @@ pub fn measure(bench: &Bench, count: u64, stages: &mut Vec<Stage>) -> anyhow::Re
 }
 
 fn grow(node: &mut Node, written: u64, count: u64, read_time: Duration) -> anyhow::Result<Stage> {
-    let addresses = [node.address()];
+    let addresses = [node.resp_address()];
     let load = Cost::of(node, || {
         keys::write(&addresses, written..count, Version::First)?;
         Ok(count - written)

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
+use torc_testkit::client::Client;
 
 use super::keys::{self, Version};
 use super::node::{Node, WAIT_MAX, bytes_in};
@@ -13,7 +14,6 @@ use super::records::check_all;
 use crate::base::retry::retry_for;
 use crate::bench::context::Bench;
 use crate::bench::measuring::numbers::grouped;
-use crate::client::Client;
 use crate::server;
 
 const FOUNDERS: usize = 3;
@@ -59,11 +59,11 @@ fn live(bench: &Bench, count: u64, events: &mut Vec<Event>) -> anyhow::Result<()
     let join = Vec::from_iter((0..FOUNDERS).map(|index| format!("127.0.0.1:{}", port(index) + 1)));
     let to = toml::Value::String(backups.display().to_string());
     let more = format!("join = {join:?}\n[backup]\nto = {to}");
-    let node = |index: usize| Node::new(bench, folder.join(format!("n{}", index + 1)), port(index), &more);
+    let node = |index: usize| Node::new(bench, &folder, &format!("n{}", index + 1), port(index), &more);
     let mut nodes = (0..FOUNDERS).map(node).collect::<anyhow::Result<Vec<_>>>()?;
     nodes.iter_mut().try_for_each(Node::start)?;
     settle(&mut nodes)?;
-    let addresses = Vec::from_iter(nodes.iter().map(Node::address));
+    let addresses = Vec::from_iter(nodes.iter().map(|node| node.resp_address()));
 
     let mut time = |name, nodes: &mut Vec<Node>, work: &dyn Fn(&mut Vec<Node>) -> anyhow::Result<()>| {
         let begun = Instant::now();

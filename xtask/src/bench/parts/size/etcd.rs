@@ -53,7 +53,7 @@ pub fn measure(bench: &Bench, megabytes: u64, stages: &mut Vec<Stage>) -> anyhow
             addresses(1),
             port(index) + 6
         );
-        Node::new(bench, folder.join(format!("n{}", index + 1)), port(index), &more)
+        Node::new(bench, &folder, &format!("n{}", index + 1), port(index), &more)
     };
     let mut nodes = (0..NODES).map(node).collect::<anyhow::Result<Vec<_>>>()?;
     nodes.iter_mut().try_for_each(Node::start)?;

@@ -1,17 +1,19 @@
 //! A node in a cgroup of its own, and what it uses.
 
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use rustix::process::Signal;
 use serde_json::json;
+use torc_testkit::client::Client;
+use torc_testkit::{node, process};
 
 use crate::bench::context::Bench;
 use crate::bench::measuring::cgroup::Cgroup;
-use crate::client::Client;
-use crate::{children, server};
+use crate::children;
 
 /// The timeout of every wait.
 pub const WAIT_MAX: Duration = Duration::from_secs(4 * 3_600);
@@ -22,10 +24,8 @@ const REST_BYTES: u64 = 1 << 20;
 
 pub struct Node {
     program: PathBuf,
-    dir: PathBuf,
-    base_port: u16,
+    plain: node::Node,
     cgroup: Cgroup,
-    process: Option<Child>,
 }
 
 /// What a node has used since its start.
@@ -39,49 +39,37 @@ pub struct Used {
     pub written_bytes: u64,
 }
 
+impl Deref for Node {
+    type Target = node::Node;
+
+    fn deref(&self) -> &node::Node {
+        &self.plain
+    }
+}
+
 impl Node {
     /// Configures a node; `more` are further lines of its configuration.
-    pub fn new(bench: &Bench, dir: PathBuf, base_port: u16, more: &str) -> anyhow::Result<Self> {
-        std::fs::write(dir.with_extension("toml"), server::torc_config(&dir, base_port, more))?;
+    pub fn new(bench: &Bench, folder: &Path, name: &str, base_port: u16, more: &str) -> anyhow::Result<Self> {
+        let plain = node::Node::new(name, base_port, folder);
+        plain.write_config(more)?;
         let limit_bytes = bench.options.size.node_memory << 20;
         Ok(Self {
             program: bench.program.clone(),
             cgroup: Cgroup::make(bench.options.cgroup.as_deref(), &base_port.to_string(), limit_bytes)?,
-            dir,
-            base_port,
-            process: None,
+            plain,
         })
     }
 
     /// Starts the node. It is in its cgroup from the first instruction on, and takes its `memory_max` from that.
     pub fn start(&mut self) -> anyhow::Result<()> {
-        let mut command = self.cgroup.command(&self.program);
-        command.args(["serve", "--exit-with-parent", "--config"]);
-        command.arg(self.dir.with_extension("toml"));
-        server::logged(&mut command, &self.dir.with_extension("log"))?.stdin(std::process::Stdio::piped());
-        self.process = Some(children::start(&mut command, "torc serve")?);
-        Ok(())
+        self.spawn(&mut process::serve(self.cgroup.command(&self.program), &self.config)?)
     }
 
     /// Waits until the node is ready. Then pauses its scrub, whose reads would count as the cost of whatever is
     /// measured.
     pub fn await_ready(&mut self) -> anyhow::Result<()> {
-        let client = Client::new();
-        let begun = Instant::now();
-        let log = self.dir.with_extension("log");
-        while !client
-            .get(&self.url("/readyz"))
-            .is_ok_and(|answer| answer.status == 200)
-        {
-            let ended = self.process.as_mut().context("it was started")?.try_wait()?;
-            ensure!(
-                ended.is_none() && begun.elapsed() < WAIT_MAX,
-                "a node is not ready; see {}",
-                log.display()
-            );
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        let paused = client.json("POST", &self.url("/v1/admin/scrub"), Some(&json!({"paused": true})));
+        self.ready_within(WAIT_MAX)?;
+        let paused = Client::new().json("POST", &self.url("/v1/admin/scrub"), Some(&json!({"paused": true})));
         paused.map(drop)
     }
 
@@ -99,35 +87,21 @@ impl Node {
     }
 
     pub fn stop(&mut self) -> anyhow::Result<()> {
-        let Some(mut process) = self.process.take() else {
-            return Ok(());
-        };
-        children::signal(&mut process, Signal::TERM);
-        children::await_end(&mut process, "torc serve", STOP_TIME_MAX).map(drop)
+        self.signal(Signal::TERM);
+        self.ended_within(STOP_TIME_MAX).map(drop)
     }
 
     /// Kills it, and deletes its data.
     pub fn wipe(&mut self) -> anyhow::Result<()> {
-        if let Some(mut process) = self.process.take() {
-            children::end_group(&mut process);
-        }
+        self.kill();
         Ok(std::fs::remove_dir_all(&self.dir)?)
     }
 
     /// Runs a command of `torc` at it.
     pub fn order(&self, words: &str) -> anyhow::Result<()> {
         let mut command = Command::new(&self.program);
-        command.args(["--addr", &format!("127.0.0.1:{}", self.base_port + 2)]);
+        command.args(["--addr", &self.http_address()]);
         children::said(command.env_remove("TORC_PROFILE").args(words.split(' '))).map(drop)
-    }
-
-    pub fn url(&self, path: &str) -> String {
-        format!("http://127.0.0.1:{}{path}", self.base_port + 2)
-    }
-
-    /// Where it speaks the Redis protocol.
-    pub fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.base_port + 3)
     }
 
     pub fn used(&self) -> anyhow::Result<Used> {
@@ -151,14 +125,6 @@ impl Node {
     /// The size of the node's data without its write-ahead log, whose size does not depend on the data.
     pub fn table_bytes(&self) -> u64 {
         bytes_in(&self.dir.join("store/tables"))
-    }
-
-    pub fn is_running(&self) -> bool {
-        self.process.is_some()
-    }
-
-    fn pid(&self) -> anyhow::Result<u32> {
-        Ok(self.process.as_ref().context("the node is stopped")?.id())
     }
 }
 

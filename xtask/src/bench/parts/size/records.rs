@@ -5,11 +5,11 @@ use anyhow::{Context, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
+use torc_testkit::client::Client;
 
 use super::keys::{RETRY_TIME_MAX, VALUE_BYTES, Version, value};
 use super::node::Node;
 use crate::base::retry::retry_for;
-use crate::client::Client;
 
 #[derive(Deserialize)]
 struct Page {
@@ -32,7 +32,7 @@ pub fn check_all(node: &Node, count: u64) -> anyhow::Result<()> {
     while let Some(url) = next {
         let page: Page = retry_for(RETRY_TIME_MAX, || {
             let answer = client.get(&url).map_err(anyhow::Error::msg)?;
-            serde_json::from_str(&answer.body).with_context(|| answer.error())
+            serde_json::from_slice(&answer.body).with_context(|| answer.text())
         })?;
         page.items.iter().try_for_each(|item| check(item, &mut is_seen))?;
         next = page.next.map(|cursor| format!("{first}&start={cursor}"));

@@ -38,7 +38,7 @@ fn list(cluster: &Loaded) -> anyhow::Result<u64> {
     let mut next = Some(first.clone());
     while let Some(url) = next {
         let answer = cluster.client.get(&url).map_err(anyhow::Error::msg)?;
-        let page: Page = serde_json::from_str(&answer.body).with_context(|| answer.error())?;
+        let page: Page = serde_json::from_slice(&answer.body).with_context(|| answer.text())?;
         keys += page.items.len() as u64;
         next = page.next.map(|cursor| format!("{first}&start={cursor}"));
     }

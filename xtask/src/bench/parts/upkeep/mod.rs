@@ -17,6 +17,7 @@ use anyhow::{anyhow, ensure};
 use clap::ValueEnum;
 use serde::Serialize;
 use serde_json::Value;
+use torc_testkit::client::Client;
 
 use crate::bench::context::Bench;
 use crate::bench::measuring::connection::Connection;
@@ -24,7 +25,6 @@ use crate::bench::measuring::load::{Disk, Generator};
 use crate::bench::measuring::numbers::grouped;
 use crate::bench::options::Work;
 use crate::children;
-use crate::client::Client;
 use crate::server::{Durability, Kind, Server};
 
 /// Where the cluster keeps its data, below that of the benchmarks.

@@ -4,10 +4,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde_json::Value;
+use torc_testkit::client::Client;
 
 use crate::base::draw::Draw;
 use crate::chaos::nodes::cluster::Cluster;
-use crate::client::Client;
 
 const ATTEMPTS: u32 = 3;
 const ANSWERS_DROPPED_ONE_IN: u64 = 8;
@@ -82,7 +82,7 @@ impl<'a> Sdk<'a> {
                 kind,
                 body: Value::Null,
             })?;
-        let body: Value = serde_json::from_str(&answer.body).unwrap_or_default();
+        let body = answer.json_or_null();
         if answer.status == 200 {
             return Ok(body);
         }
