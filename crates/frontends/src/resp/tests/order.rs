@@ -182,6 +182,7 @@ fn large_values_in_flight_stop_the_input_too() {
 #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
 fn reads_of_large_values_in_flight_stop_the_input_before_the_values_are_known() {
     let mut client = Client::new();
+    client.world.answers_now = false;
     let value = vec![b'v'; 1 << 20];
     let names: Vec<String> = (0..100).map(|number| format!("k{number}")).collect();
     for name in &names {
