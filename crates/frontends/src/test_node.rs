@@ -14,7 +14,7 @@ use torc_core::model::causality::Record;
 use torc_core::model::command::{Command, Request};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::Outcome;
-use torc_core::model::storage::{AtHand, BootState, ScanPage, StoreOp, StoreReply};
+use torc_core::model::storage::{BootState, CachedRecords, ScanPage, StoreOp, StoreReply};
 use torc_core::node::Node;
 use torc_core::protocol::effect::{Effect, Outbox};
 
@@ -31,7 +31,7 @@ pub(crate) struct TestNode {
 #[derive(Default)]
 pub(crate) struct Records(BTreeMap<RecordKey, Arc<Record>>);
 
-impl AtHand for Records {
+impl CachedRecords for Records {
     fn at_hand(&mut self, key: &RecordKey, _: StorageClass) -> Option<Option<&Arc<Record>>> {
         Some(self.0.get(key))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use torc_core::base::id::BucketId;
 use torc_core::cluster::ring::{Ring, placement_hash};
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, ReplicaState};
+use torc_core::model::storage::{CachedRecords, ReplicaState};
 
 use crate::fixture::{Fixture, run};
 use crate::node::{Process, until};

@@ -26,7 +26,7 @@ use crate::site::change::{Change, Changed, PutKind, PutToStamp, Registers, Stamp
 /// Applies one change to the current record.
 pub(crate) fn apply(key: &RecordKey, change: Change, current: Option<&Arc<Record>>, site: &mut Site) -> Changed {
     if let Some(incoming) = change.incoming() {
-        increments::note_returned(key, incoming, current.map(AsRef::as_ref), site);
+        increments::record_returned(key, incoming, current.map(AsRef::as_ref), site);
     }
     match change {
         Change::Merge(incoming) => {
@@ -137,9 +137,9 @@ fn pruned(key: &RecordKey, changed: Changed, current: Option<&Arc<Record>>, site
         fresh.extend(replaced.map(|sibling| sibling.0.actor));
         // Pruning goes by when each context entry last grew. An entry without such a time is dated now, since it may be
         // the newest of all.
-        merged.note_growth(&merged.seen.clone(), site.now.wall);
+        merged.record_growth(&merged.seen.clone(), site.now.wall);
         let dropped = merged.prune(&site.context_limits, &fresh);
-        site.note_long_context(key, entries, dropped);
+        site.record_long_context(key, entries, dropped);
     }
     Changed::New {
         record: Arc::new(record),
@@ -289,7 +289,7 @@ fn put_sibling(
     }
     let dot = site.stamper.next_dot(&record.seen, lineage);
     if bucket.is_some_and(|bucket| bucket.storage == StorageClass::Memory) {
-        site.stamper.note_stamped_in_memory();
+        site.stamper.record_stamped_in_memory();
     }
     let written_at = site.clock.stamp(site.now.wall, Hlc::ZERO);
     let limits = site.context_limits;
@@ -314,7 +314,7 @@ fn put_sibling(
     if let Some((before, replaced)) = before {
         if entries > limits.timed_from || !record.growth.is_empty() {
             let at = written_at.wall();
-            record.note_growth(&before, at);
+            record.record_growth(&before, at);
             // Other replicas hold the replaced siblings until they hear of this put, so the entries that cover those
             // must not be pruned next.
             replaced.iter().for_each(|&actor| record.growth.note(actor, at));
@@ -328,7 +328,7 @@ fn put_sibling(
                 Lineage::Kept(_) => Vec::new(),
             };
             site.stats.contexts_over_limit += 1;
-            site.note_long_context(key, entries, dropped);
+            site.record_long_context(key, entries, dropped);
         }
     }
     site.stats.context_entries_max = site.stats.context_entries_max.max(record.seen.entries() as u64);

@@ -145,7 +145,7 @@ impl Cleanup {
             return Some(reply);
         };
         if reply == StoreReply::Failed(StoreError::Damaged) {
-            site.damage.note_somewhere();
+            site.damage.record_somewhere();
         }
         match reply {
             StoreReply::Page(page) => self.on_page(place, page, copies, site),
@@ -197,7 +197,7 @@ impl Cleanup {
         }
     }
 
-    /// Notes the progress, and delays the next page by this one's cost. An operator's limit on the transfer rate
+    /// Records the progress, and delays the next page by this one's cost. An operator's limit on the transfer rate
     /// applies to copying only, not to cleanup.
     fn charge(&mut self, place: Place, page: &ScanPage, site: &Site) {
         let partitions = site.routing.partitions();

@@ -13,7 +13,7 @@ use crate::site::Site;
 /// Ends this node's shares in the record's partition if `incoming` has a step of them that the local record lacks.
 /// Also notes that another coordinator has folded a counter, which this node may have failed to do in its place.
 #[inline]
-pub(crate) fn note_returned(key: &RecordKey, incoming: &Record, current: Option<&Record>, site: &mut Site) {
+pub(crate) fn record_returned(key: &RecordKey, incoming: &Record, current: Option<&Record>, site: &mut Site) {
     let Record::Lww(incoming) = incoming else { return };
     let current = current.and_then(Record::as_lww);
     for share in incoming.shares.as_slice() {
@@ -23,7 +23,7 @@ pub(crate) fn note_returned(key: &RecordKey, incoming: &Record, current: Option<
         let owner = share.began.dot.actor;
         let is_held = |current: &LwwRecord| share.began <= current.timestamp || current.shares.covers(share);
         if owner.node == site.id && !current.is_some_and(is_held) && !active(Mutant::ShareExtendedAfterMove) {
-            site.stamper.note_share_returned(owner, site.routing.place_of(key));
+            site.stamper.record_share_returned(owner, site.routing.place_of(key));
         }
     }
 }

@@ -45,9 +45,9 @@ torc_txn::planted_bugs! {
     ClearedAtPresent: Scenario("counters::two_replicas_start_a_counter_again"),
     /// An increment of a deleted counter erases all shares up to a later `EXPIRE`.
     ErasedUpToExpire: Scenario("counters::an_expire_comes_after_a_deletion"),
-    /// An increment that was outbid is computed again.
+    /// An increment that was superseded is computed again.
     IncrementRecomputed: Run("merging"),
-    /// A share that began after a reset's timestamp does not outbid the reset.
+    /// A share that began after a reset's timestamp does not supersede the reset.
     ShareDefeatsReset: Scenario("counters::a_reset_follows_the_share_of_a_fast_clock"),
     /// A node extends a share that a fold may take for finished.
     ClosedShareExtended: Scenario("counters::the_owner_of_a_share_misses_its_fold"),
@@ -108,11 +108,11 @@ torc_txn::planted_bugs! {
     /// A hint that a newer write has changed is dropped when the older one is delivered.
     NewerHintDropped: Run("available"),
     /// Tombstones are collected although what was read before the delete may still be in flight.
-    GcEarly: Run("overtaken-writes") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
+    GcEarly: OldRun("overtaken-writes") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Tombstones are collected although a node keeps an older hint for a replica.
-    GcWithHint: Run("available") + Scenario("tombstones::a_hint_outlasts_the_wait"),
+    GcWithHint: OldRun("tombstone-gc") + Scenario("tombstones::a_hint_outlasts_the_wait"),
     /// Tombstones are collected although a replica is unreachable.
-    GcWithoutAReplica: Run("available") + Scenario("tombstones::a_replica_misses_a_delete_for_long"),
+    GcWithoutAReplica: OldRun("tombstone-gc") + Scenario("tombstones::a_replica_misses_a_delete_for_long"),
     /// A record with an old timestamp counts as held for long, although it has just arrived.
     OldTimestampIsAge: Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// Only the primary replica looks how long it has held a tombstone.
@@ -126,9 +126,9 @@ torc_txn::planted_bugs! {
     /// Writes don't tell tombstone GC where to scan.
     DeathUnexpected: Scenario("tombstones::a_key_is_deleted_after_the_first_walk"),
     /// A node collects expired records by its own clock alone.
-    ExpiryDecidedLocally: Run("available") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
+    ExpiryDecidedLocally: OldRun("tombstone-gc") + Scenario("tombstones::a_tombstone_reaches_a_replica_late"),
     /// A node on an older disk keeps what the other replicas have collected.
-    NoQuarantine: Run("available"),
+    NoQuarantine: Run("tombstone-gc"),
     /// What a fallback has stamped counts before it is durable there.
     FallbackCountsUndurable: Run("available"),
     /// Pruning drops the entries of live siblings too.
@@ -136,7 +136,7 @@ torc_txn::planted_bugs! {
     /// Every merge prunes the context.
     PruneInMerge: Run("available"),
     /// The entries of dead actors go before the other replicas were asked.
-    FoldAlone: Run("available"),
+    FoldAlone: Run("tombstone-gc"),
     /// A node's clock follows whatever clients say that they have seen.
     ClockFollowsClients: ContextFuzzer,
     /// A replica accepts a request that was planned before the ring changed.
@@ -174,7 +174,7 @@ torc_txn::planted_bugs! {
     /// The records of a cancelled move stay on the target's disk.
     CopyKept: Run("moves"),
     /// Tombstones are collected while a target copies their partition.
-    GcUnderGoal: Run("moves-with-gc") + Scenario("tombstones::a_copy_stands_still"),
+    GcUnderGoal: OldRun("moves-with-gc") + Scenario("tombstones::a_copy_stands_still"),
     /// Tombstones are collected before a former replica or fallback has cleaned up.
     GcBesideFormer: Scenario("copies::a_key_is_deleted_beside_an_aborted_copy"),
     /// A former fallback reports that it has cleaned up while it keeps a hint.
@@ -342,7 +342,7 @@ torc_txn::planted_bugs! {
     /// A move takes no care of the clients of a source that names no rate.
     OldSourceNotSpared: Scenario("pacing::a_move_comes_from_the_previous_release"),
     /// A listing asks for summaries although not all members know them.
-    UpkeepAssumed: Run("available"),
+    UpkeepAssumed: OldRun("available"),
     /// A former replica removes siblings without noting which of its dots they had.
     ClearedDotsForgotten: Scenario("copies::a_former_replica_returns_and_stamps"),
     /// A pull is answered without the records that the asking node lacks.
@@ -375,6 +375,14 @@ torc_txn::planted_bugs! {
     CreationFloodsLog: Scenario("redis_port::a_database_is_first_used_on_slow_disks"),
     /// The time that a bucket's creation takes counts as a wait for its replicas, so its group is founded without one.
     CreationUsesUpFoundingWait: Scenario("redis_port::a_database_is_first_used_on_slow_disks"),
+    /// A node announces the new release although the upgrade is held.
+    HoldIgnored: Scenario("upgrade_hold::a_hold_races_with_the_last_restart"),
+    /// A hold is acknowledged while members' records still have the new release's feature.
+    HoldLeavesRecords: Scenario("upgrade_hold::the_last_old_node_is_removed_right_after_a_hold"),
+    /// The setting `upgrade_hold` holds the upgrade only while a node has it.
+    HoldSettingUnrecorded: Scenario("upgrade_hold::all_nodes_go_back_and_are_upgraded_again"),
+    /// The setting `upgrade_hold` still holds an upgrade that an operator has finalized.
+    SettingOutlastsFinalize: Scenario("upgrade_hold::a_hold_ends_after_a_node_has_gone_back"),
 
     [OF_CONSISTENT_BUCKETS]
     /// A member of a Raft group takes the range of a discarded block for intact when it pulls.
@@ -506,6 +514,43 @@ torc_txn::planted_bugs! {
     CopiesNeedlessly: UnitTest,
     /// A member that lacks records is treated as caught up.
     PromotedTooEarly: UnitTest,
+
+    // Real bugs that a search has found, planted again.
+    [REGRESSIONS]
+    /// An increment takes the last `SET` for a deletion, and erases its value.
+    IncrementErasesValue: Run("merging"),
+    /// A disk that was booted before counts as complete, although it has stored no replica state.
+    SecondBootIsComplete: Scenario("starts::a_wiped_node_dies_in_its_first_moment"),
+    /// A starting node compares its clock with its peers' only at the next periodic check.
+    ClockJudgedLate: Scenario("starts::a_node_starts_with_a_wrong_clock"),
+    /// A command waits for a new ring beyond its deadline.
+    PostponedPastDeadline: Scenario("starts::the_ring_comes_after_the_deadline"),
+    /// A node with an empty disk answers alone, by whatever ring a peer has given it.
+    NewDiskTrustsRing: Scenario("starts::a_wiped_node_is_given_an_old_ring"),
+    /// A node on an old disk forgets the newer ring of a peer whose connection has broken.
+    SettlesOnOldRing: Scenario("starts::an_old_disk_loses_the_peers_that_know_better"),
+    /// A node on an old disk does not ask what was collected in memory buckets.
+    OldMemoryHintKept: Scenario("tombstones::an_old_disk_has_a_hint_of_a_memory_bucket"),
+    /// A node on an old disk removes no records of memory buckets.
+    OldRecordsStayInMemory: Scenario("tombstones::an_old_disk_delivers_a_hint_to_itself"),
+    /// A late copy of a greeting makes its sender's disk look old.
+    LateGreetingJudged: Scenario("tombstones::a_greeting_outlasts_a_collection"),
+    /// A node that has just taken the snapshot of a rescue offers another rescue.
+    RescuedTwice: Scenario("members::a_node_hears_of_a_rescue_and_of_no_leader"),
+    /// The last replica refuses a hint for its damaged record, although a move waits for that hint.
+    DamageHoldsUpMove: Scenario("damage::a_hint_meets_the_only_copy"),
+    /// The repair of a damaged record of `FLUSHDB` stores an older flush than the node knows.
+    RepairUndoesClear: Scenario("damage::the_only_record_of_a_flush_is_damaged"),
+    /// A retry is stamped again on a fallback's answer, although a replica has yet to answer.
+    RetryTrustsFallback: Scenario("retries::a_fallback_answers_before_the_replica"),
+    /// With nobody to ask, a node waits three suspicion times for a death, however long those are.
+    AloneWaitsUnbounded: Scenario("members::a_survivor_has_had_a_bad_network"),
+    /// A snapshot transfer that begins again forgets the page that is being written.
+    LastPageUnawaited: Run("consistent"),
+    /// The jobs that background work asks for start before its own writes are committed.
+    FollowUpBeforeCommit: Run("split-tables"),
+    /// A leader that a move takes away steps down although a transaction has locked all its slots.
+    LeavesWithWideLock: Scenario("locks::a_leader_moves_away_among_wide_locks"),
 }
 
 impl Mutant {

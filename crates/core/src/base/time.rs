@@ -140,7 +140,7 @@ impl HlcClock {
     }
 
     /// A new mark to store, if the clock is more than `lag_ms` milliseconds past the last one.
-    pub(crate) fn renew_mark(&mut self, lag_ms: u64) -> Option<Hlc> {
+    pub(crate) fn renew_high_water_mark(&mut self, lag_ms: u64) -> Option<Hlc> {
         let plus_ms = |reading: Hlc, ms| Hlc(reading.0.saturating_add(Hlc::at(Wall(ms)).0));
         if self.reported() <= plus_ms(self.mark, lag_ms) {
             return None;
@@ -277,14 +277,14 @@ mod tests {
     #[test]
     fn a_mark_is_renewed_only_when_the_clock_has_passed_it() {
         let mut clock = HlcClock::default();
-        assert_eq!(clock.renew_mark(0), None, "an idle clock");
+        assert_eq!(clock.renew_high_water_mark(0), None, "an idle clock");
         let stamped = clock.stamp(Wall(1_000), Hlc::ZERO);
-        assert!(clock.renew_mark(0) > Some(stamped));
+        assert!(clock.renew_high_water_mark(0) > Some(stamped));
         clock.stamp(Wall(1_000 + MARK_LEAD_MS), Hlc::ZERO);
-        assert_eq!(clock.renew_mark(0), None);
+        assert_eq!(clock.renew_high_water_mark(0), None);
         let stamped = clock.stamp(Wall(2_000), Hlc::ZERO);
-        assert_eq!(clock.renew_mark(1_000), None);
-        assert!(clock.renew_mark(0) > Some(stamped));
+        assert_eq!(clock.renew_high_water_mark(1_000), None);
+        assert!(clock.renew_high_water_mark(0) > Some(stamped));
     }
 
     #[test]
@@ -302,6 +302,9 @@ mod tests {
     fn a_mark_from_the_far_future_is_forgotten_and_replaced() {
         let mut clock = HlcClock::resume(None, Hlc::at(Wall(2 * RESUMED_AHEAD_MS_MAX)), Wall(1_000));
         assert_eq!(clock.stamp(Wall(1_000), Hlc::ZERO), Hlc::at(Wall(1_000)));
-        assert_eq!(clock.renew_mark(0), Some(Hlc::at(Wall(1_000 + MARK_LEAD_MS))));
+        assert_eq!(
+            clock.renew_high_water_mark(0),
+            Some(Hlc::at(Wall(1_000 + MARK_LEAD_MS)))
+        );
     }
 }

@@ -42,8 +42,8 @@ impl Routing {
         &self.ring
     }
 
-    /// Notes a newer cluster state. Until this node acts on it, it serves none of the partitions that change. False if
-    /// nothing has changed.
+    /// Records a newer cluster state. Until this node acts on it, it serves none of the partitions that change. False
+    /// if nothing has changed.
     pub(crate) fn hear(&mut self, cluster: &Cluster) -> bool {
         let is_newer = cluster.epoch() > self.coming.as_ref().unwrap_or(&self.ring).epoch().number;
         if is_newer {

@@ -9,7 +9,7 @@ use crate::base::id::{CLUSTER_GROUP, NodeId};
 use crate::base::limits::{CLUSTER_MEMBERS_MAX, PARTITIONS_MAX, PARTITIONS_MIN, REPLICAS_MAX};
 use crate::cluster::{Cluster, Part};
 use crate::model::storage::LogChange;
-use crate::raft::{Ballot, Head, MemberId, Position, Start};
+use crate::raft::{Ballot, HardState, MemberId, Position, Start};
 
 /// The highest valid index. No real log comes this far, and sums of such indices don't overflow.
 const INDEX_MAX: u64 = 1 << 49;
@@ -121,7 +121,7 @@ pub(crate) fn beginning(member_id: MemberId, Snapshot { start, cluster }: &Snaps
     let ballot = Ballot { term, vote };
     LogChange {
         group: CLUSTER_GROUP,
-        head: Head {
+        head: HardState {
             member_id,
             ballot,
             committed: index,

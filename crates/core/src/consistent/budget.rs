@@ -104,7 +104,7 @@ impl Held {
 
 /// The budget as one group sees it during an event.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Share {
+pub(crate) struct BudgetShare {
     pub budget: Budget,
     /// What the other groups hold.
     pub others: Held,
@@ -114,7 +114,7 @@ pub(crate) struct Share {
     pub must_yield: bool,
 }
 
-impl Share {
+impl BudgetShare {
     /// The limit on the entries that a follower accepts. Uncommitted writes of the groups that this node leads don't
     /// count, or two leaders could each wait for the other's acknowledgement.
     pub(crate) fn for_entries(&self) -> MemoryBudget {

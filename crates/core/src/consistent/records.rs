@@ -133,7 +133,7 @@ pub(crate) fn scan_names(bucket: BucketId, range: &torc_txn::Range, site: &mut S
 /// the damage.
 pub(crate) fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     if reply == StoreReply::Failed(StoreError::Damaged) {
-        site.damage.note_somewhere();
+        site.damage.record_somewhere();
     }
     let StoreReply::Page(page) = reply else { return None };
     Some(page)
@@ -142,7 +142,7 @@ pub(crate) fn page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
 /// Like `page_in`, and reports damaged records for repair.
 pub(crate) fn checked_page_in(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     let page = page_in(reply, site)?;
-    page.damaged.iter().for_each(|key| site.note_damage(key));
+    page.damaged.iter().for_each(|key| site.record_damage(key));
     Some(page)
 }
 

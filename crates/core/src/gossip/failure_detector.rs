@@ -8,6 +8,7 @@
 //! ```
 
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::gossip::liveness::Liveness;
 use crate::gossip::member::Witnesses;
@@ -34,6 +35,9 @@ const DIRECT_MS_MIN: u64 = 2_000;
 /// If there is nobody else to ask, a suspect is dead after this many *suspicion times*: multiples of the silence after
 /// which it was suspected.
 const ALONE_SUSPICIONS: u64 = 3;
+/// The longest such wait. After a bad network one suspicion time can be a minute, and an operator can't remove a lost
+/// node before it is dead.
+const ALONE_MS_MAX: u64 = 30_000;
 /// The suspicion time of a member that was never heard.
 const FIRST_SUSPICION_MS: u64 = 5_000;
 /// Flap damping: after its second suspicion in a row, a member must be heard steadily for this long to count as alive.
@@ -65,7 +69,7 @@ pub enum Reason {
     },
     /// Two members failed to reach it.
     Witnessed(Witnesses),
-    /// There is nobody else to ask, and it is silent for three suspicion times.
+    /// There is nobody else to ask, and it is silent for three suspicion times or for half a minute.
     Alone {
         /// The time since the member was last heard.
         silence_ms: u64,
@@ -197,7 +201,7 @@ impl Watch {
         if self.liveness == Liveness::Dead && self.is_dead_alone {
             self.turn(Liveness::Suspect, Reason::HeardAgain, now);
         }
-        self.note_heard(now, Reason::HeardAgain);
+        self.record_heard(now, Reason::HeardAgain);
     }
 
     /// The member has restarted. That explains its silence: earlier suspicions say nothing of how steady it is now.
@@ -211,7 +215,7 @@ impl Watch {
         if self.liveness == Liveness::Dead {
             self.turn(Liveness::Suspect, Reason::Returned, now);
         }
-        self.note_heard(now, Reason::Returned);
+        self.record_heard(now, Reason::Returned);
     }
 
     /// The member has answered a probe of this node.
@@ -220,7 +224,7 @@ impl Watch {
             self.turn(Liveness::Suspect, Reason::HeardAgain, now);
         }
         let rose_at = self.rose_at;
-        self.note_heard(now, Reason::HeardAgain);
+        self.record_heard(now, Reason::HeardAgain);
         // Its heartbeat may not have risen: that is tracked separately.
         self.rose_at = rose_at;
     }
@@ -291,11 +295,12 @@ impl Watch {
         (self.has_failed(now, recent_ms) && is_recent(said_at) && !is_cleared).then_some(witness)
     }
 
-    /// True if this node's own probes of a suspect failed for three suspicion times.
+    /// True if this node's own probes of a suspect failed for three suspicion times, or for `ALONE_MS_MAX`.
     #[must_use]
     pub(crate) fn is_lost_alone(&self, now: Time, recent_ms: u64) -> bool {
         let silent_ms = self.suspected_at.ms_until(now);
-        self.has_failed(now, recent_ms) && silent_ms >= ALONE_SUSPICIONS * self.suspicion_ms
+        let is_overdue = silent_ms >= ALONE_MS_MAX && !active(Mutant::AloneWaitsUnbounded);
+        self.has_failed(now, recent_ms) && (is_overdue || silent_ms >= ALONE_SUSPICIONS * self.suspicion_ms)
     }
 
     /// Probes that failed since it was heard or suspected.
@@ -348,7 +353,7 @@ impl Watch {
         self.turn(Liveness::Suspect, reason, now);
     }
 
-    fn note_heard(&mut self, now: Time, reason: Reason) {
+    fn record_heard(&mut self, now: Time, reason: Reason) {
         self.heard_at = now;
         self.rose_at = now;
         self.failed_probes = 0;

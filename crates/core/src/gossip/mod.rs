@@ -212,14 +212,14 @@ impl Gossip {
         }
     }
 
-    /// Notes a long-standing connection, without sending anything at once.
+    /// Records a long-standing connection, without sending anything at once.
     pub fn connect_quietly(&mut self, node: NodeId) {
         if let Some(index) = self.peer(node) {
             self.connected[index] = true;
         }
     }
 
-    /// Notes that some message came directly from a member.
+    /// Records that some message came directly from a member.
     pub fn on_direct(&mut self, node: NodeId, now: Time) {
         let Some(index) = self.peer(node) else { return };
         self.watch(index, |watch| watch.on_direct(now));

@@ -159,7 +159,7 @@ impl Group {
         if site.out_of_service {
             // The store has failed. As a leader this node would apply nothing, and its planner would plan on an old
             // cluster state for ever.
-            self.act(site, |raft, now, _| raft.stand_aside(now));
+            self.act(site, |raft, now, _| raft.on_time_without_disk(now));
         } else if self.is_confirmed {
             self.act(site, |raft, now, out| raft.on_time(now, out));
         }
@@ -309,7 +309,9 @@ impl Group {
         } else {
             // The snapshot comes from a rescue, whose node leads now. That counts as hearing of a leader, which forbids
             // a second rescue here that would undo the first one's decisions.
-            self.led_at = site.now.time;
+            if !active(Mutant::RescuedTwice) {
+                self.led_at = site.now.time;
+            }
             let log = snapshot.log_of(site.id, self.random.next_u64());
             self.replace(log, site);
         }

@@ -1,6 +1,6 @@
 //! The metadata log (the Raft log of the cluster group) on this node, and the cluster state that it has led to. An
 //! entry is applied once this disk holds both the entry and the fact that it is committed. So nobody acts on a change,
-//! or learns of it here, that this node could forget. The log's *head* is its hard state on disk. A *member id* is a
+//! or learns of it here, that this node could forget. A *member id* is a
 //! node's identity in Raft, which it changes when its disk may have forgotten a vote.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,7 +15,7 @@ use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::effect::Notice;
 use crate::protocol::message::Message;
 use crate::protocol::metadata::ClusterMessage;
-use crate::raft::{Ballot, Content, Effect, Entry, Goal, Head, MemberId, Raft, Save, Start, Stored, Timing};
+use crate::raft::{Ballot, Content, Effect, Entry, Goal, HardState, MemberId, Raft, Save, Start, Stored, Timing};
 use crate::site::Site;
 
 /// This many entries are kept for nodes that lag; the log is trimmed when it has twice as many. A node that lacks more
@@ -60,12 +60,12 @@ struct Write {
 impl MetadataLog {
     /// Opens the log from the disk; `None` if there is none to resume.
     pub(crate) fn open(log: &GroupLog, seed: u64, now: Time) -> Option<Self> {
-        let Head {
+        let HardState {
             member_id,
             ballot,
             committed,
             start,
-        } = Head::from_bytes(&log.head)?;
+        } = HardState::from_bytes(&log.head)?;
         let (applied, cluster) = log.snapshot.split_first_chunk()?;
         let applied = u64::from_le_bytes(*applied);
         let cluster = Cluster::from_bytes(cluster)?;
@@ -168,14 +168,14 @@ impl MetadataLog {
         self.write(Some(save.number), save.entries, site);
     }
 
-    /// Writes the head, and the snapshot if one is due, and appends these entries to the log on disk.
+    /// Writes the hard state, and the snapshot if one is due, and appends these entries to the log on disk.
     fn write(&mut self, save: Option<u64>, entries: Vec<Entry>, site: &mut Site) {
         let (committed, cluster) = match &self.newer {
             Some((index, cluster)) => (*index, cluster),
             None => (self.raft.settled().max(self.committed), &self.cluster),
         };
         let shown = if self.newer.is_some() { committed } else { self.applied };
-        let head = Head {
+        let head = HardState {
             member_id: self.member_id,
             ballot: self.ballot,
             committed,

@@ -342,7 +342,7 @@ impl Tally {
         );
     }
 
-    /// Notes that `node` will not answer. A node that was counted stays counted.
+    /// Records that `node` will not answer. A node that was counted stays counted.
     pub fn fail(&mut self, node: NodeId) {
         self.set(node, Answer::Failed);
     }

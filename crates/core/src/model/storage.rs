@@ -149,7 +149,7 @@ pub struct GroupLog {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LogChange {
     pub group: GroupId,
-    /// Replaces the previous head.
+    /// Replaces the log's previous hard state.
     pub head: Bytes,
     /// Replaces the previous snapshot, if set.
     pub snapshot: Option<Bytes>,
@@ -436,7 +436,7 @@ pub enum Kept<'a> {
 }
 
 /// The records that a store can show without waiting.
-pub trait AtHand {
+pub trait CachedRecords {
     /// `Some` with the record, or with its absence; `None` if finding out may take long, or if the store can't say.
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>>;
 
@@ -463,6 +463,10 @@ pub trait AtHand {
         0
     }
 }
+
+#[doc(hidden)]
+#[deprecated = "use `CachedRecords`"]
+pub use self::CachedRecords as AtHand;
 
 /// What a node writes when it stops cleanly, so that its next boot can go on numbering writes under the same ids
 /// ([`ActorId`](crate::base::id::ActorId)).

@@ -6,7 +6,7 @@ use torc_txn::SweepFailure;
 use super::Node;
 use crate::base::id::BucketId;
 use crate::protocol::work::Work;
-use crate::site::background::Backlog;
+use crate::site::background::WorkBacklog;
 
 /// The name of the expiry sweep, beside those of [`Work`].
 pub const SWEEP: &str = "sweep";
@@ -14,12 +14,12 @@ pub const SWEEP: &str = "sweep";
 impl Node {
     /// The backlog of one kind of work. Paused work has no estimate of its remaining time.
     #[must_use]
-    pub fn backlog(&self, work: Work) -> Backlog {
+    pub fn backlog(&self, work: Work) -> WorkBacklog {
         let background = &self.site.background;
         let backlog = background.backlog(work, self.site.now.time);
         let is_rebuilding = || work == Work::Transfers && !self.rebuilding().is_empty();
         let goes_on = !background.pace(work).paused || self.is_run_going(work) || is_rebuilding();
-        Backlog {
+        WorkBacklog {
             seconds_left: if goes_on { backlog.seconds_left } else { None },
             ..backlog
         }
@@ -27,7 +27,7 @@ impl Node {
 
     /// What the expiry sweep has left in the groups that this node leads.
     #[must_use]
-    pub fn sweep_backlog(&self) -> Backlog {
+    pub fn sweep_backlog(&self) -> WorkBacklog {
         self.site.background.sweep.backlog(self.site.now.time)
     }
 
@@ -39,7 +39,7 @@ impl Node {
 
     /// The backlogs of all kinds of work and of the expiry sweep, by their names.
     #[must_use]
-    pub fn backlogs(&self) -> Vec<(&'static str, Backlog)> {
+    pub fn backlogs(&self) -> Vec<(&'static str, WorkBacklog)> {
         let of_work = Work::ALL.into_iter().map(|work| (work.name(), self.backlog(work)));
         of_work.chain([(SWEEP, self.sweep_backlog())]).collect()
     }

@@ -1,6 +1,6 @@
 //! Batches of plain writes to last-writer-wins buckets. The writes of a turn wait for its tick, or until a batch is
 //! full, and then share one commit and one message to each peer. Each keeps its own timestamp, epoch, quorum and
-//! outcome. A write whose records are not *at hand* (in memory), or that meets any other obstacle, takes the ordinary
+//! outcome. A write whose records are not *cached* (in memory), or that meets any other obstacle, takes the ordinary
 //! path, which gives the same answer.
 
 use std::sync::Arc;
@@ -32,7 +32,7 @@ use crate::model::keyspace::{self, Gathered, Update};
 use crate::model::outcome::{Outcome, Written};
 use crate::model::quorum::Replicas;
 use crate::model::read::ReadWant;
-use crate::model::storage::{AtHand, Space};
+use crate::model::storage::{CachedRecords, Space};
 use crate::node::Node;
 use crate::node::fast_reads::{checked_key, is_alone};
 use crate::protocol::message::WriteBatch;
@@ -174,7 +174,7 @@ impl Node {
     }
 
     /// Runs the writes of the turn. What is too much for one tick waits for the next, which is due at once.
-    pub(super) fn run_turn_writes(&mut self, storage: Option<&mut (dyn AtHand + '_)>) {
+    pub(super) fn run_turn_writes(&mut self, storage: Option<&mut (dyn CachedRecords + '_)>) {
         if self.turn_writes.writes.is_empty() {
             return;
         }
@@ -215,7 +215,7 @@ impl Node {
         open: &mut Option<OpenWrites>,
         key: &RecordKey,
         write: TurnWrite,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<TurnWrite> {
         let Some((bucket, is_alone)) = self.admit_to_batch(batch, key, &write.command) else {
             return Some(write);
@@ -264,7 +264,7 @@ impl Node {
         open: &mut Option<OpenWrites>,
         (key, bucket): (&RecordKey, &Bucket),
         write: &TurnWrite,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<()> {
         let OpenWrites { writes, .. } = match open {
             Some(open) => open,
@@ -300,13 +300,13 @@ impl Node {
         meta: Meta,
         (key, bucket): (&RecordKey, Arc<Bucket>),
         put: Put,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<Putting> {
         let replicas = self.site.routing.replicas_of(key);
         let key = key.clone();
         let plan = CheckedTarget { bucket, key, replicas };
-        Putting::start_at_hand(meta, put, plan, &mut self.site, |plan, put, site| {
-            (self.local_replica).stamp_at_hand(batch, meta.id, (&plan.key, &plan.bucket), put, site, storage)
+        Putting::start_cached(meta, put, plan, &mut self.site, |plan, put, site| {
+            (self.local_replica).stamp_cached(batch, meta.id, (&plan.key, &plan.bucket), put, site, storage)
         })
     }
 
@@ -316,10 +316,10 @@ impl Node {
         writes: &WritesAlone,
         (key, bucket): (&RecordKey, &Bucket),
         put: &Put,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<Outcome> {
         let put = alone::to_stamp(put, bucket, &self.site)?;
-        match (self.local_replica).stamp_at_hand(batch, writes.op, (key, bucket), put, &mut self.site, storage)? {
+        match (self.local_replica).stamp_cached(batch, writes.op, (key, bucket), put, &mut self.site, storage)? {
             Changed::New {
                 stamped: Stamped::Timestamp(timestamp),
                 ..
@@ -339,7 +339,7 @@ impl Node {
         writes: &mut WritesAlone,
         (head, bucket): (&RecordKey, &Bucket),
         command: &UpdateKey,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<Outcome> {
         let site = &mut self.site;
         let want = keyspace::want_of(&command.update);
@@ -418,7 +418,7 @@ impl Node {
     }
 
     /// Merges a peer's writes. Those that can't share the commit are handled as if each had come by itself.
-    pub(super) fn on_write_batch(&mut self, from: NodeId, batch: WriteBatch, storage: Option<&mut dyn AtHand>) {
+    pub(super) fn on_write_batch(&mut self, from: NodeId, batch: WriteBatch, storage: Option<&mut dyn CachedRecords>) {
         let WriteBatch { sessions, mut writes } = batch;
         let is_open = self.accepts_session(&sessions) && !self.site.is_unsettled;
         if let Some(storage) = storage
@@ -433,7 +433,7 @@ impl Node {
                 is_merged.extend(
                     writes
                         .iter()
-                        .map(|write| replica.merge_at_hand(&mut batch, write, site, storage)),
+                        .map(|write| replica.merge_cached(&mut batch, write, site, storage)),
                 );
             }
             replica.commit_batch(&mut batch, site);

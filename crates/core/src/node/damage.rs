@@ -112,7 +112,7 @@ impl Node {
             StoreReply::Page(_) | StoreReply::Failed(StoreError::Damaged)
                 if is_only_copy || self.site.damage.is_lost(&key) =>
             {
-                self.site.note_lost(&key);
+                self.site.record_lost(&key);
                 Repaired::Lost
             }
             _ => Repaired::ReplicaMissing,
@@ -142,7 +142,7 @@ impl Node {
             });
             for range in lost {
                 let bucket = range.last.first_chunk().map_or(0, |id| u32::from_be_bytes(*id));
-                self.site.note_lost_range(BucketId(bucket), range.first.clone());
+                self.site.record_lost_range(BucketId(bucket), range.first.clone());
             }
             if can_rebuild {
                 self.give_up(&ranges);
@@ -197,7 +197,7 @@ impl Node {
     /// Marks a replica as lacking a range. The token names the write that makes that durable.
     fn mark(&mut self, place: Place, lost: &Corruption) -> Token {
         self.rebuild.forget(place);
-        self.rebuild.doubts.note_loss(place);
+        self.rebuild.doubts.record_loss(place);
         self.moves.copied.remove(&place);
         self.site.trees.forget(place);
         if let Some(hole) = self.hole_with(place, lost) {

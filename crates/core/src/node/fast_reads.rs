@@ -1,4 +1,4 @@
-//! Single-replica fast path for reads: answered synchronously from records that the store has *at hand* (in memory),
+//! Single-replica fast path for reads: answered synchronously from records that the store has *cached* (in memory),
 //! without an operation or a message. Anything else (other replicas, a commit in flight, a record to fetch, an invalid
 //! command) takes the normal path, which gives the same answer.
 
@@ -20,14 +20,14 @@ use crate::model::keyspace::{Gathered, Want, records_wanted, view};
 use crate::model::outcome::Outcome;
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
-use crate::model::storage::{AtHand, Kept};
+use crate::model::storage::{CachedRecords, Kept};
 use crate::node::Node;
 use crate::site::Site;
 
 impl Node {
     /// Answers a read without a call of `step`, if this node alone holds what it asks for, and `storage` has it at
     /// hand. `None`: make it an `Input::Request`, whose outcome is the same.
-    pub fn answer_now(&mut self, now: Now, command: &Command, storage: &mut impl AtHand) -> Option<Outcome> {
+    pub fn answer_now(&mut self, now: Now, command: &Command, storage: &mut impl CachedRecords) -> Option<Outcome> {
         // After a jump of the wall clock, `Node::step` must check the clock's health before any key expires by it.
         if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
             return None;
@@ -58,7 +58,7 @@ impl Node {
         bucket: BucketId,
         key: &[u8],
         options: &Options,
-        storage: &'a mut impl AtHand,
+        storage: &'a mut impl CachedRecords,
     ) -> Option<Option<&'a [u8]>> {
         if self.site.has_jumped(now) || self.doubts_ring_until.is_some() {
             return None;
@@ -71,7 +71,7 @@ impl Node {
 
     /// Tells `storage` which keys the next commands will probably name. It finds many records together faster than one
     /// by one.
-    pub fn look_ahead<'a>(&self, bucket: BucketId, keys: impl Iterator<Item = &'a [u8]>, storage: &impl AtHand) {
+    pub fn look_ahead<'a>(&self, bucket: BucketId, keys: impl Iterator<Item = &'a [u8]>, storage: &impl CachedRecords) {
         let Some(bucket) = self.site.catalog.bucket(bucket) else {
             return;
         };
@@ -89,7 +89,7 @@ fn string<'a>(
     options: &Options,
     local_replica: &LocalReplica,
     site: &Site,
-    storage: &'a mut impl AtHand,
+    storage: &'a mut impl CachedRecords,
 ) -> Option<Option<&'a [u8]>> {
     let (bucket, key) = alone(bucket, key, &[], options.read, |bucket| bucket.r, site)?;
     if !local_replica.may_show_stored(&key, site) {
@@ -118,7 +118,7 @@ fn string_in(record: &LwwRecord, cleared_at: Hlc, wall: Wall) -> Option<Option<&
 }
 
 /// Answers a get; `None` if the normal path is needed.
-fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
+fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut impl CachedRecords) -> Option<Outcome> {
     let (bucket, key) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
     let record = local_replica.at_hand(&key, bucket, site, storage)?;
     let cleared_at = local_replica.cleared_at(&key);
@@ -127,7 +127,12 @@ fn get(command: &Get, local_replica: &LocalReplica, site: &Site, storage: &mut i
 }
 
 /// Answers a view of named fields; `None` if the normal path is needed.
-fn fields(command: &ViewKey, local_replica: &LocalReplica, site: &Site, storage: &mut impl AtHand) -> Option<Outcome> {
+fn fields(
+    command: &ViewKey,
+    local_replica: &LocalReplica,
+    site: &Site,
+    storage: &mut impl CachedRecords,
+) -> Option<Outcome> {
     let Want::Fields(_) = &command.want else { return None };
     let (bucket, head) = alone_at(&command.target, command.options.read, |bucket| bucket.r, site)?;
     if !bucket.conflict.is_lww() {

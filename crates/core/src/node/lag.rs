@@ -18,7 +18,7 @@ impl Node {
             return;
         };
         self.gossip.on_direct(from, now);
-        self.site.peers.note_lag(from, now);
+        self.site.peers.record_lag(from, now);
         // A leader that is not told of the lag steps down, so its followers must not wait for it.
         if self.site.routing.ring().cluster().has_feature(features::SPLIT_RECOVERY) {
             self.on_lag(from, Lag::Inbound { excuses_since });

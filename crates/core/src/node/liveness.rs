@@ -54,9 +54,9 @@ impl Node {
             self.gossip.raise_boot(self.boots.incarnation());
             let load = self.load();
             self.gossip.on_tick(load, now);
-            self.site.note_disk(self.site.id, load.lacks_disk_space());
+            self.site.record_disk(self.site.id, load.lacks_disk_space());
             let peers: Vec<NodeId> = self.site.peers.connected().collect();
-            peers.into_iter().for_each(|peer| self.note_load(peer));
+            peers.into_iter().for_each(|peer| self.record_load(peer));
         }
     }
 
@@ -87,7 +87,7 @@ impl Node {
     }
 
     /// A peer has answered the probe that followed the news that this node leaves.
-    pub(super) fn note_informed(&mut self, node: NodeId, message: &GossipMessage) {
+    pub(super) fn record_informed(&mut self, node: NodeId, message: &GossipMessage) {
         if matches!(message, GossipMessage::ProbeReply { nonce, .. } if *nonce == LEAVING_NONCE) {
             self.uninformed.retain(|other| *other != node);
         }
@@ -100,10 +100,10 @@ impl Node {
     }
 
     /// A peer's reported load steers which replicas are asked to read and to coordinate.
-    pub(super) fn note_load(&mut self, node: NodeId) {
+    pub(super) fn record_load(&mut self, node: NodeId) {
         let load = self.gossip.state(node).map(|state| state.load).unwrap_or_default();
         self.site.circuits.set_slow(node, load.slow);
-        self.site.note_disk(node, load.lacks_disk_space());
+        self.site.record_disk(node, load.lacks_disk_space());
     }
 
     /// Sets this node's disk usage and readiness, as the driver has measured them. Peers hear of it with the next

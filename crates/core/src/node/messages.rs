@@ -13,7 +13,7 @@ use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
 use crate::model::read::ReadWant;
-use crate::model::storage::AtHand;
+use crate::model::storage::CachedRecords;
 use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
@@ -25,7 +25,7 @@ use crate::site::event::Event;
 use crate::site::local::{Origin, RunsAt};
 
 impl Node {
-    pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope, storage: Option<&mut dyn AtHand>) {
+    pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope, storage: Option<&mut dyn CachedRecords>) {
         let Envelope {
             epoch,
             hlc,
@@ -52,7 +52,7 @@ impl Node {
         }
         self.on_ring_number(from, epoch.number);
         self.site.observe_hlc(hlc);
-        if self.site.peers.observe(from, session, wall.0, hlc, self.site.now) {
+        if self.site.peers.observe(from, session, wall.0, hlc, self.site.now) && !active(Mutant::ClockJudgedLate) {
             // A node that starts with a wrong clock is to know that before it gives a write a timestamp, and not only
             // at the next periodic check, half a second later.
             self.site.judge_clock();
@@ -61,7 +61,7 @@ impl Node {
         if message.is_for_introduced() && !self.site.peers.is_introduced(from) {
             return self.refuse_whole(from, &message, Refusal::NotIntroduced);
         }
-        self.note_traffic(&message);
+        self.record_traffic(&message);
         match message {
             Message::Read(read) => {
                 let asker = Asker {
@@ -155,9 +155,9 @@ impl Node {
             Message::Cluster(message) => self.group.on_message(from, message, &mut self.site),
             Message::Gossip(message) => {
                 self.site.stats.gossip_messages += 1;
-                self.note_informed(from, &message);
+                self.record_informed(from, &message);
                 self.gossip.on_message(from, message, self.site.now.time);
-                self.note_load(from);
+                self.record_load(from);
             }
         }
     }
@@ -257,7 +257,7 @@ impl Node {
     fn on_forward(&mut self, from: NodeId, forward: message::Forward) {
         // A duplicate of a command that was run or refused. Not even a refusal may be sent: the sender would try
         // another replica, and the command could run twice.
-        if !self.site.peers.note_forward(from, forward.number) {
+        if !self.site.peers.record_forward(from, forward.number) {
             return;
         }
         if !self.site.peers.accepts(forward.session) {

@@ -48,7 +48,7 @@ use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
 use crate::model::command::Command;
 use crate::model::outcome::Outcome;
-use crate::model::storage::{AtHand, BootState, ReplicaState, StoreReply};
+use crate::model::storage::{BootState, CachedRecords, ReplicaState, StoreReply};
 use crate::node::admission::WaitingRequest;
 use crate::node::batches::TurnWrites;
 use crate::node::bulk::Bulk;
@@ -239,7 +239,7 @@ impl Node {
         self.leave(false, out);
     }
 
-    fn on_tick(&mut self, mut storage: Option<&mut dyn AtHand>) {
+    fn on_tick(&mut self, mut storage: Option<&mut dyn CachedRecords>) {
         self.timed_at = Time(0);
         self.run_turn_gets(storage.as_deref_mut());
         self.run_turn_writes(storage.as_deref_mut());
@@ -304,7 +304,7 @@ impl Node {
             )
     }
 
-    fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn AtHand>) {
+    fn on_stored(&mut self, token: Token, reply: StoreReply, storage: Option<&mut dyn CachedRecords>) {
         self.site.background.controller.on_stored(token, self.site.now.time);
         if let Some(giving) = self.pulls.remove(&token) {
             return self.give(giving, reply);

@@ -118,7 +118,7 @@ impl Node {
 
     fn pull(&mut self, place: Place, aim: Aim, meanwhile: ReplicaState) {
         if aim == Aim::Restore && self.site.replica_states.of(place).is_none() {
-            self.rebuild.doubts.note_routine(place);
+            self.rebuild.doubts.record_routine(place);
         }
         if self.rebuild.begin(place, aim, &self.site) {
             self.on_pulled(place, aim);

@@ -21,8 +21,8 @@ impl Node {
         self.site.background.transfers.rate().min(PLANNED_RATE_MAX)
     }
 
-    /// Notes a message for whose answer a client of another node may wait.
-    pub(super) fn note_traffic(&mut self, message: &Message) {
+    /// Records a message for whose answer a client of another node may wait.
+    pub(super) fn record_traffic(&mut self, message: &Message) {
         // Repairs and delivered hints have the attempt 0.
         self.site.stats.peer_requests += match message {
             Message::Read(_) | Message::Write(WriteRecords { attempt: 1.., .. }) | Message::Forward(_) => 1,
@@ -42,7 +42,7 @@ impl Node {
 
     /// Samples the backlog of transfers, and updates what their pace depends on. Runs with the housekeeping.
     pub(super) fn check_transfers(&mut self) {
-        self.moves.note_requests(self.requests_so_far());
+        self.moves.record_requests(self.requests_so_far());
         self.cleanup.is_spread = self.moves.batches_proposals();
         let of_partitions = self.rebuild.records_left() + self.cleanup.records_left();
         let records = of_partitions.saturating_add(self.consistent.records_left(&self.site));

@@ -7,7 +7,7 @@ use crate::base::features;
 use crate::base::id::NodeId;
 use crate::base::limits::OPERATIONS_MAX;
 use crate::model::command::{Command, Get};
-use crate::model::storage::AtHand;
+use crate::model::storage::CachedRecords;
 use crate::node::Node;
 use crate::node::fast_reads::checked_key;
 use crate::protocol::message::Message;
@@ -29,7 +29,7 @@ impl Node {
     }
 
     /// Begins the gets of the turn. What is too much for one tick waits for the next, which is due at once.
-    pub(super) fn run_turn_gets(&mut self, mut storage: Option<&mut (dyn AtHand + '_)>) {
+    pub(super) fn run_turn_gets(&mut self, mut storage: Option<&mut (dyn CachedRecords + '_)>) {
         let mut gets = std::mem::take(&mut self.turn_gets);
         let mut due = gets.drain(..gets.len().min(TICK_GETS_MAX));
         while due.len() > 0
@@ -60,7 +60,7 @@ impl Node {
         batch: &mut GetBatch,
         get: WaitingGet,
         own: &mut CopiesBuilder,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<WaitingGet> {
         let Get { target, options } = &get.command;
         let Some((bucket, key)) = checked_key(target.bucket, &target.key, &target.sort, &self.site) else {
@@ -68,7 +68,7 @@ impl Node {
         };
         let r = options.read.unwrap_or(bucket.r);
         batch.add(get, (key, r), &self.site, |key, epoch| {
-            self.local_replica.copy_at_hand(key, epoch, own, &self.site, storage)
+            self.local_replica.copy_cached(key, epoch, own, &self.site, storage)
         })
     }
 
@@ -76,15 +76,15 @@ impl Node {
         self.begin(get.origin, Command::Get(get.command), get.deadline, RunsAt::Anywhere);
     }
 
-    /// Answers a peer's reads with what is at hand.
-    pub(super) fn on_read_batch(&mut self, from: NodeId, batch: ReadBatch, storage: Option<&mut dyn AtHand>) {
+    /// Answers a peer's reads with what is in the cache.
+    pub(super) fn on_read_batch(&mut self, from: NodeId, batch: ReadBatch, storage: Option<&mut dyn CachedRecords>) {
         let ReadBatch { op, reads } = batch;
         let mut copies = CopiesBuilder::default();
         if let Some(storage) = storage {
             let (epochs, keys): (Vec<_>, Vec<_>) = reads.into_iter().unzip();
             storage.look_ahead(&keys);
             for (epoch, key) in epochs.into_iter().zip(&keys) {
-                let copied = (self.local_replica).copy_at_hand(key, epoch, &mut copies, &self.site, storage);
+                let copied = (self.local_replica).copy_cached(key, epoch, &mut copies, &self.site, storage);
                 copied.unwrap_or_else(|| copies.push_unknown());
             }
         }

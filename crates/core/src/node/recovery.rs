@@ -68,7 +68,7 @@ impl Node {
         let page = match reply {
             StoreReply::Page(page) => Some(page),
             StoreReply::Failed(StoreError::Damaged) => {
-                self.site.damage.note_somewhere();
+                self.site.damage.record_somewhere();
                 None
             }
             StoreReply::Record(_)
@@ -80,7 +80,7 @@ impl Node {
         let failed = page.is_none();
         let mut page = page.unwrap_or_default();
         self.local_replica.add_damaged_head(&mut page);
-        page.damaged.iter().for_each(|key| self.site.note_damage(key));
+        page.damaged.iter().for_each(|key| self.site.record_damage(key));
         let is_partial = giving.is_partial || !self.is_complete(&giving.range);
         let place = self.site.routing.partitions().touched(&giving.range);
         let generation = place.map(|(partition, _)| self.site.generation(partition, giving.range.bucket));
@@ -141,7 +141,7 @@ impl Node {
                 self.site.replica_states.set(place, Some(replica_state));
             } else if replica_state != ReplicaState::Complete {
                 // The replica was incomplete before the restart, so it may lack more than its unsynced writes.
-                self.rebuild.doubts.note_loss(place);
+                self.rebuild.doubts.record_loss(place);
             }
         }
         if active(Mutant::SecondBootIsComplete) && boot.replica_states.is_empty() && self.boots.has_a_past() {

@@ -1,11 +1,11 @@
-//! The steps in which a node may use what its store has *at hand*, that is in memory, without asking and waiting for an
+//! The steps in which a node may use what its store has *cached*, that is in memory, without asking and waiting for an
 //! answer. Each gives the same results as its [`Input`](crate::protocol::effect::Input) does in [`Node::step`].
 
 use crate::base::id::{NodeId, Token};
 use crate::base::limits::{TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX};
 use crate::base::time::{Now, Time};
 use crate::model::command::{Command, Request};
-use crate::model::storage::{AtHand, StoreReply};
+use crate::model::storage::{CachedRecords, StoreReply};
 use crate::node::Node;
 use crate::protocol::effect::Outbox;
 use crate::protocol::message::Envelope;
@@ -14,7 +14,7 @@ use crate::site::local::Origin;
 impl Node {
     /// A step with `Input::Request`, except that a plain write, or a get that needs peers, waits for the next
     /// [`Self::tick`], which is due at once. A full batch of writes runs earlier. Timers are left to ticks.
-    pub fn request(&mut self, now: Now, request: Request, storage: &mut impl AtHand, out: &mut Outbox) {
+    pub fn request(&mut self, now: Now, request: Request, storage: &mut impl CachedRecords, out: &mut Outbox) {
         self.enter(now, out);
         if let Some(Request { id, command }) = self.admit(request) {
             let deadline = self.deadline_of(&command);
@@ -29,21 +29,35 @@ impl Node {
     }
 
     /// A step with `Input::Message`, which may be a batch of reads or writes.
-    pub fn message(&mut self, now: Now, from: NodeId, envelope: Envelope, storage: &mut impl AtHand, out: &mut Outbox) {
+    pub fn message(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        envelope: Envelope,
+        storage: &mut impl CachedRecords,
+        out: &mut Outbox,
+    ) {
         self.enter(now, out);
         self.on_message(from, envelope, Some(storage));
         self.leave(true, out);
     }
 
     /// A step with `Input::Stored`, which may let a job read further records.
-    pub fn stored(&mut self, now: Now, token: Token, reply: StoreReply, storage: &mut impl AtHand, out: &mut Outbox) {
+    pub fn stored(
+        &mut self,
+        now: Now,
+        token: Token,
+        reply: StoreReply,
+        storage: &mut impl CachedRecords,
+        out: &mut Outbox,
+    ) {
         self.enter(now, out);
         self.on_stored(token, reply, Some(storage));
         self.leave(true, out);
     }
 
     /// A step with `Input::Tick`, in which the turn's batches and the jobs of consistent buckets run.
-    pub fn tick(&mut self, now: Now, storage: &mut impl AtHand, out: &mut Outbox) {
+    pub fn tick(&mut self, now: Now, storage: &mut impl CachedRecords, out: &mut Outbox) {
         self.enter(now, out);
         self.consistent.share_cache(storage);
         self.on_tick(Some(storage));

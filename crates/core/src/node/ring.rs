@@ -51,7 +51,7 @@ impl Node {
         self.wake_operations();
     }
 
-    /// Notes the ring on which a peer acts. If that is a new one, the peer may now accept the requests that it has
+    /// Records the ring on which a peer acts. If that is a new one, the peer may now accept the requests that it has
     /// refused.
     pub(super) fn on_ring_number(&mut self, from: NodeId, number: u64) {
         if self.on_other_ring.contains(&from) && number > self.site.peers.ring_number_of(from) {

@@ -41,12 +41,12 @@ impl Copies for Held<'_> {
     }
 
     fn gc(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
-        site.note_collected(&records);
+        site.record_collected(&records);
         self.local_replica.gc(records, Change::Gc, site);
     }
 
     fn collect(&mut self, records: Vec<(RecordKey, u128)>, site: &mut Site) {
-        site.note_collected(&records);
+        site.record_collected(&records);
         self.local_replica.gc(records, Change::Collect, site);
     }
 

@@ -1,10 +1,11 @@
-//! Encoding of Raft entries and of the log's [`Head`], the same on disk and on the wire. Numbers are little-endian.
+//! Encoding of Raft entries and of the log's [`HardState`], the same on disk and on the wire. Numbers are
+//! little-endian.
 //!
 //! ```text
-//! entry: | term u64 | 0 | data |      or | term u64 | 1 | member id … |
-//! start: | term u64 | index u64 | member id … |
-//! head:  | 1 | own member id | term u64 | 0, or 1 and the member id voted for | committed u64 | start |
-//! member id: | node u32 | number u64 |
+//! entry:      | term u64 | 0 | data |      or | term u64 | 1 | member id … |
+//! start:      | term u64 | index u64 | member id … |
+//! hard state: | 1 | own member id | term u64 | 0, or 1 and the member id voted for | committed u64 | start |
+//! member id:  | node u32 | number u64 |
 //! ```
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -16,11 +17,11 @@ use crate::raft::{Ballot, Content, Entry, MemberId, Position, Start};
 
 const DATA: u8 = 0;
 const VOTERS: u8 = 1;
-const HEAD_VERSION: u8 = 1;
+const HARD_STATE_VERSION: u8 = 1;
 
 /// A member's persistent state, apart from its entries.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Head {
+pub struct HardState {
     /// The member that owns the log.
     pub member_id: MemberId,
     /// Term and vote as of the last save.
@@ -72,7 +73,7 @@ impl Entry {
     }
 }
 
-impl Head {
+impl HardState {
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let Self {
@@ -82,7 +83,7 @@ impl Head {
             start,
         } = self;
         let mut out = BytesMut::new();
-        out.put_u8(HEAD_VERSION);
+        out.put_u8(HARD_STATE_VERSION);
         push_member_ids(&[*member_id], &mut out);
         out.put_u64_le(ballot.term);
         out.put_u8(u8::from(ballot.vote.is_some()));
@@ -92,7 +93,7 @@ impl Head {
         out.freeze()
     }
 
-    /// Reads what [`Head::to_bytes`] gave; `None` if it is malformed.
+    /// Reads what [`HardState::to_bytes`] gave; `None` if it is malformed.
     #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let mut cursor = Cursor::new(bytes);
@@ -100,7 +101,7 @@ impl Head {
     }
 
     fn read(cursor: &mut Cursor<'_>) -> Result<Self, Malformed> {
-        if cursor.u8()? != HEAD_VERSION {
+        if cursor.u8()? != HARD_STATE_VERSION {
             return Err(Malformed);
         }
         let member_id = read_member_id(cursor)?;
@@ -187,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_and_heads_have_these_bytes_for_ever() {
+    fn entries_and_hard_states_have_these_bytes_for_ever() {
         let hex = |bytes: Bytes| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         let entry = |content| Entry { term: 5, content };
         let data = entry(Content::Data(Bytes::from_static(b"ab")));
@@ -196,7 +197,7 @@ mod tests {
         assert_eq!(hex(voters.to_bytes()), "050000000000000001070000000900000000000000");
         let term = 2;
         let index = 3;
-        let head = Head {
+        let hard_state = HardState {
             member_id: member_id(1, 4),
             ballot: Ballot {
                 term: 6,
@@ -209,11 +210,11 @@ mod tests {
             },
         };
         assert_eq!(
-            hex(head.to_bytes()),
+            hex(hard_state.to_bytes()),
             "01010000000400000000000000060000000000000001070000000900000000000000080000000000000002000000000000000300\
              000000000000010000000400000000000000"
         );
-        assert_eq!(Head::from_bytes(&head.to_bytes()), Some(head));
+        assert_eq!(HardState::from_bytes(&hard_state.to_bytes()), Some(hard_state));
     }
 
     #[test]

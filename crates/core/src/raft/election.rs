@@ -21,7 +21,7 @@ impl Raft {
 
     /// Resets the election timer of a member that has just voted.
     fn await_outcome(&mut self, now: Time) {
-        self.rest(now);
+        self.reset_election_timer(now);
         self.deadline = now.plus_ms(now.ms_until(self.deadline) * self.election_backoff());
     }
 
@@ -31,17 +31,17 @@ impl Raft {
     }
 
     /// The election timeout has passed: starts a pre-vote.
-    pub(super) fn try_to_lead(&mut self, now: Time, out: &mut Vec<Effect>) {
-        self.rest(now);
+    pub(super) fn start_pre_vote(&mut self, now: Time, out: &mut Vec<Effect>) {
+        self.reset_election_timer(now);
         // A member that is being removed may have the only log that can lead, until its removal is committed.
         let committed = self.log.voters_at(self.commit);
         let is_voter = self.log.voters().contains(&self.member_id) || committed.contains(&self.member_id);
         // A vote that waits for the disk would never be sent if a new term began.
         if is_voter && self.asked.ballot_save.is_none() {
             self.role = Role::PreCandidate {
-                yes: vec![self.member_id],
+                votes: vec![self.member_id],
             };
-            self.ask(Election::PreVote, out);
+            self.request_votes(Election::PreVote, out);
             self.count_votes(now, out);
         } else if let Role::Following(following) = &mut self.role
             && !active(Mutant::LostLeaderNamed)
@@ -53,24 +53,24 @@ impl Raft {
 
     /// Becomes a candidate in a new term. Nothing is sent before the term and vote are durable: otherwise, after a
     /// restart, this member could vote for another in the same term.
-    pub(super) fn stand(&mut self, now: Time, election: Election) {
+    pub(super) fn become_candidate(&mut self, now: Time, election: Election) {
         self.ballot = Ballot {
             term: self.ballot.term + 1,
             vote: Some(self.member_id),
         };
-        let yes = Vec::new();
-        self.role = Role::Candidate { yes, election };
+        let votes = Vec::new();
+        self.role = Role::Candidate { votes, election };
         self.await_outcome(now);
     }
 
-    fn ask(&self, election: Election, out: &mut Vec<Effect>) {
+    fn request_votes(&self, election: Election, out: &mut Vec<Effect>) {
         let last = self.log.last();
         for voter in self.log.voters().iter().filter(|voter| **voter != self.member_id) {
             self.send(*voter, Rpc::RequestVote { election, last }, out);
         }
     }
 
-    pub(super) fn on_ask(
+    pub(super) fn on_request_vote(
         &mut self,
         now: Time,
         from: MemberId,
@@ -82,11 +82,13 @@ impl Raft {
         let is_better = (last, from) > (self.log.last(), self.member_id);
         let is_pre_vote = election == Election::PreVote;
         match self.role {
-            Role::PreCandidate { .. } if is_pre_vote && is_better => self.give_up(),
+            Role::PreCandidate { .. } if is_pre_vote && is_better => self.become_follower(),
             // The vote may be split. Only the better candidate tries again early, so the next term has one.
-            Role::Candidate { .. } if !is_pre_vote && !is_better => self.try_soon(now),
+            Role::Candidate { .. } if !is_pre_vote && !is_better => self.shorten_election_timer(now),
             // The candidate can't get this vote, and this member may be the only one that can lead.
-            Role::Following(_) | Role::PreCandidate { .. } if last < self.log.last() => self.try_soon(now),
+            Role::Following(_) | Role::PreCandidate { .. } if last < self.log.last() => {
+                self.shorten_election_timer(now)
+            }
             Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => {}
         }
         // A committed entry is in the logs of a majority, so in any majority some member refuses a candidate that lacks
@@ -110,10 +112,10 @@ impl Raft {
 
     /// This term's vote is durable, so it may be sent now.
     pub(super) fn on_ballot_saved(&mut self, now: Time, out: &mut Vec<Effect>) {
-        if let Role::Candidate { yes, election } = &mut self.role {
-            yes.push(self.member_id);
+        if let Role::Candidate { votes, election } = &mut self.role {
+            votes.push(self.member_id);
             let election = *election;
-            self.ask(election, out);
+            self.request_votes(election, out);
             self.count_votes(now, out);
         } else if let Some(to) = self.ballot.vote.filter(|vote| *vote != self.member_id) {
             let election = Election::Real;
@@ -121,34 +123,34 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_yes(&mut self, now: Time, from: MemberId, election: Election, out: &mut Vec<Effect>) {
+    pub(super) fn on_vote(&mut self, now: Time, from: MemberId, election: Election, out: &mut Vec<Effect>) {
         let is_pre_vote = election == Election::PreVote;
         // A late pre-vote must not count as a vote: its sender may have voted for another since.
-        let yes = match &mut self.role {
-            Role::PreCandidate { yes } if is_pre_vote => yes,
-            Role::Candidate { yes, .. } if !is_pre_vote => yes,
+        let votes = match &mut self.role {
+            Role::PreCandidate { votes } if is_pre_vote => votes,
+            Role::Candidate { votes, .. } if !is_pre_vote => votes,
             Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => return,
         };
-        if self.log.voters().contains(&from) && !yes.contains(&from) {
-            yes.push(from);
+        if self.log.voters().contains(&from) && !votes.contains(&from) {
+            votes.push(from);
             self.count_votes(now, out);
         }
     }
 
     fn count_votes(&mut self, now: Time, out: &mut Vec<Effect>) {
         let voters = self.log.voters();
-        let is_won = |yes: &[MemberId]| agreed(voters, |voter| u64::from(yes.contains(&voter))) == 1;
+        let is_won = |votes: &[MemberId]| agreed(voters, |voter| u64::from(votes.contains(&voter))) == 1;
         match &self.role {
-            Role::PreCandidate { yes } if is_won(yes) => self.stand(now, Election::Real),
-            Role::Candidate { yes, .. } if is_won(yes) => self.begin_leadership(now, out),
+            Role::PreCandidate { votes } if is_won(votes) => self.become_candidate(now, Election::Real),
+            Role::Candidate { votes, .. } if is_won(votes) => self.become_leader(now, out),
             Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => {}
         }
     }
 
     /// Leadership transfer (TimeoutNow): the pre-vote is skipped, and members that still hear the leader vote too.
-    pub(super) fn on_lead(&mut self, now: Time, from: MemberId) {
+    pub(super) fn on_timeout_now(&mut self, now: Time, from: MemberId) {
         if self.leader() == Some(from) && self.log.voters().contains(&self.member_id) && self.copying.is_none() {
-            self.stand(now, Election::HandedOver);
+            self.become_candidate(now, Election::HandedOver);
         }
     }
 }

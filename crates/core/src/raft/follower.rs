@@ -57,7 +57,7 @@ impl Raft {
             Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leading(_) => Following::default(),
         };
         self.loyal_until = now.plus_ms(ELECTION_TIMEOUT_MS);
-        self.rest(now);
+        self.reset_election_timer(now);
         following.leader = Some(from);
         following.heard_at = Some(now);
         // A reordered append may predate a snapshot transfer, and would allow trimming what that needs.
@@ -73,7 +73,7 @@ impl Raft {
         let fits = previous.index <= self.commit || self.log.has(previous);
         if fits {
             let upto = previous.index + append.entries.len() as u64;
-            self.take(previous.index, append.entries);
+            self.accept_entries(previous.index, append.entries);
             following.matched = following.matched.max(upto);
             // Entries after `upto` were not compared with the leader's, and may be left from an earlier term.
             self.commit = self.commit.max(append.commit.min(upto));
@@ -82,9 +82,9 @@ impl Raft {
         }
         self.role = Role::Following(following);
         if !fits {
-            self.refuse(from, previous, append.is_start, out);
+            self.refuse_append(from, previous, append.is_start, out);
         } else if !self.log.is_unsaved() {
-            self.acknowledge(out);
+            self.send_ack(out);
         }
     }
 
@@ -101,7 +101,7 @@ impl Raft {
     }
 
     /// Takes the leader's entries after `previous`.
-    fn take(&mut self, previous: u64, entries: Vec<Entry>) {
+    fn accept_entries(&mut self, previous: u64, entries: Vec<Entry>) {
         for (index, entry) in (previous + 1..).zip(entries) {
             let own = self.log.position(index).map(|position| position.term);
             // A late or repeated append must not truncate the matching entries, which may be acknowledged.
@@ -109,7 +109,7 @@ impl Raft {
                 continue;
             }
             if own.is_some() {
-                self.log.cut(index - 1);
+                self.log.truncate(index - 1);
                 self.step_down_if_leading();
             }
             self.log.push(entry);
@@ -120,11 +120,11 @@ impl Raft {
     /// what this leader knows of its followers refers to entries that are gone.
     fn step_down_if_leading(&mut self) {
         if matches!(self.role, Role::Leading(_)) {
-            self.give_up();
+            self.become_follower();
         }
     }
 
-    fn refuse(&self, leader: MemberId, previous: Position, is_start: bool, out: &mut Vec<Effect>) {
+    fn refuse_append(&self, leader: MemberId, previous: Position, is_start: bool, out: &mut Vec<Effect>) {
         // The leader has no earlier entry to try, so only a snapshot transfer can help.
         if is_start {
             out.push(Effect::Behind);
@@ -139,7 +139,7 @@ impl Raft {
     }
 
     /// Tells the leader how much of its log is durable here.
-    pub(crate) fn acknowledge(&self, out: &mut Vec<Effect>) {
+    pub(crate) fn send_ack(&self, out: &mut Vec<Effect>) {
         if let Role::Following(following) = &self.role
             && let Some(leader) = following.leader
         {
@@ -170,19 +170,19 @@ impl Raft {
             // Whatever an older leader has written at these indices never counts. Moving to the entries' term keeps
             // this member from acknowledging them to that leader.
             self.ballot = Ballot { term, vote: None };
-            self.give_up();
+            self.become_follower();
         }
         let upto = previous + entries.len() as u64;
-        self.take(previous, entries);
+        self.accept_entries(previous, entries);
         self.commit = self.commit.max(upto);
-        self.finish(out);
+        self.finish_step(out);
     }
 
     /// Another member knows that this entry is committed. If it is in this log, so are all before it.
     pub(crate) fn learn_committed(&mut self, at: Position, out: &mut Vec<Effect>) {
         if at.index > self.commit && self.log.has(at) {
             self.commit = at.index;
-            self.finish(out);
+            self.finish_step(out);
         }
     }
 
@@ -202,7 +202,7 @@ impl Raft {
             self.log.restart(start);
             self.step_down_if_leading();
         }
-        self.finish(out);
+        self.finish_step(out);
         is_new
     }
 

@@ -31,7 +31,7 @@ impl Raft {
                 let is_of_leader = following.leader.is_some_and(|leader| leader.node == node);
                 if is_of_leader && following.heard_at.is_some_and(|at| at >= excuses_since) {
                     self.loyal_until = now.plus_ms(ELECTION_TIMEOUT_MS);
-                    self.rest(now);
+                    self.reset_election_timer(now);
                 }
             }
             (Role::Following(_), Lag::Outbound) | (Role::PreCandidate { .. } | Role::Candidate { .. }, _) => {}

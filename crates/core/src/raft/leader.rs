@@ -98,7 +98,7 @@ impl Peer {
 
 impl Raft {
     /// This member has won an election.
-    pub(super) fn begin_leadership(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn become_leader(&mut self, now: Time, out: &mut Vec<Effect>) {
         assert!(
             matches!(self.role, Role::Candidate { .. }),
             "only a candidate becomes leader"
@@ -115,15 +115,15 @@ impl Raft {
             successor: None,
         });
         self.deadline = next_heartbeat(now);
-        self.meet();
+        self.track_peers();
         // The term's first entry commits what earlier ones have left. It names the voters once more: that tells them to
         // members that began with an empty log, and lets no change begin before it is committed.
         let voters = self.log.voters().to_vec();
-        self.write(Content::Voters(voters), out);
+        self.append_entry(Content::Voters(voters), out);
     }
 
     /// Sets up progress tracking for the members that are to have the log.
-    pub(super) fn meet(&mut self) {
+    pub(super) fn track_peers(&mut self) {
         let last = self.log.last().index;
         let Role::Leading(leadership) = &mut self.role else {
             return;
@@ -157,11 +157,11 @@ impl Raft {
         }
     }
 
-    pub(super) fn write(&mut self, content: Content, out: &mut Vec<Effect>) -> u64 {
+    pub(super) fn append_entry(&mut self, content: Content, out: &mut Vec<Effect>) -> u64 {
         assert!(matches!(self.role, Role::Leading(_)), "only a leader creates entries");
         let term = self.ballot.term;
         self.log.push(Entry { term, content });
-        self.feed(out);
+        self.send_appends(out);
         self.log.last().index
     }
 
@@ -172,8 +172,8 @@ impl Raft {
         if !self.may_propose() {
             return Err(Refusal::Busy);
         }
-        let index = self.write(Content::Data(data), out);
-        self.finish(out);
+        let index = self.append_entry(Content::Data(data), out);
+        self.finish_step(out);
         Ok(index)
     }
 
@@ -188,8 +188,8 @@ impl Raft {
     pub fn read(&mut self, out: &mut Vec<Effect>) -> Result<Read, Refusal> {
         // Until the term's first entry is committed, the commit index may lag behind an earlier leader's.
         let index = self.leadership()?.first.max(self.commit);
-        self.heartbeat(out);
-        self.confirm(out);
+        self.broadcast_heartbeat(out);
+        self.maybe_confirm_reads(out);
         let heartbeat = self.leadership()?.heartbeat;
         Ok(Read { heartbeat, index })
     }
@@ -215,30 +215,30 @@ impl Raft {
         if !is_new && !leadership.hears(self.log.voters(), timeout_ms, now) {
             // No majority answers, so the leader steps down: clients are better served by an error, and by whichever
             // leader the others elect. If those still hear this member, its pre-vote tells them to wait no longer.
-            self.give_up();
-            self.try_to_lead(now, out);
+            self.become_follower();
+            self.start_pre_vote(now, out);
             return;
         }
         leadership.levels = [leadership.levels[1], self.commit];
         // A leadership transfer blocks proposals, so it is given up if the target has not taken over.
         leadership.successor.take_if(|successor| successor.until <= now);
         self.deadline = next_heartbeat(now);
-        self.heartbeat(out);
-        self.abdicate(now, out);
+        self.broadcast_heartbeat(out);
+        self.maybe_hand_over(now, out);
         self.on_progress(now, out);
     }
 
-    pub(super) fn heartbeat(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn broadcast_heartbeat(&mut self, out: &mut Vec<Effect>) {
         if let Role::Leading(leadership) = &mut self.role {
             leadership.heartbeat += 1;
             leadership.peers.iter_mut().for_each(|peer| peer.is_owed = true);
         }
-        self.feed(out);
+        self.send_appends(out);
     }
 
     /// Sends each member the entries or the heartbeat that it is due.
-    fn feed(&mut self, out: &mut Vec<Effect>) {
-        self.feed_with(0, &[], out);
+    fn send_appends(&mut self, out: &mut Vec<Effect>) {
+        self.send_appends_with(0, &[], out);
     }
 
     fn batch_bytes_max(&self) -> u64 {
@@ -262,13 +262,13 @@ impl Raft {
         let is_own = |(index, entry): (u64, &Entry)| self.log.entry(index).is_some_and(|own| own.term == entry.term);
         let fits = !entries.is_empty() && (after + 1..).zip(entries).all(is_own);
         if fits {
-            self.feed_with(after, entries, out);
+            self.send_appends_with(after, entries, out);
         }
         fits
     }
 
-    /// Like `feed`, but `loaded` supplies the unloaded entries that follow the index `after`.
-    fn feed_with(&mut self, after: u64, loaded: &[Entry], out: &mut Vec<Effect>) {
+    /// Like `send_appends`, but `loaded` supplies the unloaded entries that follow the index `after`.
+    fn send_appends_with(&mut self, after: u64, loaded: &[Entry], out: &mut Vec<Effect>) {
         let keep_after = self.keep_after();
         let batch_bytes_max = self.batch_bytes_max();
         let start = self.log.start().at;
@@ -378,7 +378,7 @@ impl Raft {
         peer.answered_bytes = self.log.bytes_upto(peer.next - 1);
         peer.is_probed = true;
         peer.is_owed = true;
-        self.feed(out);
+        self.send_appends(out);
     }
 
     /// Called when a save is done or a reply has come.
@@ -409,16 +409,16 @@ impl Raft {
             );
             self.commit = upto;
         }
-        self.announce();
-        self.confirm(out);
-        self.pursue(now, out);
-        self.press(out);
-        self.feed(out);
+        self.maybe_announce_commit();
+        self.maybe_confirm_reads(out);
+        self.maybe_change_voters(now, out);
+        self.maybe_send_timeout_now(out);
+        self.send_appends(out);
     }
 
     /// Members hold entries in memory until they know that these are committed. If many bytes were committed, the
     /// leader tells them before the next heartbeat.
-    fn announce(&mut self) {
+    fn maybe_announce_commit(&mut self) {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };
@@ -429,7 +429,7 @@ impl Raft {
         }
     }
 
-    fn confirm(&mut self, out: &mut Vec<Effect>) {
+    fn maybe_confirm_reads(&mut self, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &mut self.role else {
             return;
         };

@@ -133,7 +133,7 @@ impl Log {
     }
 
     /// Drops all entries after this one.
-    pub(crate) fn cut(&mut self, after: u64) {
+    pub(crate) fn truncate(&mut self, after: u64) {
         assert!(
             after >= self.unloaded(),
             "no entry is truncated that the records reflect"
@@ -294,7 +294,7 @@ mod tests {
     }
 
     fn replace(log: &mut Log, after: u64, term: u64, number: u64) {
-        log.cut(after);
+        log.truncate(after);
         let content = Content::Data(Default::default());
         log.push(Entry { term, content });
         log.save(number, Ballot::default());

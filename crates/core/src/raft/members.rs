@@ -19,13 +19,13 @@ impl Raft {
     /// Sets the desired membership. Every member is told; the leader moves towards it step by step.
     pub fn change(&mut self, now: Time, goal: Goal, out: &mut Vec<Effect>) {
         self.goal = goal;
-        self.meet();
+        self.track_peers();
         self.on_progress(now, out);
-        self.finish(out);
+        self.finish_step(out);
     }
 
     /// Takes the next step to the goal, if the last one is done.
-    pub(super) fn pursue(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn maybe_change_voters(&mut self, now: Time, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
         // A transfer target that has been sent TimeoutNow would lack the entry, and lose its election.
         if leadership.successor.is_some() {
@@ -86,8 +86,8 @@ impl Raft {
                 differ_by_one(voters, &next),
                 "voters change one at a time, so that old and new majorities overlap"
             );
-            self.write(Content::Voters(next), out);
-            self.meet();
+            self.append_entry(Content::Voters(next), out);
+            self.track_peers();
         }
     }
 
@@ -117,12 +117,12 @@ impl Raft {
         {
             let until = now.plus_ms(ELECTION_TIMEOUT_MS);
             leadership.successor = Some(Successor { member_id: to, until });
-            self.press(out);
+            self.maybe_send_timeout_now(out);
         }
     }
 
     /// Transfers leadership if this member is no voter, is to be removed, or lacks records.
-    pub(super) fn abdicate(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn maybe_hand_over(&mut self, now: Time, out: &mut Vec<Effect>) {
         if self.may_stay() || self.delays_abdication {
             return;
         }
@@ -141,7 +141,7 @@ impl Raft {
     /// as soon as the delay ends.
     pub(crate) fn delay_abdication(&mut self, now: Time, is_delayed: bool, out: &mut Vec<Effect>) {
         self.delays_abdication = is_delayed;
-        self.abdicate(now, out);
+        self.maybe_hand_over(now, out);
     }
 
     pub(crate) fn delays_abdication(&self) -> bool {
@@ -176,7 +176,7 @@ impl Raft {
     }
 
     /// Sends TimeoutNow to the transfer target, if it has the whole log.
-    pub(super) fn press(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn maybe_send_timeout_now(&mut self, out: &mut Vec<Effect>) {
         let Role::Leading(leadership) = &self.role else { return };
         if let Some(successor) = &leadership.successor
             && leadership

@@ -29,7 +29,7 @@ use crate::base::limits::RAFT_IN_FLIGHT_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
 use crate::base::time::Time;
-pub use crate::raft::codec::Head;
+pub use crate::raft::codec::HardState;
 pub(crate) use crate::raft::codec::{push_member_ids, read_member_id};
 use crate::raft::follower::Following;
 pub(crate) use crate::raft::lag::Lag;
@@ -60,6 +60,10 @@ const ABANDONED_MS: u64 = 3_000;
 const LEAP_MAX: u64 = 1 << 48;
 /// No term or index above this is believed, so that even many leaps leave room to count on without an overflow.
 const NUMBER_MAX: u64 = 1 << 63;
+
+#[doc(hidden)]
+#[deprecated = "use `HardState`"]
+pub use self::HardState as Head;
 
 /// What a member finds on its disk.
 #[derive(Clone, Hash, Debug, Default)]
@@ -137,11 +141,11 @@ enum Role {
     Following(Following),
     /// Pre-candidate, with the pre-votes granted so far.
     PreCandidate {
-        yes: Vec<MemberId>,
+        votes: Vec<MemberId>,
     },
     /// Candidate, with the votes granted so far.
     Candidate {
-        yes: Vec<MemberId>,
+        votes: Vec<MemberId>,
         election: Election,
     },
     Leading(Leadership),
@@ -189,7 +193,7 @@ impl Raft {
             random: Random::new(seed),
             asked,
         };
-        raft.rest(now);
+        raft.reset_election_timer(now);
         if raft.log.voters() == [member_id] {
             // The member needs nobody's vote, so it need not wait for an election timeout.
             raft.deadline = now;
@@ -205,22 +209,22 @@ impl Raft {
         } else if to != self.member_id {
             // The addressee's votes and log were lost with its disk, so this member must not answer in its name.
             self.send(from, Rpc::OtherMemberId, out);
-        } else if self.minds_term(now, from, term, &rpc, out) {
+        } else if self.check_term(now, from, term, &rpc, out) {
             match rpc {
-                Rpc::RequestVote { election, last } => self.on_ask(now, from, election, last, out),
-                Rpc::Vote { election } => self.on_yes(now, from, election, out),
+                Rpc::RequestVote { election, last } => self.on_request_vote(now, from, election, last, out),
+                Rpc::Vote { election } => self.on_vote(now, from, election, out),
                 Rpc::Append(append) => self.on_append(now, from, append, out),
                 Rpc::Ack(ack) => self.on_ack(now, from, ack, out),
                 Rpc::Refuse { at, hint } => self.on_refuse(now, from, at, hint, out),
-                Rpc::TimeoutNow => self.on_lead(now, from),
+                Rpc::TimeoutNow => self.on_timeout_now(now, from),
                 Rpc::Newer | Rpc::OtherMemberId => {}
             }
         }
-        self.finish(out);
+        self.finish_step(out);
     }
 
     /// Moves on to the message's term if that is newer. Returns whether the message is then one of the current term.
-    fn minds_term(&mut self, now: Time, from: MemberId, term: u64, rpc: &Rpc, out: &mut Vec<Effect>) -> bool {
+    fn check_term(&mut self, now: Time, from: MemberId, term: u64, rpc: &Rpc, out: &mut Vec<Effect>) -> bool {
         // A leader that asks for votes in its own term has given up, or has restarted.
         if matches!(rpc, Rpc::RequestVote { election, .. } if *election == Election::PreVote)
             && (self.leader(), self.ballot.term) == (Some(from), term)
@@ -241,7 +245,7 @@ impl Raft {
         }
         if term > self.ballot.term {
             self.ballot = Ballot { term, vote: None };
-            self.give_up();
+            self.become_follower();
         }
         true
     }
@@ -256,11 +260,11 @@ impl Raft {
         }
         match &self.role {
             // `on_append` has left the acknowledgement of new entries until they are durable.
-            Role::Following(_) if self.log.durable() != before => self.acknowledge(out),
+            Role::Following(_) if self.log.durable() != before => self.send_ack(out),
             Role::Leading(_) => self.on_progress(now, out),
             Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
         }
-        self.finish(out);
+        self.finish_step(out);
     }
 
     /// To be called at `deadline`.
@@ -270,17 +274,17 @@ impl Raft {
         }
         match self.role {
             Role::Leading(_) => self.on_heartbeat_time(now, out),
-            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => self.try_to_lead(now, out),
+            Role::Following(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => self.start_pre_vote(now, out),
         }
-        self.finish(out);
+        self.finish_step(out);
     }
 
     /// Takes the place of [`Self::on_time`] once the disk has failed. The member stops leading, and does not try to
     /// lead.
-    pub(crate) fn stand_aside(&mut self, now: Time) {
+    pub(crate) fn on_time_without_disk(&mut self, now: Time) {
         if now >= self.deadline {
-            self.give_up();
-            self.rest(now);
+            self.become_follower();
+            self.reset_election_timer(now);
         }
     }
 
@@ -310,10 +314,10 @@ impl Raft {
             following.heard_at = None;
         }
         self.loyal_until = now;
-        self.try_soon(now);
+        self.shorten_election_timer(now);
     }
 
-    fn try_soon(&mut self, now: Time) {
+    fn shorten_election_timer(&mut self, now: Time) {
         let wait_ms = BROKEN_MS + self.random.below(3 * BROKEN_MS);
         self.deadline = self.deadline.min(now.plus_ms(wait_ms));
     }
@@ -330,7 +334,7 @@ impl Raft {
     }
 
     /// Makes a member that knows no leader start its pre-vote no later than `by`.
-    pub(crate) fn hurry(&mut self, by: Time) {
+    pub(crate) fn hasten_pre_vote(&mut self, by: Time) {
         // A candidate is left alone: a new pre-vote would discard the votes that are on their way.
         if self.leader().is_none() && !matches!(self.role, Role::Candidate { .. }) {
             self.deadline = self.deadline.min(by);
@@ -372,12 +376,12 @@ impl Raft {
     }
 
     /// Becomes a follower without a leader.
-    fn give_up(&mut self) {
+    fn become_follower(&mut self) {
         self.role = Role::Following(Following::default());
     }
 
     /// Resets the election timer.
-    fn rest(&mut self, now: Time) {
+    fn reset_election_timer(&mut self, now: Time) {
         let wait_ms = SILENCE_MS + self.random.below(SILENCE_MS);
         self.deadline = now.plus_ms(wait_ms);
     }
@@ -392,7 +396,7 @@ impl Raft {
     }
 
     /// Ends a step: emits the effects that follow from it.
-    fn finish(&mut self, out: &mut Vec<Effect>) {
+    fn finish_step(&mut self, out: &mut Vec<Effect>) {
         self.assert_invariants();
         let is_new_ballot = self.ballot != self.asked.ballot;
         if is_new_ballot || self.log.is_unsaved() {

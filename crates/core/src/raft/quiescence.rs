@@ -44,15 +44,15 @@ impl Raft {
         if let Role::Leading(leadership) = &mut self.role {
             leadership.peers.iter_mut().for_each(|peer| peer.heard_at = Some(now));
             self.deadline = now.next_multiple_of_ms(HEARTBEAT_MS);
-            self.heartbeat(out);
+            self.broadcast_heartbeat(out);
         } else {
             if let Role::Following(following) = &mut self.role {
                 following.heard_at = Some(now);
             }
             // A pre-vote may have woken this member. The leader gets time to show that it is alive.
             self.loyal_until = now.plus_ms(2 * HEARTBEAT_MS);
-            self.rest(now);
-            self.acknowledge(out);
+            self.reset_election_timer(now);
+            self.send_ack(out);
         }
     }
 }

@@ -111,7 +111,7 @@ pub(crate) struct Moves {
 }
 
 impl Moves {
-    /// Notes that a place's replica state is being written.
+    /// Records that a place's replica state is being written.
     pub(crate) fn on_asked(&mut self, place: Place, token: Token) {
         self.saving.insert(place, token);
         self.asked.insert(token, place);
@@ -163,7 +163,7 @@ impl Moves {
     }
 
     /// Takes the total of requests that this node has taken part in, at each housekeeping.
-    pub(crate) fn note_requests(&mut self, requests: u64) {
+    pub(crate) fn record_requests(&mut self, requests: u64) {
         self.has_traffic = requests >= std::mem::replace(&mut self.requests, requests) + BUSY_REQUESTS_MIN;
     }
 

@@ -287,7 +287,7 @@ impl Scrub {
         self.progress.damaged += (part.damaged.len() + part.corrupt.len()) as u64 + part.damaged_segments;
         self.progress.done_per_mille = part.done_per_mille;
         for key in &part.damaged {
-            site.note_damage(key);
+            site.record_damage(key);
         }
         site.corrupt.extend(part.corrupt);
         if !active(Mutant::ScrubAtLeisure) {

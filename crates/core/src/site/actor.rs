@@ -237,7 +237,7 @@ impl Stamper {
 
     /// A share of this node has come from elsewhere with steps that the local record lacked. Still later steps may
     /// exist, so its owner extends no more shares.
-    pub(crate) fn note_share_returned(&mut self, owner: ActorId, place: Place) {
+    pub(crate) fn record_share_returned(&mut self, owner: ActorId, place: Place) {
         if owner == self.share_owner(place) {
             self.share_epochs.insert(place, owner.key_epoch + 1);
         } else if self.may_resume && owner.actor_epoch != self.actor_epoch {
@@ -246,8 +246,8 @@ impl Stamper {
         }
     }
 
-    /// Notes that the last dot belongs to a record of a memory bucket.
-    pub(crate) fn note_stamped_in_memory(&mut self) {
+    /// Records that the last dot belongs to a record of a memory bucket.
+    pub(crate) fn record_stamped_in_memory(&mut self) {
         self.stamps_in_memory = true;
     }
 
@@ -257,17 +257,17 @@ impl Stamper {
         self.key_epoch > 0
     }
 
-    /// Notes that tombstone GC has removed a record. This node's actors in it must never stamp again.
-    pub(crate) fn note_collected(&mut self, record: &Record) {
+    /// Records that tombstone GC has removed a record. This node's actors in it must never stamp again.
+    pub(crate) fn record_collected(&mut self, record: &Record) {
         let Record::Siblings(record) = record else { return };
         let actors = record.seen.vector().iter().map(|entry| entry.0);
         for actor in actors.chain(record.seen.dots().iter().map(|dot| dot.actor)) {
-            self.note_gone(actor);
+            self.record_gone(actor);
         }
     }
 
     /// An actor's entry was dropped from a live record: the actor stamps no more.
-    pub(crate) fn note_gone(&mut self, actor: ActorId) {
+    pub(crate) fn record_gone(&mut self, actor: ActorId) {
         if actor.node != self.node {
             return;
         }
@@ -391,7 +391,7 @@ mod tests {
         record.seen.insert(first);
         let after_first = record.seen.clone();
         record.seen.insert(stamper.next_dot(&record.seen, Lineage::Record));
-        stamper.note_collected(&Record::Siblings(record));
+        stamper.record_collected(&Record::Siblings(record));
         assert_ne!(stamper.next_dot(&after_first, Lineage::Record).actor, first.actor);
     }
 
@@ -402,7 +402,7 @@ mod tests {
         let mut stamper = stamper();
         stamper.next_dot(&Context::new(), Lineage::Record);
         assert_eq!(stamper.marker(Hlc::ZERO, 1).actor_epoch, ActorEpoch(7));
-        stamper.note_stamped_in_memory();
+        stamper.record_stamped_in_memory();
         assert_ne!(stamper.marker(Hlc::ZERO, 1).actor_epoch, ActorEpoch(7));
         stamper.begin(ActorEpoch(8));
         assert_eq!(

@@ -189,7 +189,7 @@ impl<R> Admission<R> {
         self.stats.waited += 1;
         self.stats.waited_us += now.0.saturating_sub(since.0);
         self.pressed_until = now.plus_ms(PRESSED_MS);
-        self.note_empty();
+        self.record_empty();
         Some(request)
     }
 
@@ -213,11 +213,11 @@ impl<R> Admission<R> {
             }
         }
         self.stats.shed[ShedReason::Waited as usize] += late.len() as u64;
-        self.note_empty();
+        self.record_empty();
         late
     }
 
-    fn note_empty(&mut self) {
+    fn record_empty(&mut self) {
         if self.waiting.is_empty() {
             self.standing_since = None;
             self.hurried_at = Time::NEVER;

@@ -9,8 +9,11 @@ pub(crate) mod pacer;
 mod trend;
 
 pub use self::controller::{BUDGET_MAX, Controller, Delays};
-pub use self::trend::Backlog;
 use self::trend::Trend;
+pub use self::trend::WorkBacklog;
+#[doc(hidden)]
+#[deprecated = "use `WorkBacklog`"]
+pub use self::trend::WorkBacklog as Backlog;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::protocol::work::{PaceChange, Work};
@@ -165,7 +168,7 @@ impl Runs {
         self.is_going && !self.is_whole
     }
 
-    /// Notes that a pass has ended, with all work that it began. The run ends too, unless it needs another pass.
+    /// Records that a pass has ended, with all work that it began. The run ends too, unless it needs another pass.
     pub(crate) fn end_pass(&mut self) {
         self.is_going &= !self.is_whole;
     }
@@ -248,7 +251,7 @@ impl Background {
 
     /// What a kind of work has left, and how that changes.
     #[must_use]
-    pub fn backlog(&self, work: Work, now: Time) -> Backlog {
+    pub fn backlog(&self, work: Work, now: Time) -> WorkBacklog {
         self.trends[work as usize].backlog(now)
     }
 

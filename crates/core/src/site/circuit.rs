@@ -128,7 +128,7 @@ impl Circuit {
     }
 
     /// Records the latency of an answer of any kind.
-    fn note_latency(&mut self, took_us: u64, now: Time) {
+    fn record_latency(&mut self, took_us: u64, now: Time) {
         if now >= self.floor_ends_at {
             self.floor_before_us = self.floor_us;
             self.floor_us = u64::MAX;
@@ -139,7 +139,7 @@ impl Circuit {
 
     fn on_answer(&mut self, took_us: u64, now: Time) {
         self.answered_at = now;
-        self.note_latency(took_us, now);
+        self.record_latency(took_us, now);
         // The estimate settles where one answer in twenty is slower, and pushes it up as far as the other nineteen push
         // it down.
         let took = took_us.max(1) as f64;
@@ -225,7 +225,7 @@ impl Circuits {
     /// Records the answer to something other than a read, as an upper bound on the round-trip time.
     pub(crate) fn on_round_trip(&mut self, node: NodeId, since: Time, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
-            circuit.note_latency(now.0.saturating_sub(since.0), now);
+            circuit.record_latency(now.0.saturating_sub(since.0), now);
         }
     }
 
@@ -241,7 +241,7 @@ impl Circuits {
         self.circuits.get(&node).and_then(Circuit::least_us)
     }
 
-    /// Notes a refusal. It shows that the peer is not stalled, but is no sample of its read latency.
+    /// Records a refusal. It shows that the peer is not stalled, but is no sample of its read latency.
     pub(crate) fn on_refused(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit

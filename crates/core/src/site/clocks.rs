@@ -58,25 +58,25 @@ impl Site {
 
     /// Call this before records of these classes are handed to the store. The store keeps the order of its writes, so
     /// the mark is durable when they are, without a sync of its own.
-    pub(crate) fn mark_clock_before_commit(&mut self, classes: impl IntoIterator<Item = StorageClass>) {
+    pub(crate) fn save_high_water_mark_before_commit(&mut self, classes: impl IntoIterator<Item = StorageClass>) {
         let is_on_disk = classes.into_iter().any(|class| class == StorageClass::Disk);
         if is_on_disk && !active(Mutant::CommitPassesClockMark) {
-            self.mark_clock(0);
+            self.save_high_water_mark(0);
         }
     }
 
     /// Renews the stored clock mark although this node has committed nothing. A write may be stored by a minority, and
     /// after a restart nodes follow only the marks of a majority. So a node also marks readings that it has only heard
     /// of. In an idle cluster the hybrid clocks stand still, unless they are ahead, and nothing is stored.
-    pub(super) fn mark_clock_if_lagging(&mut self) {
+    pub(super) fn save_high_water_mark_if_lagging(&mut self) {
         let can_write = !self.out_of_service && self.health.space != DiskSpace::Gone;
         if can_write && !active(Mutant::ClockMarkOnlyWithCommits) {
-            self.mark_clock(MARK_LAG_MS_MAX);
+            self.save_high_water_mark(MARK_LAG_MS_MAX);
         }
     }
 
-    fn mark_clock(&mut self, lag_ms: u64) {
-        if let Some(mark) = self.clock.renew_mark(lag_ms) {
+    fn save_high_water_mark(&mut self, lag_ms: u64) {
+        if let Some(mark) = self.clock.renew_high_water_mark(lag_ms) {
             self.ask_store(StoreOp::PutMeta(Meta::ClockMark(mark)));
         }
     }

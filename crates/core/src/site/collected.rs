@@ -56,7 +56,7 @@ impl Site {
     /// Records that a replica removes because it leaves or starts over are not remembered. Nothing is remembered while
     /// nodes of release 0.3.0 remain: then each record has its own grace period, and one that comes back delays no
     /// other.
-    pub(crate) fn note_collected(&mut self, records: &[(RecordKey, u128)]) {
+    pub(crate) fn record_collected(&mut self, records: &[(RecordKey, u128)]) {
         let is_served = |place| self.routing.is_replica(self.id, place) && self.replica_states.is_complete(place);
         let is_agreed = (records.first()).is_some_and(|(key, _)| is_served(self.routing.place_of(key)));
         let proves_age = self.routing.ring().cluster().has_feature(features::UPKEEP);

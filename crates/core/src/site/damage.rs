@@ -83,7 +83,7 @@ pub struct Damage {
 
 impl Site {
     /// Reports a damaged local record, once, and schedules its repair.
-    pub(crate) fn note_damage(&mut self, key: &RecordKey) {
+    pub(crate) fn record_damage(&mut self, key: &RecordKey) {
         if self.damage.note(key) {
             self.stats.damaged_records += 1;
             self.notice(Notice::DamagedRecord { key: key.clone() });
@@ -91,8 +91,8 @@ impl Site {
     }
 
     /// Reports that no replica has a good copy of a damaged record, once.
-    pub(crate) fn note_lost(&mut self, key: &RecordKey) {
-        if self.damage.note_lost(key, self.now.time) {
+    pub(crate) fn record_lost(&mut self, key: &RecordKey) {
+        if self.damage.record_lost(key, self.now.time) {
             self.stats.lost_records += 1;
             self.notice(Notice::LostRecord { key: key.clone() });
         }
@@ -100,7 +100,7 @@ impl Site {
 
     /// Reports that no replica has the records from `start` on that damaged blocks held, once. Nobody knows how many
     /// they were, so they count as one.
-    pub(crate) fn note_lost_range(&mut self, bucket: BucketId, start: Bytes) {
+    pub(crate) fn record_lost_range(&mut self, bucket: BucketId, start: Bytes) {
         if self.damage.remember_loss(start) {
             self.stats.lost_records += 1;
             self.notice(Notice::LostRange { bucket });
@@ -108,7 +108,7 @@ impl Site {
     }
 
     /// Forgets a damaged record of a replica that is being deleted. If it was lost, the new replicas lack it.
-    pub(crate) fn note_cleaned_up(&mut self, key: &RecordKey) {
+    pub(crate) fn record_cleaned_up(&mut self, key: &RecordKey) {
         if self.damage.is_lost(key) && self.bucket(key.bucket()).is_some() {
             self.damage.remember_loss(key.to_bytes());
         }
@@ -127,7 +127,7 @@ impl Damage {
         self.scaled_max.unwrap_or(DAMAGED_MAX)
     }
 
-    /// Notes a damaged record; true if it was not known.
+    /// Records a damaged record; true if it was not known.
     pub fn note(&mut self, key: &RecordKey) -> bool {
         if self.records.contains_key(key) {
             return false;
@@ -148,7 +148,7 @@ impl Damage {
         true
     }
 
-    fn note_lost(&mut self, key: &RecordKey, now: Time) -> bool {
+    fn record_lost(&mut self, key: &RecordKey, now: Time) -> bool {
         if self.is_lost(key) {
             return false;
         }
@@ -261,8 +261,8 @@ impl Damage {
         }
     }
 
-    /// Notes damage whose records are unknown. A scrub, which verifies everything on disk, must find them.
-    pub(crate) fn note_somewhere(&mut self) {
+    /// Records damage whose records are unknown. A scrub, which verifies everything on disk, must find them.
+    pub(crate) fn record_somewhere(&mut self) {
         self.is_pressing = true;
     }
 
@@ -400,7 +400,7 @@ mod tests {
         let mut damage = Damage::default();
         (0..=DAMAGED_MAX).for_each(|number| _ = damage.note(&key(number)));
         assert!(!damage.is_known(&key(DAMAGED_MAX)) && !damage.take_overflow());
-        (0..DAMAGED_MAX).for_each(|number| _ = damage.note_lost(&key(number), Time(0)));
+        (0..DAMAGED_MAX).for_each(|number| _ = damage.record_lost(&key(number), Time(0)));
         assert!(damage.take_overflow() && !damage.take_overflow());
         damage.note(&key(DAMAGED_MAX));
         assert_eq!(
@@ -416,7 +416,7 @@ mod tests {
         let mut damage = Damage::default();
         let calls = [(); 3].map(|()| {
             keys.iter().for_each(|key| _ = damage.note(key));
-            keys.iter().for_each(|key| _ = damage.note_lost(key, Time(0)));
+            keys.iter().for_each(|key| _ = damage.record_lost(key, Time(0)));
             damage.take_overflow()
         });
         assert_eq!(calls, [true, false, false]);

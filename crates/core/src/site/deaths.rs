@@ -208,7 +208,7 @@ impl Deaths {
         garbage
     }
 
-    /// Notes that a record of this size becomes garbage at `at`.
+    /// Records that a record of this size becomes garbage at `at`.
     pub(crate) fn expect(&mut self, key: &RecordKey, bytes: u64, at: Time) {
         if let Some(slice) = self.slice_mut(key) {
             slice.expect(at, 1, bytes);
@@ -309,7 +309,7 @@ impl Deaths {
         slices.get_mut(at)
     }
 
-    /// Notes a FLUSHDB: all records of the place become garbage at `at`.
+    /// Records a FLUSHDB: all records of the place become garbage at `at`.
     fn on_cleared(&mut self, place: Place, at: Time) {
         for slice in self
             .places

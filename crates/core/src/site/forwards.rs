@@ -19,7 +19,7 @@ pub(crate) struct ForwardsSeen {
 }
 
 impl ForwardsSeen {
-    /// Notes a forward; true if it has not come before.
+    /// Records a forward; true if it has not come before.
     pub(crate) fn note(&mut self, from: NodeId, number: u64) -> bool {
         if self.before.get(&from).is_some_and(|seen| seen.contains(number)) {
             return false;

@@ -22,7 +22,7 @@ pub struct MemoryBudget {
     bytes_max: usize,
     taken: Rc<Cell<usize>>,
     waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
-    /// A reservation or a turn was released.
+    /// A reservation or a queue position was released.
     has_more: Rc<Cell<bool>>,
 }
 
@@ -53,15 +53,15 @@ impl MemoryBudget {
 
     /// Reserves `bytes` if they are free and no read is waiting.
     #[must_use]
-    pub fn take(&self, bytes: usize) -> Option<Share> {
+    pub fn take(&self, bytes: usize) -> Option<Reservation> {
         (self.waiting.borrow().is_empty() && self.has(bytes)).then(|| self.hold(bytes))
     }
 
-    /// Queues a read. It keeps its position until the returned `Turn` is dropped.
+    /// Queues a read. It keeps its position until the returned `QueuePosition` is dropped.
     #[must_use]
-    pub fn wait(&self, read: WaitingRead) -> Turn {
+    pub fn wait(&self, read: WaitingRead) -> QueuePosition {
         self.waiting.borrow_mut().insert(read);
-        Turn {
+        QueuePosition {
             read,
             waiting: Rc::clone(&self.waiting),
             has_more: Rc::clone(&self.has_more),
@@ -75,18 +75,18 @@ impl MemoryBudget {
         has_more.then(|| self.waiting.borrow().first().map(|waiting| waiting.1))?
     }
 
-    /// Reserves `bytes` if they are free and it is this read's turn.
+    /// Reserves `bytes` if they are free and this read is first in the queue.
     #[must_use]
-    pub(crate) fn take_in_turn(&self, turn: &Turn, bytes: usize) -> Option<Share> {
-        let is_first = self.waiting.borrow().first() == Some(&turn.read);
+    pub(crate) fn take_if_first(&self, position: &QueuePosition, bytes: usize) -> Option<Reservation> {
+        let is_first = self.waiting.borrow().first() == Some(&position.read);
         (is_first && self.has(bytes)).then(|| self.hold(bytes))
     }
 
     /// Reserves `bytes` for data that is already in memory.
     #[must_use]
-    pub fn hold(&self, bytes: usize) -> Share {
+    pub fn hold(&self, bytes: usize) -> Reservation {
         self.taken.set(self.taken.get().saturating_add(bytes));
-        Share {
+        Reservation {
             bytes,
             taken: Rc::clone(&self.taken),
             has_more: Rc::clone(&self.has_more),
@@ -103,13 +103,13 @@ impl MemoryBudget {
 
 /// A read's position in the queue, released on drop.
 #[derive(Debug)]
-pub struct Turn {
+pub struct QueuePosition {
     read: WaitingRead,
     waiting: Rc<RefCell<BTreeSet<WaitingRead>>>,
     has_more: Rc<Cell<bool>>,
 }
 
-impl Drop for Turn {
+impl Drop for QueuePosition {
     fn drop(&mut self) {
         self.waiting.borrow_mut().remove(&self.read);
         self.has_more.set(true);
@@ -118,13 +118,13 @@ impl Drop for Turn {
 
 /// One read's reservation, released on drop.
 #[derive(Debug)]
-pub struct Share {
+pub struct Reservation {
     bytes: usize,
     taken: Rc<Cell<usize>>,
     has_more: Rc<Cell<bool>>,
 }
 
-impl Share {
+impl Reservation {
     /// Absorbs another reservation from the same budget.
     pub fn join(&mut self, mut other: Self) {
         debug_assert!(
@@ -135,7 +135,7 @@ impl Share {
     }
 }
 
-impl Drop for Share {
+impl Drop for Reservation {
     fn drop(&mut self) {
         debug_assert!(self.bytes <= self.taken.get(), "no more is released than was reserved");
         self.taken.set(self.taken.get() - self.bytes);
@@ -166,12 +166,12 @@ mod tests {
         let first = budget.hold(100);
         let second = budget.wait((OpId(2), OpId(9)));
         let third = budget.wait((OpId(3), OpId(3)));
-        assert!(budget.take_in_turn(&second, 50).is_none());
+        assert!(budget.take_if_first(&second, 50).is_none());
         drop(first);
-        assert!(budget.take_in_turn(&third, 50).is_none() && budget.take(1).is_none());
-        let share = budget.take_in_turn(&second, 50);
+        assert!(budget.take_if_first(&third, 50).is_none() && budget.take(1).is_none());
+        let share = budget.take_if_first(&second, 50);
         drop(second);
-        assert!(share.is_some() && budget.take_in_turn(&third, 50).is_some());
+        assert!(share.is_some() && budget.take_if_first(&third, 50).is_some());
     }
 
     #[test]

@@ -56,7 +56,7 @@ use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
 use crate::site::background::Background;
-use crate::site::backlog::Backlog;
+use crate::site::backlog::MemoryBacklog;
 use crate::site::circuit::Circuits;
 use crate::site::collected::Collected;
 use crate::site::damage::Damage;
@@ -122,7 +122,7 @@ pub struct Site {
     /// The memory budget for read replies.
     pub memory_budget: MemoryBudget,
     /// The memory that unfinished work holds.
-    pub backlog: Backlog,
+    pub backlog: MemoryBacklog,
     /// The store's health as the server or the simulator last reported it. `slow` is also set while writes queue for
     /// long.
     pub health: StoreHealth,
@@ -216,7 +216,7 @@ impl Site {
             looks: Deadlines::default(),
             circuits,
             memory_budget: MemoryBudget::default(),
-            backlog: Backlog::default(),
+            backlog: MemoryBacklog::default(),
             health: StoreHealth::default(),
             out_of_service: false,
             incarnation: 0,
@@ -294,7 +294,7 @@ impl Site {
         self.circuits.on_tick(self.now.time);
         self.collected.advance(self.now.time);
         self.judge_clock();
-        self.mark_clock_if_lagging();
+        self.save_high_water_mark_if_lagging();
     }
 
     /// True if the node itself, or a peer that can be asked now.
@@ -303,7 +303,7 @@ impl Site {
         node == self.id || self.peers.is_up(node)
     }
 
-    pub(crate) fn note_disk(&mut self, node: NodeId, is_full: bool) {
+    pub(crate) fn record_disk(&mut self, node: NodeId, is_full: bool) {
         if is_full {
             self.full_disks.insert(node);
         } else {
@@ -461,7 +461,7 @@ impl Site {
         let token = Token(self.next_token);
         // Entries of a bucket's group count as client load: its followers see the clients in no other way.
         if matches!(&op, StoreOp::ChangeLog(log) if log.group != CLUSTER_GROUP && !log.entries.is_empty()) {
-            self.background.controller.note_client(self.now.time);
+            self.background.controller.record_client(self.now.time);
         }
         if op.waits_for_sync() {
             self.background.controller.on_sync_asked(token, self.now.time);
@@ -496,7 +496,7 @@ impl Site {
     }
 
     /// Reports that a put has met a version vector above its limit, and has pruned the entries of the `dropped` actors.
-    pub(crate) fn note_long_context(&mut self, key: &RecordKey, entries: usize, dropped: Vec<ActorId>) {
+    pub(crate) fn record_long_context(&mut self, key: &RecordKey, entries: usize, dropped: Vec<ActorId>) {
         self.long_context = Some(LongContext {
             key: key.clone(),
             entries,
@@ -507,7 +507,7 @@ impl Site {
         }
         self.stats.context_entries_pruned += dropped.len() as u64;
         for &actor in &dropped {
-            self.stamper.note_gone(actor);
+            self.stamper.record_gone(actor);
         }
         let key = key.clone();
         self.notice(Notice::ContextPruned { key, dropped });

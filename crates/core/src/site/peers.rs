@@ -161,7 +161,7 @@ impl Peers {
         self.peers.get(&node).map_or(Time(0), |peer| peer.since)
     }
 
-    /// Notes a connection that came or went.
+    /// Records a connection that came or went.
     pub(crate) fn set_connected(&mut self, node: NodeId, connected: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.met_before |= peer.has_met();
@@ -172,7 +172,7 @@ impl Peers {
         }
     }
 
-    /// Notes whether the peer's disk is verified.
+    /// Records whether the peer's disk is verified.
     pub(crate) fn set_introduced(&mut self, node: NodeId, introduced: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.introduced = introduced && peer.connected;
@@ -185,7 +185,7 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.introduced)
     }
 
-    /// Notes whether the peer has accepted this node; true if that is news.
+    /// Records whether the peer has accepted this node; true if that is news.
     pub(crate) fn set_accepting(&mut self, node: NodeId, accepting: bool) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
@@ -205,7 +205,7 @@ impl Peers {
         self.peers.get(&node).is_some_and(|peer| peer.met_before)
     }
 
-    /// Notes whether a peer answers this node's probes.
+    /// Records whether a peer answers this node's probes.
     pub(crate) fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.unreachable = !is_reachable;
@@ -234,8 +234,8 @@ impl Peers {
         token == self.session || (token == self.session_before && token != 0)
     }
 
-    /// Notes a forwarded command by its number; true if it has not come before.
-    pub(crate) fn note_forward(&mut self, from: NodeId, number: u64) -> bool {
+    /// Records a forwarded command by its number; true if it has not come before.
+    pub(crate) fn record_forward(&mut self, from: NodeId, number: u64) -> bool {
         self.forwards.note(from, number)
     }
 
@@ -254,7 +254,7 @@ impl Peers {
         self.peers.get(&node).map_or(Time(0), |peer| peer.heard_at)
     }
 
-    pub(crate) fn note_lag(&mut self, node: NodeId, now: Time) {
+    pub(crate) fn record_lag(&mut self, node: NodeId, now: Time) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.lagged_at = now;
         }
@@ -272,7 +272,7 @@ impl Peers {
     }
 
     /// A peer owes an answer and is silent: commands that others can run avoid it until it is heard again.
-    pub(crate) fn note_silent(&mut self, node: NodeId) {
+    pub(crate) fn record_silent(&mut self, node: NodeId) {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.silent = true;
         }

@@ -69,7 +69,7 @@ impl Wait {
             silence_us >= (SILENCE_MS_MAX * 1_000).max(SILENCE_FACTOR * least_us)
         });
         if site.peers.is_silent(self.of) || (is_long && self.quiet_checks >= QUIET_CHECKS_MIN) {
-            site.peers.note_silent(self.of);
+            site.peers.record_silent(self.of);
             return true;
         }
         site.send(&[self.of], Message::Gossip(GossipMessage::Probe { nonce: 0 }));

@@ -156,7 +156,7 @@ fn puts(bucket: BucketId) -> Vec<Command> {
 }
 
 #[test]
-fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read() {
+fn a_lone_replica_writes_with_the_cached_record_what_it_writes_once_it_is_read() {
     for bucket in [DEFAULT, REDIS] {
         let mut slow = alone().uncached();
         let mut quick = alone();
@@ -176,7 +176,7 @@ fn a_lone_replica_writes_with_the_record_at_hand_what_it_writes_once_it_is_read(
 }
 
 #[test]
-fn a_batch_writes_with_the_records_at_hand_what_it_writes_once_they_are_read() {
+fn a_batch_writes_with_the_cached_records_what_it_writes_once_they_are_read() {
     for bucket in [DEFAULT, REDIS] {
         let mut slow = alone().uncached();
         let mut quick = alone();

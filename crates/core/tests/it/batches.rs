@@ -161,7 +161,7 @@ fn a_replica_whose_store_fails_acknowledges_nothing_of_a_batch() {
 
 /// The peer holds a write that was acknowledged earlier, and that the coordinator has missed.
 #[test]
-fn a_put_that_is_outbid_within_a_batch_is_stamped_again_and_the_others_are_not() {
+fn a_put_that_is_superseded_within_a_batch_is_stamped_again_and_the_others_are_not() {
     let (mut cluster, node) = Cluster::new(3).with_first_node();
     assert!(matches!(
         cluster.ask_within_turn(node, set("key 1", "earlier", Some(3))),

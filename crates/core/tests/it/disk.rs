@@ -7,7 +7,9 @@ use torc_core::base::id::{GroupId, NodeId, Place};
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, Corruption, GroupLog, PeerMemory, Range, ScanPage, Scrubbed, StoredHole};
+use torc_core::model::storage::{
+    CachedRecords, Corruption, GroupLog, PeerMemory, Range, ScanPage, Scrubbed, StoredHole,
+};
 
 #[derive(Default)]
 pub struct Disk {
@@ -15,7 +17,7 @@ pub struct Disk {
     pub damaged: BTreeSet<RecordKey>,
     /// Intact, and not to be read for now.
     pub unreadable: BTreeSet<RecordKey>,
-    /// Records that are never at hand.
+    /// Records that are never in the cache.
     pub uncached: BTreeSet<RecordKey>,
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
@@ -92,7 +94,7 @@ impl Disk {
     }
 }
 
-impl AtHand for Disk {
+impl CachedRecords for Disk {
     fn at_hand(&mut self, key: &RecordKey, _: StorageClass) -> Option<Option<&Arc<Record>>> {
         if self.is_damaged(key) || self.unreadable.contains(key) || self.uncached.contains(key) {
             return None;

@@ -3,7 +3,7 @@
 //! keeps its majority, since re-founding it after a loss may undo any decision.
 
 use torc_core::base::id::CLUSTER_GROUP;
-use torc_core::raft::{Head, MemberId};
+use torc_core::raft::{HardState, MemberId};
 
 use crate::rng::Rng;
 use crate::workloads::live_removal::{LiveRemoval, RemovalProgress};
@@ -133,6 +133,6 @@ fn has_its_log(voter: MemberId, world: &World) -> bool {
         .durable()
         .logs
         .get(&CLUSTER_GROUP)
-        .and_then(|log| Head::from_bytes(&log.head));
+        .and_then(|log| HardState::from_bytes(&log.head));
     head.is_some_and(|head| head.member_id == voter)
 }

@@ -118,8 +118,8 @@ impl<'a> KeyChecker<'a> {
             None => is_reset_of(cell, reset) && !std::ptr::eq(reset, added) && !self.sees(added, reset),
         };
         // An addition that no store has held was replaced as it arrived.
-        let is_outbid = (addition.stamped).is_none_or(|(first, _)| first.hlc <= self.last_reset_at(cell));
-        is_outbid && self.writes().any(may_take)
+        let is_superseded = (addition.stamped).is_none_or(|(first, _)| first.hlc <= self.last_reset_at(cell));
+        is_superseded && self.writes().any(may_take)
     }
 
     /// The highest clock of a reset that a store has held. An expiry has that of its time, unless it was set later.

@@ -19,8 +19,8 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    AtHand, CleanMarker, Corruption, DiskSpace, HintMemory, Kept, LogChange, Meta, ReplicaState, StoreError, StoreOp,
-    StoreReply, TableUsage, Write,
+    CachedRecords, CleanMarker, Corruption, DiskSpace, HintMemory, Kept, LogChange, Meta, ReplicaState, StoreError,
+    StoreOp, StoreReply, TableUsage, Write,
 };
 
 use crate::rng::Rng;
@@ -110,6 +110,8 @@ pub(crate) struct Disk {
     pub space: DiskSpace,
     /// The file system refuses all writes, so commits wait.
     pub is_full: bool,
+    /// Most records can be read without waiting.
+    pub has_cache: bool,
     /// A sync has failed, so the store refuses everything until it is restarted.
     pub is_out_of_service: bool,
     /// Reads that fail without proof of damage, in percent.
@@ -154,6 +156,7 @@ impl Default for Disk {
             bytes_per_second: None,
             space: DiskSpace::Enough,
             is_full: false,
+            has_cache: true,
             is_out_of_service: false,
             failing_reads: 0,
             page_records_max: u32::MAX,
@@ -167,7 +170,7 @@ impl Default for Disk {
     }
 }
 
-impl AtHand for Disk {
+impl CachedRecords for Disk {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         self.cached(key, class)
     }
@@ -468,7 +471,7 @@ impl Disk {
         let record = self.records(class).get(key);
         let version = record.map_or(0, |record| record.weight() as u64);
         let is_cold = (key.hash64() ^ version).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 62 == 0;
-        (!self.is_out_of_service && !is_unreadable && !is_cold).then_some(record)
+        (self.has_cache && !self.is_out_of_service && !is_unreadable && !is_cold).then_some(record)
     }
 
     /// The record that the disk has reported durable, unless it is damaged.

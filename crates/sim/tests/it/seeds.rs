@@ -112,11 +112,11 @@ fn a_rebuild_that_could_not_merge_all_begins_again() {
     is_clean(10_462);
 }
 
-/// A clear outbid the head of a hash, and HSET was computed again over the fields that it had itself written: it said
-/// that none of them was new. A direct test is in `core/tests/it/outbid_updates.rs`.
+/// A clear superseded the head of a hash, and HSET was computed again over the fields that it had itself written: it
+/// said that none of them was new. A direct test is in `core/tests/it/superseded_updates.rs`.
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
-fn an_update_that_is_outbid_does_not_count_its_own_fields() {
+fn an_update_that_is_superseded_does_not_count_its_own_fields() {
     is_clean(3_671);
 }
 

@@ -17,7 +17,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    Apply, AtHand, BootState, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
+    Apply, BootState, CachedRecords, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
     TableUsage, Write,
 };
 

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use torc_core::model::bucket::StorageClass;
-use torc_core::model::storage::{AtHand, StoreReply};
+use torc_core::model::storage::{CachedRecords, StoreReply};
 
 use crate::harness::{Dir, MARKER, TIMEOUT, Tested, get, key, put, record};
 

@@ -109,7 +109,7 @@ impl Answers {
             return;
         };
         for key in &page.damaged {
-            site.note_damage(key);
+            site.record_damage(key);
         }
         let is_covered = |key: &RecordKey| page.next.as_ref().is_none_or(|next| key.as_bytes() < &next[..]);
         // A damaged record is repaired from all replicas, never from just one.

@@ -132,7 +132,7 @@ impl Listing {
             return;
         };
         for key in &own.damaged {
-            site.note_damage(key);
+            site.record_damage(key);
         }
         let entry = |(key, record): &(RecordKey, Arc<Record>)| (key.clone(), record_hash(key, record));
         let entries = own.records.iter().map(entry).collect();

@@ -331,7 +331,9 @@ impl AntiEntropy {
                         .counted_of(group)
                         .filter(|&partition| {
                             self.is_dirty(TreeId { partition, group }, peer, site) == is_dirty
-                                && (is_dirty || self.runs.is_going() || is_turn(partition, self.rounds, site.id < peer))
+                                && (is_dirty
+                                    || self.runs.is_going()
+                                    || starts_exchange(partition, self.rounds, site.id < peer))
                                 && TreeId { partition, group }.is_at(peer, site.routing.ring())
                         })
                         .collect();
@@ -461,7 +463,7 @@ impl AntiEntropy {
             return;
         };
         for key in &page.damaged {
-            site.note_damage(key);
+            site.record_damage(key);
         }
         site.stats.entropy_records_counted += page.hashes.len() as u64;
         self.count_due = after_pause(self.count_due, page.hashed_weight as usize, site);
@@ -509,7 +511,7 @@ impl AntiEntropy {
 
 /// True if it is this side's turn to start the exchange for a partition. One exchange repairs both replicas, so two at
 /// once would send everything twice. Turns alternate each round, so that a paused node is still compared.
-fn is_turn(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {
+fn starts_exchange(partition: PartitionId, rounds: u16, is_lower: bool) -> bool {
     partition.0.wrapping_add(rounds).is_multiple_of(2) == is_lower
 }
 
@@ -518,7 +520,7 @@ fn page_of(reply: StoreReply, site: &mut Site) -> Option<ScanPage> {
     match reply {
         StoreReply::Page(page) => Some(page),
         StoreReply::Failed(StoreError::Damaged) => {
-            site.damage.note_somewhere();
+            site.damage.record_somewhere();
             None
         }
         StoreReply::Record(_)
@@ -537,9 +539,15 @@ mod tests {
     fn two_replicas_take_turns_and_each_of_them_compares_everything_in_two_rounds() {
         for partition in [0, 1, 254, 255].map(PartitionId) {
             for rounds in [0, 1, u16::MAX] {
-                assert_ne!(is_turn(partition, rounds, true), is_turn(partition, rounds, false));
+                assert_ne!(
+                    starts_exchange(partition, rounds, true),
+                    starts_exchange(partition, rounds, false)
+                );
                 let next = rounds.wrapping_add(1);
-                assert_ne!(is_turn(partition, rounds, true), is_turn(partition, next, true));
+                assert_ne!(
+                    starts_exchange(partition, rounds, true),
+                    starts_exchange(partition, next, true)
+                );
             }
         }
     }

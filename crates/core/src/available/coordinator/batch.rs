@@ -18,7 +18,7 @@ use crate::model::outcome::{Answered, Cause, Certainty, Failure, Outcome, Writte
 use crate::site::Site;
 use crate::site::event::Event;
 use crate::site::local::Origin;
-use crate::site::memory_budget::Share;
+use crate::site::memory_budget::Reservation;
 
 /// Most items that run at a time: enough for a disk to sync many at once, and about a millisecond of work for each node
 /// involved. Other requests queue behind them at every node they pass.
@@ -55,7 +55,7 @@ pub(crate) struct Batching {
     /// The bytes that reads have found, which count against the memory budget.
     found_bytes: usize,
     /// The reservation of `found_bytes` in the memory budget.
-    share: Option<Share>,
+    share: Option<Reservation>,
     /// Why further reads are refused.
     no_more_reads: Option<Cause>,
     kind: Kind,

@@ -21,7 +21,7 @@ use crate::model::summary::{Detail, Summary};
 use crate::protocol::message::{Attempt, ReadAnswer, Refusal};
 use crate::site::Site;
 use crate::site::event::Event;
-use crate::site::memory_budget::Share;
+use crate::site::memory_budget::Reservation;
 
 /// Once a quorum has answered without agreeing, a round waits for the others twice as long as that took, and this many
 /// milliseconds more.
@@ -66,7 +66,7 @@ pub(crate) struct DigestRound {
     /// When to stop waiting for an agreement. Set once `heard` is a quorum.
     given_up_at: Time,
     /// The memory for a long answer.
-    _share: Option<Share>,
+    _share: Option<Reservation>,
 }
 
 impl DigestRound {

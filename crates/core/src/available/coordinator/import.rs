@@ -198,7 +198,7 @@ impl Importing {
             return OperationProgress::Continue;
         };
         let outcome = match state {
-            ReplicationState::Pending | ReplicationState::Outbid(_) | ReplicationState::Outdated => {
+            ReplicationState::Pending | ReplicationState::Superseded(_) | ReplicationState::Outdated => {
                 return OperationProgress::Continue;
             }
             ReplicationState::Reached => Outcome::Written(Written {

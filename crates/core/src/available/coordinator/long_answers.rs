@@ -7,15 +7,15 @@ use crate::model::outcome::Cause;
 use crate::model::read::ReadWant;
 use crate::site::Site;
 use crate::site::local::Origin;
-use crate::site::memory_budget::{Share, Turn};
+use crate::site::memory_budget::{QueuePosition, Reservation};
 
 #[derive(Debug)]
 pub(crate) enum LongAnswers {
     /// No long replies are expected, or memory is reserved for them.
-    Welcome(Option<Share>),
+    Welcome(Option<Reservation>),
     /// Waiting for memory: the bytes that each replica has to send, when to give up, when to check again, and this
     /// read's place in the queue for memory.
-    Awaited(usize, Time, Time, Turn),
+    Awaited(usize, Time, Time, QueuePosition),
     /// The budget is exhausted, or the replies are longer than this read allows.
     GivenUp(Cause),
 }
@@ -56,12 +56,12 @@ impl LongAnswers {
     /// Reserves the awaited bytes `copies` times: for each replica and for the client. Returns how much each replica
     /// may then send.
     pub(crate) fn reserve(&mut self, copies: usize, meta: Meta, site: &mut Site) -> Option<usize> {
-        let Self::Awaited(bytes, until, check_at, turn) = self else {
+        let Self::Awaited(bytes, until, check_at, position) = self else {
             return None;
         };
         let bytes = *bytes;
         let until = *until;
-        let share = site.memory_budget.take_in_turn(turn, bytes.saturating_mul(copies));
+        let share = site.memory_budget.take_if_first(position, bytes.saturating_mul(copies));
         let found = share.is_some().then_some(bytes);
         if found.is_none() && site.now.time < until {
             if site.now.time >= *check_at {

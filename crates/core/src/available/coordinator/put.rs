@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! (reads first: request ids, Redis SET on siblings) ─▶ stamping ─▶ spreading ─w durable─▶ answered
-//!                                                        ▲  outbid (lww) │
+//!                                                        ▲   superseded  │
 //!                                                        └───────────────┘
 //! ```
 
@@ -52,7 +52,7 @@ pub(crate) struct Putting {
     base: Option<Arc<Record>>,
     /// The put's timestamp must be above this.
     floor: Hlc,
-    /// 1, plus one for each time the put was *outbid* (a replica held a greater timestamp) and stamped again.
+    /// 1, plus one for each time the put was *superseded* (a replica held a greater timestamp) and stamped again.
     attempt: u16,
     /// The dot or timestamp that the put was given.
     stamped: Stamped,
@@ -84,20 +84,20 @@ impl Putting {
         }
     }
 
-    /// Starts a [plain](is_plain) put at one of its replicas. `stamp_at_hand` does at once what [`Site::ask_change`]
+    /// Starts a [plain](is_plain) put at one of its replicas. `stamp_cached` does at once what [`Site::ask_change`]
     /// asks for, or returns `None` and does nothing.
-    pub(crate) fn start_at_hand(
+    pub(crate) fn start_cached(
         meta: Meta,
         command: command::Put,
         plan: CheckedTarget,
         site: &mut Site,
-        stamp_at_hand: impl FnOnce(&CheckedTarget, PutToStamp, &mut Site) -> Option<Changed>,
+        stamp_cached: impl FnOnce(&CheckedTarget, PutToStamp, &mut Site) -> Option<Changed>,
     ) -> Option<Self> {
         let mut put = match Self::prepare(meta, command, plan, RunsAt::Here, site) {
             Ok(put) => put,
             Err(failure) => return validate::fail(meta, failure, site),
         };
-        let progress = match stamp_at_hand(&put.plan, put.to_stamp(site), site) {
+        let progress = match stamp_cached(&put.plan, put.to_stamp(site), site) {
             Some(changed) => {
                 put.attempt = BATCHED_ATTEMPT;
                 put.on_stamped(changed, site)
@@ -260,7 +260,7 @@ impl Putting {
             site.plan_anew(Refusal::WrongEpoch, self.meta.origin, command, self.meta.deadline);
             return OperationProgress::Done;
         }
-        // This node must finish a put that it has already stamped and that was outbid.
+        // This node must finish a put that it has already stamped and that was superseded.
         if site.routing.is_changing() {
             self.stage = Stage::Waiting;
             return OperationProgress::Continue;
@@ -287,7 +287,11 @@ impl Putting {
             // hints.
             RoundState::Ready if self.fallback_for.is_some() && !round.is_complete() => OperationProgress::Continue,
             // A fallback's hint may be of another write, and lack the request that a replica has answered.
-            RoundState::Ready if self.command.request.is_some() && round.awaits_replicas() => {
+            RoundState::Ready
+                if self.command.request.is_some()
+                    && round.awaits_replicas()
+                    && !active(Mutant::RetryTrustsFallback) =>
+            {
                 OperationProgress::Continue
             }
             RoundState::Ready => {
@@ -411,14 +415,16 @@ impl Putting {
                 };
                 self.finish(Outcome::Written(written), site)
             }
-            ReplicationState::Outbid(timestamp) if self.attempt <= RESTAMPS_MAX && self.command.request.is_none() => {
+            ReplicationState::Superseded(timestamp)
+                if self.attempt <= RESTAMPS_MAX && self.command.request.is_none() =>
+            {
                 self.floor = self.floor.max(timestamp.hlc);
                 site.stats.restamps += 1;
                 self.stamp(site)
             }
             // The put is not stamped again, since it has a request id or others write faster than it can overtake them:
             // it is one of several concurrent writes, and it lost.
-            ReplicationState::Outbid(_) => {
+            ReplicationState::Superseded(_) => {
                 let state = replication.yield_to_winner();
                 self.on_spread(state, site)
             }
@@ -490,7 +496,7 @@ impl Putting {
     }
 
     fn fail(&mut self, cause: Cause, site: &mut Site) -> OperationProgress {
-        // An earlier, outbid attempt is already being replicated.
+        // An earlier, superseded attempt is already being replicated.
         let certainty = if self.attempt > 1 {
             Certainty::Unknown
         } else {

@@ -43,7 +43,7 @@ impl Repair {
             self.round.repair(site);
             Repaired::Sent
         } else if self.round.is_lost(&self.key, site) && site.damage.is_known(&self.key) {
-            site.note_lost(&self.key);
+            site.record_lost(&self.key);
             Repaired::Lost
         } else {
             Repaired::ReplicaMissing

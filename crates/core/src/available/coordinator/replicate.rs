@@ -45,7 +45,7 @@ pub(crate) enum ReplicationState {
     Reached,
     /// A replica holds a greater timestamp whose coordinator may not have seen this write. Stamp again above it, or a
     /// write acknowledged before this one began would win.
-    Outbid(Timestamp),
+    Superseded(Timestamp),
     /// The ring has changed since this was planned: what was acknowledged does not count any more.
     Outdated,
     /// The quorum can't be reached; some replica may hold the write.
@@ -70,8 +70,8 @@ pub(crate) struct Replication {
     /// Nodes at which these records won: whatever they stamp from then on has seen them.
     taken_by: SmallVec<[NodeId; 3]>,
     /// The greatest timestamp that has beaten these records without having seen them.
-    outbid: Option<Timestamp>,
-    /// The write accepts losing to a greater timestamp, so `Outbid` is not reported.
+    superseded_by: Option<Timestamp>,
+    /// The write accepts losing to a greater timestamp, so `Superseded` is not reported.
     yields: bool,
     /// How many replicas have refused because their disk is full.
     full: u8,
@@ -146,7 +146,7 @@ impl Replication {
             fallbacks,
             hired,
             taken_by: SmallVec::from_slice(&[site.id]),
-            outbid: None,
+            superseded_by: None,
             yields: false,
             full: 0,
             other_ring: OtherRing::default(),
@@ -154,7 +154,7 @@ impl Replication {
         };
         for node in to {
             if (site.missed).is_sent_in_vain(node, site.peers.heard_at(node), site.now.time) {
-                replication.note_missed(node, site);
+                replication.record_missed(node, site);
             }
         }
         away.iter().for_each(|replica| replication.tally.fail(replica.node));
@@ -241,10 +241,10 @@ impl Replication {
 
     #[must_use]
     pub(crate) fn state(&self) -> ReplicationState {
-        if let Some(timestamp) = self.outbid
+        if let Some(timestamp) = self.superseded_by
             && !self.yields
         {
-            return ReplicationState::Outbid(timestamp);
+            return ReplicationState::Superseded(timestamp);
         }
         if active(Mutant::QuorumOfOne) && self.tally.answered() > 0 {
             return ReplicationState::Reached;
@@ -283,7 +283,7 @@ impl Replication {
         {
             let (partition, bucket) = site.routing.place_of(key);
             site.dirty.push((partition, bucket, node));
-            self.note_missed(node, site);
+            self.record_missed(node, site);
         }
         if self.busy.stays_busy(node) && !self.fallbacks.is_empty() {
             self.lose(node, site);
@@ -311,7 +311,7 @@ impl Replication {
     fn replace(&mut self, lost: &[Replica], site: &mut Site) {
         // The miss is noted even if a fallback is asked: its refusal may come after this write has reached its quorum
         // and ended.
-        lost.iter().for_each(|replica| self.note_missed(replica.node, site));
+        lost.iter().for_each(|replica| self.record_missed(replica.node, site));
         let is_kept = |replica: &&Replica| self.is_kept_for(replica.node);
         let without: SmallVec<[Replica; 3]> = lost.iter().filter(|replica| !is_kept(replica)).copied().collect();
         let pairs = take_fallbacks(&mut self.fallbacks, &without);
@@ -330,8 +330,8 @@ impl Replication {
         }
     }
 
-    /// Notes the records for anti-entropy to send from the local replica.
-    fn note_missed(&self, replica: NodeId, site: &mut Site) {
+    /// Records the records for anti-entropy to send from the local replica.
+    fn record_missed(&self, replica: NodeId, site: &mut Site) {
         // A partition's head (the record of its last FLUSHDB) is left out, since reading it reads the whole partition.
         for (key, record) in self.records.iter().filter(|entry| !entry.0.is_partition_head()) {
             let place = site.routing.place_of(key);
@@ -359,7 +359,7 @@ impl Replication {
                 // A write that had seen this one has replaced it: stamping again would undo that.
                 let had_seen = self.taken_by.contains(&timestamp.dot.actor.node);
                 if !had_seen {
-                    self.outbid = self.outbid.max(Some(*timestamp));
+                    self.superseded_by = self.superseded_by.max(Some(*timestamp));
                 }
                 self.tally.count(from);
             }

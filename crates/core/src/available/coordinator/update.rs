@@ -2,8 +2,8 @@
 //! lock, read at quorum, compute, commit head and fields in one batch while replicating them, and answer once w
 //! replicas hold them durably. Updates of the same kind that wait for the lock are coalesced with it (`coalesced.rs`).
 //! A Redis key's *head* is its record with the empty sort key; the fields of a hash are further records under it. An
-//! update is *outbid* if a replica holds a greater timestamp that its read missed; it is then computed again, unless it
-//! is an increment, which would count twice.
+//! update is *superseded* if a replica holds a greater timestamp that its read missed; it is then computed again,
+//! unless it is an increment, which would count twice.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub(crate) struct Updating {
     /// This update's own reply, held until the commit ends.
     share: CoalescedFate,
     coalesced: CoalescedUpdates,
-    /// What this update's outbid attempts have read and written.
+    /// What this update's superseded attempts have read and written.
     earlier: Earlier,
     /// The first and last timestamps of the current attempt.
     stamped: Option<(Timestamp, Timestamp)>,
@@ -303,8 +303,8 @@ impl Updating {
         let coalesced = self.coalesced.coalesce(&self.group, string_bytes, site);
         let wall = site.expiry_wall();
         let floor = self.floor.max(gathering.gathered.highest());
-        // Writes of an earlier attempt that were not outbid are at fewer than w replicas: those not overwritten now are
-        // sent along.
+        // Writes of an earlier attempt that were not superseded are at fewer than w replicas: those not overwritten now
+        // are sent along.
         let mut standing = std::mem::take(&mut self.earlier.records);
         standing.retain(|(key, record)| gathering.gathered.shows(key, record));
         if let Cow::Owned(before) = self.earlier.taken_back(&gathering.gathered) {
@@ -421,7 +421,7 @@ impl Updating {
             ReplicationState::Pending => OperationProgress::Continue,
             ReplicationState::Reached => self.answer(answered, site),
             // A write that the quorum read missed has a greater timestamp: recompute on top of it.
-            ReplicationState::Outbid(timestamp) if is_repeatable && self.attempt <= RESTAMPS_MAX => {
+            ReplicationState::Superseded(timestamp) if is_repeatable && self.attempt <= RESTAMPS_MAX => {
                 self.floor = self.floor.max(timestamp.hlc);
                 site.stats.restamps += 1;
                 let read = self.gathered.as_ref().map_or(&[][..], |gathering| &gathering.records);
@@ -430,7 +430,7 @@ impl Updating {
                 self.coalesced.try_again();
                 self.read(site)
             }
-            ReplicationState::Outbid(_) => {
+            ReplicationState::Superseded(_) => {
                 let state = replication.yield_to_winner();
                 self.on_spread(state, site)
             }

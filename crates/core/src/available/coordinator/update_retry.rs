@@ -1,7 +1,7 @@
-//! Retries of an update that was outbid (a replica held a greater timestamp). Part of an earlier attempt may survive,
-//! at replicas that had nothing greater or in other records of the key. Recomputed on top of that, the update would
-//! take its own writes for another client's: HSET would find its fields present, APPEND would append twice. So its own
-//! writes are replaced by what it had read before them.
+//! Retries of an update that was superseded (a replica held a greater timestamp). Part of an earlier attempt may
+//! survive, at replicas that had nothing greater or in other records of the key. Recomputed on top of that, the update
+//! would take its own writes for another client's: HSET would find its fields present, APPEND would append twice. So
+//! its own writes are replaced by what it had read before them.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(crate) struct Earlier {
 }
 
 impl Earlier {
-    /// Records an outbid attempt of this node, with what it read and replicated.
+    /// Records a superseded attempt of this node, with what it read and replicated.
     pub(crate) fn add(
         &mut self,
         stamped: Option<(Timestamp, Timestamp)>,

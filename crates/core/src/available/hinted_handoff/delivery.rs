@@ -223,7 +223,7 @@ impl Hints {
         let mut last = None;
         let mut in_vain: Vec<RecordKey> = Vec::new();
         self.resting.remove(&replica);
-        for (key, hint) in self.in_turn(replica).take(unseen.min(CHECKED_MAX)) {
+        for (key, hint) in self.round_robin(replica).take(unseen.min(CHECKED_MAX)) {
             if records.len() >= records_max || bytes >= BATCH_BYTES_MAX {
                 break;
             }
@@ -299,7 +299,7 @@ impl Hints {
     }
 
     /// The hints of a replica in round-robin order, starting after the last one sent.
-    fn in_turn(&self, replica: NodeId) -> impl Iterator<Item = (&RecordKey, &Hint)> {
+    fn round_robin(&self, replica: NodeId) -> impl Iterator<Item = (&RecordKey, &Hint)> {
         let of_replica = self.kept.get(&replica);
         let from = self.sent_up_to.get(&replica);
         let after = of_replica.into_iter().flat_map(move |hints| {

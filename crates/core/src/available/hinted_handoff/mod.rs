@@ -462,7 +462,7 @@ fn store(replica: NodeId, key: RecordKey, record: Arc<Record>, since: Wall, site
         record,
         since,
     };
-    site.mark_clock_before_commit([StorageClass::Disk]);
+    site.save_high_water_mark_before_commit([StorageClass::Disk]);
     site.ask_store(StoreOp::PutMeta(Meta::Hint(Box::new(memory))))
 }
 

@@ -1,5 +1,5 @@
 //! Group commit at the replica: many writes of last-writer-wins records share one commit of the store, and a peer gets
-//! one acknowledgement for all of its writes. A write can join only if its records are *at hand*, that is in memory,
+//! one acknowledgement for all of its writes. A write can join only if its records are *cached*, that is in memory,
 //! and nothing stands in its way. Any other is left untouched for the ordinary path in [`super::service`], which also
 //! finds the words for a refusal.
 
@@ -17,7 +17,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Bucket, Durability, StorageClass};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, Kept, Space, Write};
+use crate::model::storage::{CachedRecords, Kept, Space, Write};
 use crate::protocol::message::{BATCHED_ATTEMPT, BatchedWrite, Message, WriteResult};
 use crate::site::Site;
 use crate::site::backlog::{Charge, JOB_BYTES, bytes_of};
@@ -98,12 +98,12 @@ impl LocalReplica {
             && self.may_commit(JobId::MAX, batch.purpose, site)
     }
 
-    /// The latest state of a last-writer-wins record, durable or not; `None` if it is not at hand.
+    /// The latest state of a last-writer-wins record, durable or not; `None` if it is not in the cache.
     pub(crate) fn latest(
         &self,
         key: &RecordKey,
         bucket: &Bucket,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<Option<Arc<Record>>> {
         let record = match self.held.find(key).map(|held| &held.current) {
             Some(Current::Known(record)) => record.clone(),
@@ -118,14 +118,14 @@ impl LocalReplica {
 
     /// Stamps a plain put and adds it to the batch, which [must take it](Self::takes_at_once). `Event::Wrote` comes
     /// when it is durable. `None`: nothing was done.
-    pub(crate) fn stamp_at_hand(
+    pub(crate) fn stamp_cached(
         &mut self,
         batch: &mut Batch,
         op: OpId,
         (key, bucket): (&RecordKey, &Bucket),
         mut put: PutToStamp,
         site: &mut Site,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<Changed> {
         let held;
         let old = match self.held.find(key) {
@@ -151,12 +151,12 @@ impl LocalReplica {
     }
 
     /// Merges a peer's write and adds it to the batch, if it wins. `None`: nothing was done.
-    pub(crate) fn merge_at_hand(
+    pub(crate) fn merge_cached(
         &mut self,
         batch: &mut Batch,
         write: &BatchedWrite,
         site: &mut Site,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<()> {
         let BatchedWrite { key, record, .. } = write;
         let sent = record.as_lww()?.last_write();
@@ -211,7 +211,7 @@ impl LocalReplica {
         }
         open.charge.add(JOB_BYTES);
         for Rewrite { key, old_hash, new } in rewrites {
-            self.cleared.note_record(&key, &new);
+            self.cleared.track_record(&key, &new);
             self.held.hold_written(&key, Some(&new), self.last_commit + 1);
             if let Some(delta) = site.trees.delta_after(&key, Some(old_hash), Some(&new)) {
                 open.deltas.push(delta);

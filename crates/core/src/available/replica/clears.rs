@@ -16,6 +16,7 @@ use crate::available::replica::service::{Awaited, LocalReplica};
 use crate::base::id::{PartitionId, Place};
 use crate::base::limits::{PAGE_BYTES_MAX, STEP_RECORDS_MAX};
 use crate::base::map::FastMap;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Hlc;
 use crate::cluster::ring::Partitions;
 use crate::model::causality::Record;
@@ -118,8 +119,8 @@ impl Cleared {
         highest.is_some_and(|highest| Some(highest) <= cleared_at)
     }
 
-    /// Notes the clear in a partition's head that `commit` writes, if it is later than the known one.
-    pub(crate) fn note_head(&mut self, key: &RecordKey, at: Hlc, commit: CommitId) {
+    /// Records the clear in a partition's head that `commit` writes, if it is later than the known one.
+    pub(crate) fn record_head(&mut self, key: &RecordKey, at: Hlc, commit: CommitId) {
         let clear = self.clears.entry(self.partitions.place_of(key)).or_insert(Clear {
             at: Hlc::ZERO,
             commit: 0,
@@ -135,7 +136,7 @@ impl Cleared {
     }
 
     /// Raises the partition's highest clock, if that is tracked, to that of a written record.
-    pub(crate) fn note_record(&mut self, key: &RecordKey, record: &Record) {
+    pub(crate) fn track_record(&mut self, key: &RecordKey, record: &Record) {
         if !self.clock_scans.is_empty()
             && let Some(clock_scan) = self.clock_scans.get_mut(&self.partitions.place_of(key))
         {
@@ -227,7 +228,7 @@ impl LocalReplica {
         let page = match reply {
             StoreReply::Page(page) => page,
             StoreReply::Failed(StoreError::Damaged) => {
-                site.damage.note_somewhere();
+                site.damage.record_somewhere();
                 return self.end_clock_scan(place, true, site);
             }
             StoreReply::Failed(_)
@@ -241,7 +242,7 @@ impl LocalReplica {
         // Other replicas may be able to repair the damaged record. Without them it is lost.
         let has_others = site.routing.replicas(place).len() > 1;
         *is_intact &= page.damaged.is_empty() || !has_others;
-        page.damaged.iter().for_each(|key| site.note_damage(key));
+        page.damaged.iter().for_each(|key| site.record_damage(key));
         let found = page.records.iter().map(|(_, record)| record.highest_hlc()).max();
         *highest = (*highest).max(found.unwrap_or(Hlc::ZERO));
         match page.next {
@@ -286,6 +287,7 @@ pub(super) fn above_clear(key: &RecordKey, mut change: Change, cleared_at: Hlc) 
     {
         *floor = (*floor).max(cleared_at);
     } else if let Change::Merge(record) = &mut change
+        && !active(Mutant::RepairUndoesClear)
         && key.is_partition_head()
         && let Record::Lww(head) = Arc::make_mut(record)
     {

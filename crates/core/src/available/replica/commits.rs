@@ -53,7 +53,7 @@ impl LocalReplica {
         self.unanswered.insert(self.last_commit);
         site.recent_writes.on_commit(&writes, site.routing.partitions());
         site.expect_deaths(&writes);
-        site.mark_clock_before_commit(writes.iter().map(|write| write.class));
+        site.save_high_water_mark_before_commit(writes.iter().map(|write| write.class));
         let token = site.ask_store(StoreOp::Commit {
             writes,
             durability,

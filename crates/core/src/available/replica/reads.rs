@@ -16,7 +16,7 @@ use crate::model::bucket::{Bucket, Mode};
 use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{AtHand, Direction, Kept, Range, ScanPage, StoreError, StoreOp, StoreReply};
+use crate::model::storage::{CachedRecords, Direction, Kept, Range, ScanPage, StoreError, StoreOp, StoreReply};
 use crate::protocol::message::{Message, ReadAnswer, ReadReply, Refusal};
 use crate::protocol::read_batch::{COPY_BYTES_MAX, CopiesBuilder};
 use crate::site::Site;
@@ -113,7 +113,7 @@ impl LocalReplica {
         match want {
             ReadWant::Records { keys, .. } => {
                 for key in keys {
-                    self.note_bucket(id, &mut job, &key, site);
+                    self.record_bucket(id, &mut job, &key, site);
                     if key.is_partition_head() {
                         self.clock_scan(id, &mut job, site.routing.place_of(&key), site);
                     }
@@ -199,7 +199,7 @@ impl LocalReplica {
         key: &RecordKey,
         bucket: &Bucket,
         site: &Site,
-        storage: &'a mut impl AtHand,
+        storage: &'a mut impl CachedRecords,
     ) -> Option<Option<&'a Arc<Record>>> {
         if !self.may_show_stored(key, site) {
             return None;
@@ -209,13 +209,13 @@ impl LocalReplica {
 
     /// Adds the record to the answer of a batch, if [`Self::read`] would answer a read of this epoch with a short one
     /// at once. `None`: nothing was added.
-    pub(crate) fn copy_at_hand(
+    pub(crate) fn copy_cached(
         &self,
         key: &RecordKey,
         epoch: Epoch,
         copies: &mut CopiesBuilder,
         site: &Site,
-        storage: &mut dyn AtHand,
+        storage: &mut dyn CachedRecords,
     ) -> Option<()> {
         let bucket = (site.catalog.bucket(key.bucket())).filter(|bucket| bucket.mode == Mode::Available)?;
         let place = site.routing.place_of(key);
@@ -254,7 +254,7 @@ impl LocalReplica {
     }
 
     /// Adds to the answer the clear of the key's place, and whether that place is still being rebuilt.
-    fn note_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
+    fn record_bucket(&mut self, id: JobId, job: &mut ReadJob, key: &RecordKey, site: &Site) {
         let place = site.routing.place_of(key);
         job.answer.rebuilding |= !site.replica_states.is_complete(place);
         let at = self.cleared.at(key);
@@ -287,7 +287,7 @@ impl LocalReplica {
             }
         };
         if result == Err(StoreError::Damaged) {
-            site.note_damage(&key);
+            site.record_damage(&key);
         }
         let place = site.routing.place_of(&key);
         if !site.replica_states.is_complete(place)
@@ -321,7 +321,7 @@ impl LocalReplica {
         };
         job.answer.complete_up_to = page.next;
         for key in page.damaged {
-            site.note_damage(&key);
+            site.record_damage(&key);
             if !active(Mutant::DamagedIsAbsent) {
                 job.answer.damaged.push(key);
             }

@@ -151,7 +151,7 @@ impl LocalReplica {
             Awaited::ReadRecord(id, key) => self.on_record(id, key, reply, site),
             Awaited::ReadPage(id) => {
                 if reply == StoreReply::Failed(StoreError::Damaged) {
-                    site.damage.note_somewhere();
+                    site.damage.record_somewhere();
                 }
                 let page = match reply {
                     StoreReply::Page(page) => Some(page),
@@ -272,7 +272,7 @@ impl LocalReplica {
             StoreReply::Failed(StoreError::Damaged) if active(Mutant::DamagedIsAbsent) => Current::Known(None),
             StoreReply::Failed(StoreError::Unreadable) if active(Mutant::UnreadableIsAbsent) => Current::Known(None),
             StoreReply::Failed(StoreError::Damaged) => {
-                site.note_damage(key);
+                site.record_damage(key);
                 Current::Damaged
             }
             StoreReply::Failed(_)
@@ -335,7 +335,7 @@ impl LocalReplica {
                 Current::Known(record) => record.clone(),
                 Current::Damaged if is_obsolete || matches!(job.purpose, Purpose::Repair | Purpose::Rebuild) => None,
                 Current::Damaged if replaces_lost(job.purpose, &key, site) => {
-                    site.note_lost(&key);
+                    site.record_lost(&key);
                     site.damage.forget(&key);
                     None
                 }
@@ -351,14 +351,14 @@ impl LocalReplica {
             let sent = sent_timestamp(&change);
             let change = above_clear(&key, change, self.cleared.at(&key));
             let changed = if is_obsolete {
-                site.note_cleaned_up(&key);
+                site.record_cleaned_up(&key);
                 Changed::Removed
             } else {
                 apply::apply(&key, change, current.as_ref(), site)
             };
             match &changed {
                 Changed::New { record, .. } => {
-                    self.cleared.note_record(&key, record);
+                    self.cleared.track_record(&key, record);
                     site.stats.repaired_records += u64::from(is_damaged && job.purpose != Purpose::Stamp);
                     let old = (!is_damaged).then_some(current.as_deref());
                     deltas.extend(site.trees.delta(&key, old, Some(record)));
@@ -377,7 +377,7 @@ impl LocalReplica {
                         record: Some(Arc::clone(record)),
                         class,
                     });
-                    self.note_winner(&mut job, &key, sent, record);
+                    self.record_winner(&mut job, &key, sent, record);
                 }
                 // A record that other jobs still hold may have come from a file discarded since, and so be gone from
                 // the disk.
@@ -396,14 +396,14 @@ impl LocalReplica {
                 Changed::Unchanged { record, .. } => {
                     wait_for = wait_for.max(held.last_commit);
                     if let Some(record) = record {
-                        self.note_winner(&mut job, &key, sent, record);
+                        self.record_winner(&mut job, &key, sent, record);
                     }
                 }
                 Changed::Removed => {
                     let old = current.as_deref();
                     deltas.extend(site.trees.delta(&key, (!is_damaged).then_some(old), None));
                     if let Some(old) = old {
-                        site.stamper.note_collected(old);
+                        site.stamper.record_collected(old);
                     }
                     site.stats.collected_records += 1;
                     if key.is_partition_head() {
@@ -453,10 +453,10 @@ impl LocalReplica {
         self.commit(id, job, writes, durability, site);
     }
 
-    fn note_winner(&mut self, job: &mut WriteJob, key: &RecordKey, sent: Option<Timestamp>, record: &Arc<Record>) {
+    fn record_winner(&mut self, job: &mut WriteJob, key: &RecordKey, sent: Option<Timestamp>, record: &Arc<Record>) {
         let Some(lww) = record.as_lww() else { return };
         if key.is_partition_head() {
-            self.cleared.note_head(key, lww.cleared_at, self.last_commit + 1);
+            self.cleared.record_head(key, lww.cleared_at, self.last_commit + 1);
             return;
         }
         job.winner = job.winner.max(sent.and_then(|sent| self.winner_over(sent, key, lww)));

@@ -68,7 +68,7 @@ pub(super) enum Stage {
 }
 
 #[derive(Debug)]
-pub(super) struct Batch {
+pub(super) struct GcBatch {
     pub op: OpId,
     pub place: Place,
     /// The place's epoch (its version in the ring) when the batch began. The batch is dropped if that changes.
@@ -99,7 +99,7 @@ pub(super) struct Batch {
     pub due: Time,
 }
 
-impl Batch {
+impl GcBatch {
     pub(super) fn new(place: Place, kind: Kind, records: Vec<Candidate>, found_at: Wall, site: &Site) -> Self {
         let replicas = site.routing.replicas(place);
         Self {

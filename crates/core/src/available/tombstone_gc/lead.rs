@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use smallvec::SmallVec;
 
-use crate::available::tombstone_gc::batch::{ANSWER_MS, Batch, Candidate, Kind, Stage, leave_for_later, retry_ms};
+use crate::available::tombstone_gc::batch::{ANSWER_MS, Candidate, GcBatch, Kind, Stage, leave_for_later, retry_ms};
 use crate::base::id::{ActorEpoch, NodeId, OpId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::base::random::Random;
@@ -27,7 +27,7 @@ const CLEAR_RETRY_MS: u64 = 10_000;
 const CLEAR_MS_MAX: u64 = 30 * 60 * 1_000;
 /// How soon a batch checks again whether another batch of the same partition and bucket is still pinning, in
 /// milliseconds.
-const TURN_MS: u64 = 500;
+const QUEUED_RETRY_MS: u64 = 500;
 /// How often the order to collect or fold is repeated. If it is lost, only tombstones are left behind.
 const REPEATS: u8 = 2;
 /// The interval between those messages, in milliseconds.
@@ -58,7 +58,7 @@ struct Agreement {
 
 #[derive(Debug)]
 pub(super) struct Lead {
-    batches: VecDeque<Batch>,
+    batches: VecDeque<GcBatch>,
     /// The next that is due comes first.
     agreements: VecDeque<Agreement>,
     next_op: u64,
@@ -104,16 +104,16 @@ impl Lead {
         let (Some(first), Some(last)) = (found.first(), found.last()) else {
             return;
         };
-        let overlaps = |batch: &&Batch| {
+        let overlaps = |batch: &&GcBatch| {
             let is_before = batch.records.last().is_none_or(|record| record.key < first.key);
             let is_behind = batch.records.first().is_none_or(|record| record.key > last.key);
             batch.place == place && !is_before && !is_behind
         };
-        let batches: Vec<&Batch> = self.batches.iter().filter(overlaps).collect();
+        let batches: Vec<&GcBatch> = self.batches.iter().filter(overlaps).collect();
         found.retain(|found| !batches.iter().any(|batch| batch.has(&found.key)));
     }
 
-    pub(super) fn add(&mut self, batch: Batch) {
+    pub(super) fn add(&mut self, batch: GcBatch) {
         self.batches.push_back(batch);
     }
 
@@ -159,7 +159,7 @@ impl Lead {
     }
 
     /// Goes on with a batch whose time has come; false if it is to be dropped.
-    fn advance_batch(&mut self, batch: &mut Batch, is_paused: bool, site: &Site, questions: &mut Questions) -> bool {
+    fn advance_batch(&mut self, batch: &mut GcBatch, is_paused: bool, site: &Site, questions: &mut Questions) -> bool {
         let now = site.now.time;
         if !site.routing.is_in_time(batch.epoch, batch.place) {
             return false;
@@ -188,7 +188,7 @@ impl Lead {
     }
 
     /// Keeps a batch, or leaves it to a later scan. The rest of its place would fare no better now.
-    fn put_back(&mut self, batch: Batch, is_kept: bool, site: &mut Site) {
+    fn put_back(&mut self, batch: GcBatch, is_kept: bool, site: &mut Site) {
         if is_kept {
             return self.batches.push_back(batch);
         }
@@ -204,7 +204,7 @@ impl Lead {
 
     /// Asks all replicas whether they hold exactly the batch's records; false if one is away. The timeout for their
     /// answers runs from `since`.
-    fn ask(&mut self, batch: &mut Batch, since: Time, site: &Site, questions: &mut Questions) -> bool {
+    fn ask(&mut self, batch: &mut GcBatch, since: Time, site: &Site, questions: &mut Questions) -> bool {
         let replicas: SmallVec<[NodeId; 3]> = batch
             .replicas
             .iter()
@@ -226,17 +226,17 @@ impl Lead {
 
     /// Only one batch of a place may pin at a time: another would overwrite its pins or take its *generation*, the
     /// number of its round of pins. True if this batch must wait for that reason.
-    fn must_wait(&self, batch: &mut Batch, site: &Site) -> bool {
-        let is_pinning = |other: &Batch| other.place == batch.place && other.stage == Stage::Pinning;
+    fn must_wait(&self, batch: &mut GcBatch, site: &Site) -> bool {
+        let is_pinning = |other: &GcBatch| other.place == batch.place && other.stage == Stage::Pinning;
         let must_wait = self.batches.iter().any(is_pinning);
         if must_wait {
-            batch.due = site.now.time.plus_ms(TURN_MS);
+            batch.due = site.now.time.plus_ms(QUEUED_RETRY_MS);
         }
         must_wait
     }
 
     /// Asks the nodes that may keep hints whether they have any. False if the batch is to be dropped.
-    fn clear(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
+    fn clear(&mut self, batch: &mut GcBatch, site: &Site, questions: &mut Questions) -> bool {
         batch.due = site.now.time.plus_ms(CLEAR_RETRY_MS);
         if self.must_wait(batch, site) {
             return true;
@@ -267,7 +267,7 @@ impl Lead {
     }
 
     /// Asks all replicas to pin. If another batch has taken the generation, first asks again about hints.
-    fn pin(&mut self, batch: &mut Batch, site: &Site, questions: &mut Questions) -> bool {
+    fn pin(&mut self, batch: &mut GcBatch, site: &Site, questions: &mut Questions) -> bool {
         // If the clock was set back since, what had expired may live again.
         if !site.routing.is_in_time(batch.epoch, batch.place) || site.expiry_wall() < batch.found_at {
             return false;
@@ -285,12 +285,12 @@ impl Lead {
     }
 
     /// Takes out the batch that waits for this answer, and notes that it came.
-    fn answered(&mut self, from: NodeId, op: OpId, actor_epoch: Option<ActorEpoch>) -> Option<Batch> {
-        note_actor_epoch(&mut self.actor_epochs, from, actor_epoch);
-        let awaits = |batch: &Batch| batch.op == op && batch.waiting.contains(&from);
+    fn answered(&mut self, from: NodeId, op: OpId, actor_epoch: Option<ActorEpoch>) -> Option<GcBatch> {
+        record_actor_epoch(&mut self.actor_epochs, from, actor_epoch);
+        let awaits = |batch: &GcBatch| batch.op == op && batch.waiting.contains(&from);
         let mut batch = self.batches.remove(self.batches.iter().position(awaits)?)?;
         batch.waiting.retain(|node| *node != from);
-        note_actor_epoch(&mut batch.actor_epochs, from, actor_epoch);
+        record_actor_epoch(&mut batch.actor_epochs, from, actor_epoch);
         Some(batch)
     }
 
@@ -331,7 +331,7 @@ impl Lead {
         questions
     }
 
-    fn on_compared(&mut self, mut batch: Batch, site: &mut Site) {
+    fn on_compared(&mut self, mut batch: GcBatch, site: &mut Site) {
         batch.drop_differing(site);
         if batch.kind == Kind::Long {
             batch.keep_foldable(&self.actor_epochs);
@@ -344,7 +344,7 @@ impl Lead {
         }
     }
 
-    fn on_pinned(&mut self, mut batch: Batch, site: &mut Site, questions: &mut Questions) {
+    fn on_pinned(&mut self, mut batch: GcBatch, site: &mut Site, questions: &mut Questions) {
         let message = batch.agreement();
         self.has_left_young |= batch.kind == Kind::Aged && !batch.differing.is_empty();
         batch.drop_differing(site);
@@ -367,7 +367,7 @@ impl Lead {
 
     /// A copy of a removed field may be in flight, and only its head (the hash's main record) hides it. So a head that
     /// waits in a batch must begin its wait again.
-    fn leave_heads_of(&mut self, pinned: &Batch, site: &mut Site) {
+    fn leave_heads_of(&mut self, pinned: &GcBatch, site: &mut Site) {
         let fields = pinned.records.iter().filter(|record| record.key.is_field());
         let heads = BTreeSet::from_iter(fields.map(|record| record.key.group()));
         self.batches.retain_mut(|other| {
@@ -452,7 +452,7 @@ impl Lead {
 }
 
 /// Records a node's actor epoch. A node reports none while an earlier one may still resume.
-fn note_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeId, actor_epoch: Option<ActorEpoch>) {
+fn record_actor_epoch(actor_epochs: &mut BTreeMap<NodeId, ActorEpoch>, node: NodeId, actor_epoch: Option<ActorEpoch>) {
     match actor_epoch {
         Some(actor_epoch) => actor_epochs.insert(node, actor_epoch),
         None => actor_epochs.remove(&node),
@@ -470,7 +470,7 @@ mod tests {
     const PLACE: Place = (PartitionId(3), BucketId(1));
     const KEEPER: NodeId = NodeId(99);
 
-    fn batch(number: u8, kind: Kind, site: &Site) -> Batch {
+    fn batch(number: u8, kind: Kind, site: &Site) -> GcBatch {
         let key = RecordKey::new(PLACE.1, 7, &[number], &[]);
         let found = Candidate {
             key,
@@ -478,7 +478,7 @@ mod tests {
             bytes: 1,
             idle: Vec::new(),
         };
-        Batch::new(PLACE, kind, vec![found], Wall(0), site)
+        GcBatch::new(PLACE, kind, vec![found], Wall(0), site)
     }
 
     /// Adds a batch on which all replicas agree, so that only hints could differ.
@@ -520,7 +520,7 @@ mod tests {
         let mut asked = 0;
         for _ in 0..2 {
             asked += pinning(&lead.advance(false, &mut site));
-            site.now.time = site.now.time.plus_ms(TURN_MS);
+            site.now.time = site.now.time.plus_ms(QUEUED_RETRY_MS);
         }
         assert_eq!(asked, 1);
     }

@@ -33,7 +33,7 @@ use crate::site::deaths::bytes_in;
 pub use lead::Block;
 pub use local_data::Copies;
 
-use batch::{Batch, Candidate, Kind, LISTED_ENTRIES_MAX, leave_for_later, retry_ms};
+use batch::{Candidate, GcBatch, Kind, LISTED_ENTRIES_MAX, leave_for_later, retry_ms};
 use check::Question;
 use lead::{Lead, Questions};
 use removals::Removals;
@@ -246,7 +246,7 @@ impl TombstoneGc {
 
     fn on_page(&mut self, mut scan: Scan, reply: StoreReply, copies: &mut impl Copies, site: &mut Site) {
         if reply == StoreReply::Failed(StoreError::Damaged) {
-            site.damage.note_somewhere();
+            site.damage.record_somewhere();
         }
         if let StoreReply::Page(page) = reply {
             let bytes = page.records.iter().map(|(key, record)| bytes_in(key, record)).sum();
@@ -282,7 +282,7 @@ impl TombstoneGc {
             let mut records = std::mem::replace(&mut found, rest);
             records.shrink_to_fit();
             self.lead
-                .add(Batch::new(scan.place, kind, records, scan.found_at, site));
+                .add(GcBatch::new(scan.place, kind, records, scan.found_at, site));
         }
         if found.is_empty() {
             return;

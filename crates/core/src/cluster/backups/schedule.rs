@@ -10,13 +10,13 @@ use crate::base::time::Time;
 use crate::cluster::Cluster;
 
 /// The time between two nodes' turns, in milliseconds.
-const TURN_MS: u64 = 3_000;
+const STAGGER_MS: u64 = 3_000;
 /// In a larger cluster, several nodes share a turn.
-const TURNS_MAX: usize = 10;
+const POSITIONS_MAX: usize = 10;
 /// The pause after a backup could not even begin, in milliseconds.
 const BEGIN_AGAIN_AFTER_MS: u64 = 15_000;
 /// A backup that is due is overdue once all nodes have had their turn twice.
-const GRACE_MS: u64 = 2 * TURN_MS * TURNS_MAX as u64;
+const GRACE_MS: u64 = 2 * STAGGER_MS * POSITIONS_MAX as u64;
 
 /// One node's part in the schedule.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,12 +32,12 @@ impl Schedule {
     pub fn is_turn(&mut self, now: Time, is_due: bool, cluster: &Cluster, me: NodeId, is_leading: bool) -> bool {
         self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
         let before = cluster.members().take_while(|(id, _)| *id != me).count();
-        let turn = if is_leading { 0 } else { 1 + before % TURNS_MAX };
-        let is_turn = |since: Time| now >= since.plus_ms(turn as u64 * TURN_MS).max(self.not_before);
+        let turn = if is_leading { 0 } else { 1 + before % POSITIONS_MAX };
+        let is_turn = |since: Time| now >= since.plus_ms(turn as u64 * STAGGER_MS).max(self.not_before);
         self.due_since.is_some_and(is_turn)
     }
 
-    /// Notes that the backup could not begin at this node, which then pauses.
+    /// Records that the backup could not begin at this node, which then pauses.
     pub fn on_failure(&mut self, now: Time) {
         self.not_before = now.plus_ms(BEGIN_AGAIN_AFTER_MS);
     }

@@ -122,7 +122,7 @@ impl Scaler {
     pub fn check(&mut self, now: Time, is_leading: bool, cluster: &Cluster, liveness: &LivenessView) -> Option<Action> {
         let hindrance = hindrance(cluster, liveness);
         self.history.add(now, &loads(cluster, liveness), hindrance.is_none());
-        self.note_members(cluster);
+        self.record_members(cluster);
         let was_paused = std::mem::replace(&mut self.looked_at, now).ms_until(now) >= NEW_LEADER_MS;
         if !is_leading || was_paused {
             self.acts_from = now.plus_ms(NEW_LEADER_MS);
@@ -168,7 +168,7 @@ impl Scaler {
         self.orders_from = Time(0);
     }
 
-    fn note_members(&mut self, cluster: &Cluster) {
+    fn record_members(&mut self, cluster: &Cluster) {
         let members = cluster.living().map(|(_, member)| Arc::clone(&member.name)).collect();
         self.removed.extend(std::mem::replace(&mut self.members, members));
         self.removed.retain(|name| !self.members.contains(name));

@@ -30,7 +30,7 @@ use crate::consistent::settings::Settings;
 use crate::consistent::snapshot_transfer::SnapshotTransfer;
 use crate::gossip::liveness::Liveness;
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, DiskSpace, StoreReply};
+use crate::model::storage::{CachedRecords, DiskSpace, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Header, Status};
 use crate::protocol::effect::Notice;
 use crate::raft::{self, Effect, Goal, MemberId};
@@ -82,7 +82,12 @@ impl GroupMember {
     }
 
     /// Runs after each event: advances the log, the snapshot transfer and, at a leader, the jobs.
-    pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+    pub(crate) fn advance(
+        &mut self,
+        settings: &Settings,
+        storage: Option<&mut (dyn CachedRecords + '_)>,
+        site: &mut Site,
+    ) {
         if !self.raft_log.is_member() {
             return;
         }
@@ -156,7 +161,8 @@ impl GroupMember {
             self.election_term = term;
             self.election_fails_at = site.now.time.plus_ms(allowed_ms);
         }
-        let serves = self.raft_log.is_leading() && (self.raft_log.lack.is_none() || active(Mutant::ServesWhileLacking));
+        let serves =
+            self.raft_log.is_leading() && (self.raft_log.missing.is_none() || active(Mutant::ServesWhileLacking));
         if let Some(ended) = self.service.take_if(|service| !serves || service.term != term) {
             // Callers that are not voters would not learn of the change until their calls are late, so they are told.
             let is_voter = |node: NodeId| {
@@ -226,7 +232,9 @@ impl GroupMember {
     pub(crate) fn check(&mut self, site: &mut Site) {
         let now = site.now.time;
         if self.raft_log.raft.leader().is_none() && now >= self.election_fails_at {
-            self.raft_log.raft.hurry(now.plus_ms(site.random.below(PRE_VOTE_MS)));
+            self.raft_log
+                .raft
+                .hasten_pre_vote(now.plus_ms(site.random.below(PRE_VOTE_MS)));
         }
         if let Some(service) = &mut self.service {
             service.is_sweep_due = true;
@@ -329,8 +337,8 @@ impl GroupMember {
             voters: raft.voters().to_vec(),
             last: raft.last(),
             trimmed: raft.trimmed(),
-            is_refilling: raft_log.lack.as_ref().is_some_and(|lack| lack.is_refill),
-            start: if raft_log.lack.is_none() {
+            is_refilling: raft_log.missing.as_ref().is_some_and(|missing| missing.is_refill),
+            start: if raft_log.missing.is_none() {
                 raft.start_at(raft_log.stored())
             } else {
                 None
@@ -379,14 +387,14 @@ impl GroupMember {
     pub(crate) fn on_damage(&mut self, range: (Bytes, Bytes), site: &mut Site) -> Token {
         self.transfer.begin_again(&mut self.raft_log);
         self.service = None;
-        self.raft_log.begin_lack(range, site)
+        self.raft_log.add_missing_range(range, site)
     }
 
     /// Fetches a damaged record from another member. If a snapshot transfer is under way, the record follows it.
     pub(crate) fn fetch(&mut self, key: &RecordKey, site: &mut Site) {
-        if self.raft_log.lack.is_none() {
+        if self.raft_log.missing.is_none() {
             self.service = None;
-            self.raft_log.lack_record(key, site);
+            self.raft_log.set_missing_record(key, site);
         }
     }
 
@@ -412,7 +420,8 @@ impl GroupMember {
     pub(crate) fn has_done_its_share(&self, role: Role) -> bool {
         let raft = &self.raft_log.raft;
         let member_id = self.raft_log.member_id();
-        let is_caught_up = self.raft_log.lack.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
+        let is_caught_up =
+            self.raft_log.missing.is_none() && raft.leader().is_some() && raft.last().term == raft.term();
         match role {
             _ if active(Mutant::MovesWithoutGroup) => true,
             Role::Target => is_caught_up,

@@ -33,7 +33,7 @@ use crate::consistent::placement::{bucket_of, part_of};
 use crate::consistent::raft_log::RaftLog;
 use crate::consistent::settings::Settings;
 use crate::model::outcome::Answered;
-use crate::model::storage::{AtHand, DiskSpace, GroupLog, StoreReply};
+use crate::model::storage::{CachedRecords, DiskSpace, GroupLog, StoreReply};
 use crate::protocol::consistent::{GroupMessage, Status};
 use crate::raft::HEARTBEAT_MS;
 use crate::site::Site;
@@ -237,7 +237,12 @@ impl BucketGroup {
     }
 
     /// Runs after each event: advances the member, sends the answers that are ready, and sets `due`.
-    pub(crate) fn advance(&mut self, settings: &Settings, storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+    pub(crate) fn advance(
+        &mut self,
+        settings: &Settings,
+        storage: Option<&mut (dyn CachedRecords + '_)>,
+        site: &mut Site,
+    ) {
         let now = site.now.time;
         self.resume_if_used(site);
         if site.out_of_service {

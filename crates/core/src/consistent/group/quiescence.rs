@@ -10,7 +10,7 @@ use crate::base::time::Time;
 use crate::cluster::role::Role;
 use crate::consistent::group::BucketGroup;
 use crate::consistent::group_messages::send_about_group;
-use crate::consistent::raft_log::QUIESCENT_NOTE_TIME_MS;
+use crate::consistent::raft_log::QUIESCENT_TIME_ENTRY_MS;
 use crate::protocol::consistent::GroupMessage;
 use crate::raft::{HEARTBEAT_MS, Position};
 use crate::site::Site;
@@ -21,7 +21,7 @@ const IDLE_MS: u64 = 2_000;
 const SWEEP_MS: u64 = 1_000;
 /// A member resumes by itself after this many milliseconds. By then its leader should have appended an entry to save
 /// the group's time, the clock by which its keys expire.
-const QUIESCENT_MS_MAX: u64 = QUIESCENT_NOTE_TIME_MS * 3 / 2;
+const QUIESCENT_MS_MAX: u64 = QUIESCENT_TIME_ENTRY_MS * 3 / 2;
 
 impl BucketGroup {
     fn is_quiescent(&self) -> bool {
@@ -122,7 +122,7 @@ impl BucketGroup {
         if may_quiesce && is_of_leader && (raft_log.era, raft_log.raft.last()) == (era, last) {
             self.quiesce(site.now.time);
         } else if raft_log.is_member() {
-            raft_log.act(site, |raft, _, out| raft.acknowledge(out));
+            raft_log.act(site, |raft, _, out| raft.send_ack(out));
         }
     }
 }

@@ -1,5 +1,5 @@
 //! Replica removal: deletes this node's replica of a group, first the log and then the records. A marker stays on disk
-//! in place of the log's *head* (its hard state) until the last record is gone, so the removal resumes after a restart.
+//! in place of the log's hard state until the last record is gone, so the removal resumes after a restart.
 //! Deletion goes page by page, and is throttled to the rate (*pace*) of partition moves.
 
 use bytes::Bytes;
@@ -16,8 +16,8 @@ use crate::model::storage::{LogChange, ScanPage, StoreOp, StoreReply};
 use crate::site::Site;
 use crate::site::background::{BUDGET_MAX, REMOVAL_PARTS, microseconds_at, page_at};
 
-/// The marker that replaces the log's head during the removal. No Raft log can be opened from it.
-pub(crate) const REMOVAL_HEAD: &[u8] = &[0];
+/// The marker that replaces the log's hard state during the removal. No Raft log can be opened from it.
+pub(crate) const REMOVAL_MARKER: &[u8] = &[0];
 
 #[derive(Debug)]
 pub(crate) struct ReplicaRemoval {
@@ -38,7 +38,7 @@ impl ReplicaRemoval {
     pub(crate) fn begin(group: GroupId, site: &mut Site) -> Self {
         Self {
             group,
-            token: Some(drop_log(group, REMOVAL_HEAD, site)),
+            token: Some(drop_log(group, REMOVAL_MARKER, site)),
             next: Some(records::bounds(bucket_of(group)).0),
             is_ending: false,
             page_began_at: site.now.time,

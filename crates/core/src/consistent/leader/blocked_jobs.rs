@@ -10,7 +10,7 @@ use bytes::Bytes;
 use torc_txn::Kind;
 
 use crate::base::time::Time;
-use crate::consistent::budget::Share;
+use crate::consistent::budget::BudgetShare;
 use crate::consistent::leader::queued_call::{QueuedCall, Rank, weight};
 
 /// A waiter above this size is large: it has more than about a dozen keys. Large ones leave half of the memory budget
@@ -48,7 +48,7 @@ pub(crate) struct BlockedJobs {
 
 impl BlockedJobs {
     /// True if the memory budget allows parking this call under these signals.
-    pub(super) fn has_room_for(&self, queued: &QueuedCall, signals: &[Bytes], share: &Share) -> bool {
+    pub(super) fn has_room_for(&self, queued: &QueuedCall, signals: &[Bytes], share: &BudgetShare) -> bool {
         let bytes = weight(&queued.job, signals);
         let bytes_max = if bytes > USUAL_WAITER_BYTES_MAX {
             share.budget.jobs / 2

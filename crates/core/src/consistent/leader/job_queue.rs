@@ -9,7 +9,7 @@ use torc_txn::{Blocking, CallId, Job};
 use crate::base::id::NodeId;
 use crate::base::map::FastMap;
 use crate::base::time::Time;
-use crate::consistent::budget::{Held, Share};
+use crate::consistent::budget::{BudgetShare, Held};
 use crate::consistent::calls::WAIT_MS_MAX;
 use crate::consistent::leader::blocked_jobs::BlockedJobs;
 use crate::consistent::leader::queued_call::{QueuedCall, Rank, weight};
@@ -29,7 +29,7 @@ pub(crate) struct Queue {
 impl Queue {
     /// Enqueues a call. A full queue drops it, and the caller will resend it. Calls of this node's clients are never
     /// dropped, since their jobs are in its memory anyway.
-    pub(crate) fn push(&mut self, from: NodeId, request: CallRequest, share: &Share, site: &Site) {
+    pub(crate) fn push(&mut self, from: NodeId, request: CallRequest, share: &BudgetShare, site: &Site) {
         let now = site.now.time;
         let is_own = from == site.id;
         if !(is_own || share.for_jobs().admits(self.ready_bytes as u64)) || self.open.contains_key(&request.call) {
@@ -129,7 +129,7 @@ impl Queue {
 
     /// Parks a blocking call (such as `BLPOP`) that has found no data, until its wait ends or one of these signals is
     /// raised. A signal names what the call waits for, such as a key.
-    pub(crate) fn wait(&mut self, mut queued: QueuedCall, signals: Vec<Bytes>, share: &Share) {
+    pub(crate) fn wait(&mut self, mut queued: QueuedCall, signals: Vec<Bytes>, share: &BudgetShare) {
         if std::mem::take(&mut queued.is_woken) {
             self.blocked.on_woken_in_vain();
         }
@@ -139,7 +139,7 @@ impl Queue {
     }
 
     /// Parks a call that has met a lock, until this signal is raised or its caller's deadline passes.
-    pub(crate) fn block(&mut self, mut queued: QueuedCall, signal: Bytes, share: &Share) {
+    pub(crate) fn block(&mut self, mut queued: QueuedCall, signal: Bytes, share: &BudgetShare) {
         queued.is_woken = false;
         if queued.blocking == Blocking::AfterWait {
             queued.blocking = Blocking::Yes;
@@ -148,7 +148,7 @@ impl Queue {
         self.park(queued, vec![signal], until, share);
     }
 
-    fn park(&mut self, queued: QueuedCall, signals: Vec<Bytes>, until: Time, share: &Share) {
+    fn park(&mut self, queued: QueuedCall, signals: Vec<Bytes>, until: Time, share: &BudgetShare) {
         if !self.is_open(&queued) {
             return;
         }

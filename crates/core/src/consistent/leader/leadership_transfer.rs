@@ -76,7 +76,7 @@ impl LeadershipTransfer {
             let successor = successors[raft_log.group.0 as usize % successors.len()];
             raft_log.act(site, |raft, now, out| raft.hand_over(now, successor, out));
         } else if self.timing.is_in_doubt() {
-            raft_log.note_time(site);
+            raft_log.append_time_entry(site);
         }
     }
 

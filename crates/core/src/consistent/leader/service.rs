@@ -18,7 +18,7 @@ use crate::base::id::{BucketId, NodeId, Token};
 use crate::base::limits::{JOB_MS_MAX, RAFT_APPEND_BYTES_MAX};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
-use crate::consistent::budget::{Held, Share};
+use crate::consistent::budget::{BudgetShare, Held};
 use crate::consistent::job_context::job_context;
 use crate::consistent::leader::disk_shortage::DiskShortage;
 use crate::consistent::leader::job_queue::Queue;
@@ -28,7 +28,7 @@ use crate::consistent::reads::read_index::ReadIndex;
 use crate::consistent::records;
 use crate::consistent::settings::TURN_STEPS;
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, StoreError, StoreReply};
+use crate::model::storage::{CachedRecords, StoreError, StoreReply};
 use crate::protocol::consistent::{Answer, CallRequest};
 use crate::protocol::effect::Notice;
 use crate::site::Site;
@@ -40,10 +40,10 @@ const ROUNDS_MAX: usize = 2;
 const LOOK_AHEAD: usize = 64;
 /// Balancing does not restart a job at another leader once it has run for this many milliseconds.
 const LONG_JOB_MS: u64 = 100;
-/// While the log has too many entries ([`Share::is_long`]), new ones are proposed at least this many milliseconds
+/// While the log has too many entries ([`BudgetShare::is_long`]), new ones are proposed at least this many milliseconds
 /// apart, so that each holds more commands.
 const LONG_LOG_GAP_MS: u64 = 10;
-/// When writers outrun the expiry sweep, it does extra pieces of work before their next job. No further piece begins
+/// When writers outrun the expiry sweep, it does extra steps before their next job. No further step begins
 /// once they have held up the next job for this many milliseconds.
 const OWED_MS_MAX: u64 = 20;
 
@@ -118,7 +118,7 @@ pub(crate) struct Service {
     running: Option<Running>,
     /// How many more steps of the state machine this turn allows.
     steps_left: usize,
-    /// The sweep has done a piece of work since clients were last answered.
+    /// The sweep has done a step since clients were last answered.
     has_swept: bool,
     /// Until when the sweep may do extra work ahead of the next job; see [`OWED_MS_MAX`].
     owed_until: Time,
@@ -165,7 +165,7 @@ impl Service {
     }
 
     /// Queues a call. Another node's job is dropped if the group's language can't read it.
-    pub(crate) fn take(&mut self, from: NodeId, mut request: CallRequest, share: &Share, site: &Site) {
+    pub(crate) fn take(&mut self, from: NodeId, mut request: CallRequest, share: &BudgetShare, site: &Site) {
         if from != site.id {
             let Some(job) = self.database.languages().check(request.job) else {
                 return;
@@ -235,7 +235,12 @@ impl Service {
     }
 
     /// Runs jobs until one must wait for the store, or the turn's work is done.
-    pub(crate) fn run(&mut self, raft_log: &mut RaftLog, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+    pub(crate) fn run(
+        &mut self,
+        raft_log: &mut RaftLog,
+        mut storage: Option<&mut (dyn CachedRecords + '_)>,
+        site: &mut Site,
+    ) {
         // Jobs wait for the earlier terms' entries, or for the memory that applying frees.
         if raft_log.applied() < self.first || !self.may_write(raft_log) {
             raft_log.apply_now(site);
@@ -254,7 +259,12 @@ impl Service {
     }
 
     /// One step of the job that runs; false if there is none, or it waits for the store.
-    fn step(&mut self, share: &Share, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> bool {
+    fn step(
+        &mut self,
+        share: &BudgetShare,
+        mut storage: Option<&mut (dyn CachedRecords + '_)>,
+        site: &mut Site,
+    ) -> bool {
         let Some(running) = &mut self.running else { return false };
         let State::Ready(given) = &mut running.state else {
             return false;
@@ -317,7 +327,7 @@ impl Service {
             return None;
         }
         let now = site.now.time;
-        // The expiry sweep does one piece of work in each round, extra pieces when writers outrun it, and more while no
+        // The expiry sweep does one step in each round, extra steps when writers outrun it, and more while no
         // client waits.
         let queued = if !self.may_write(raft_log) {
             // Reads add nothing to the log, so they continue while writes wait for memory.
@@ -371,7 +381,7 @@ impl Service {
     }
 
     /// Reads a record that the table lacks. It has no commit under way, so the store's copy is current.
-    fn get(&self, name: &[u8], storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) -> State {
+    fn get(&self, name: &[u8], storage: Option<&mut (dyn CachedRecords + '_)>, site: &mut Site) -> State {
         let key = records::key_of(self.bucket, name);
         match storage.and_then(|storage| storage.take(&key)) {
             Some(record) => State::Ready(Given::Record(record.as_deref().map(records::value_of))),
@@ -399,7 +409,7 @@ impl Service {
                 Some(Given::Record(record.as_deref().map(records::value_of)))
             }
             (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
-                site.note_damage(key);
+                site.record_damage(key);
                 self.database.record_corrupt(records::name_of(key));
                 None
             }
@@ -422,7 +432,7 @@ impl Service {
         running.state = State::Ready(given.unwrap_or(Given::Nothing));
     }
 
-    fn end(&mut self, queued: Option<QueuedCall>, done: Done, share: &Share, now: Time) {
+    fn end(&mut self, queued: Option<QueuedCall>, done: Done, share: &BudgetShare, now: Time) {
         let is_dropped = (active(Mutant::RefusalUnlogged) && done.writes.len() == 1)
             || (active(Mutant::ExpiryUnlogged) && queued.as_ref().is_some_and(|queued| !queued.job.may_write()));
         if !is_dropped {

@@ -21,8 +21,8 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// Notes that a group has made the store requests with the tokens (request ids) after `before`, up to `last`.
-    pub(crate) fn note_tokens(&mut self, group: GroupId, before: Token, last: Token) {
+    /// Records that a group has made the store requests with the tokens (request ids) after `before`, up to `last`.
+    pub(crate) fn record_tokens(&mut self, group: GroupId, before: Token, last: Token) {
         self.tokens
             .extend((before.0 + 1..=last.0).map(|token| (Token(token), group)));
     }

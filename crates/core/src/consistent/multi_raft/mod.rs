@@ -26,7 +26,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::role::{Role, role_of};
 use crate::cluster::{self, Part};
-use crate::consistent::budget::{Budget, Held, Share};
+use crate::consistent::budget::{Budget, BudgetShare, Held};
 use crate::consistent::group::BucketGroup;
 use crate::consistent::group::index_entry::IndexEntry;
 use crate::consistent::group::member::GroupMember;
@@ -45,7 +45,7 @@ use crate::consistent::pubsub;
 use crate::consistent::records;
 use crate::consistent::settings::Settings;
 use crate::model::key::RecordKey;
-use crate::model::storage::{AtHand, GroupLog, StoreReply};
+use crate::model::storage::{CachedRecords, GroupLog, StoreReply};
 use crate::protocol::consistent::ConsistentMessage;
 use crate::site::Site;
 
@@ -122,7 +122,7 @@ impl Groups {
     fn add(&mut self, id: GroupId, log: Option<&GroupLog>, site: &mut Site) {
         let before = site.last_token();
         self.groups.insert(id, BucketGroup::new(id, log, &self.pacing, site));
-        self.index.note_tokens(id, before, site.last_token());
+        self.index.record_tokens(id, before, site.last_token());
     }
 
     /// Runs an event on a group, which is created if need be. Then advances the group, and updates the budget and the
@@ -135,7 +135,7 @@ impl Groups {
     fn with_storage<T>(
         &mut self,
         id: GroupId,
-        storage: Option<&mut (dyn AtHand + '_)>,
+        storage: Option<&mut (dyn CachedRecords + '_)>,
         site: &mut Site,
         event: impl FnOnce(&mut BucketGroup, &mut Site) -> T,
     ) -> T {
@@ -151,7 +151,7 @@ impl Groups {
             "the node's total includes each group's memory"
         );
         if let Some(member) = &mut group.member {
-            member.raft_log.share = Share {
+            member.raft_log.share = BudgetShare {
                 budget: self.settings.budget,
                 others,
                 logs: self.logs,
@@ -168,7 +168,7 @@ impl Groups {
         }
         self.proposals.extend(group.proposal.take());
         self.due = self.due.min(group.due);
-        self.index.note_tokens(id, before, site.last_token());
+        self.index.record_tokens(id, before, site.last_token());
         self.index.follow(id, group);
         for job in group.jobs.drain(..) {
             self.router.on_job_of_sweep(id, job, site);
@@ -210,7 +210,7 @@ impl Groups {
     }
 
     /// Settles with the store how much of its cache's memory the leaders' record tables may take.
-    pub(crate) fn share_cache(&self, storage: &mut dyn AtHand) {
+    pub(crate) fn share_cache(&self, storage: &mut dyn CachedRecords) {
         let tables = &self.settings.tables;
         tables.limit(storage.share_cache(tables.usage()));
     }
@@ -249,7 +249,7 @@ impl Groups {
         &mut self,
         token: Token,
         reply: StoreReply,
-        storage: Option<&mut dyn AtHand>,
+        storage: Option<&mut dyn CachedRecords>,
         site: &mut Site,
     ) -> Option<StoreReply> {
         match self
@@ -275,7 +275,7 @@ impl Groups {
     }
 
     /// Runs the calls that have gathered, sends what was batched, and acts on timers.
-    pub fn end_turn(&mut self, mut storage: Option<&mut (dyn AtHand + '_)>, site: &mut Site) {
+    pub fn end_turn(&mut self, mut storage: Option<&mut (dyn CachedRecords + '_)>, site: &mut Site) {
         self.serve_starved(site);
         self.check_splits(site);
         self.route_again(site);

@@ -53,7 +53,7 @@ impl Groups {
     /// To be called with each heartbeat.
     pub(super) fn report_quiescence(&mut self, site: &mut Site) {
         let now = site.now.time;
-        self.reports.stalls.note_awake(now);
+        self.reports.stalls.record_awake(now);
         let is_due = (self.reports.sent_at).is_none_or(|at| at.next_multiple_of_ms(REPORT_MS) <= now);
         let is_understood = site.routing.ring().cluster().has_feature(features::UPKEEP);
         if !is_due || !is_understood || active(Mutant::QuiescenceUnreported) {
@@ -84,7 +84,7 @@ impl Groups {
 
     /// Handles a peer's report. It sets no timer and makes no work, so the groups need not be advanced.
     pub(super) fn on_quiescent(&mut self, from: NodeId, groups: Vec<(GroupId, u64, Position)>, now: Time) {
-        self.reports.stalls.note_awake(now);
+        self.reports.stalls.record_awake(now);
         if self.reports.stalls.is_in_doubt(now) && !active(Mutant::StalledReportTrusted) {
             return;
         }

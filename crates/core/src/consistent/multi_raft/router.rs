@@ -62,7 +62,7 @@ impl Router {
         self.maps = by_bucket.into_iter().map(map).collect();
     }
 
-    /// Notes a group's report that it has no slot from `end` on.
+    /// Records a group's report that it has no slot from `end` on.
     pub(crate) fn on_narrowed(&mut self, group: GroupId, end: u16, cluster: &Cluster) {
         let is_news = cluster.slot_group(group).is_some_and(|mapped| end < mapped.slots.end);
         if is_news && self.ends.insert(group, end) != Some(end) {

@@ -1,7 +1,7 @@
 //! Inspects the Raft logs that a starting node finds on its disk, before any group is opened.
 
 use crate::base::id::CLUSTER_GROUP;
-use crate::consistent::group::replica_removal::REMOVAL_HEAD;
+use crate::consistent::group::replica_removal::REMOVAL_MARKER;
 use crate::consistent::raft_log;
 use crate::model::storage::GroupLog;
 
@@ -15,7 +15,7 @@ pub(super) fn of_buckets(logs: &[GroupLog]) -> impl Iterator<Item = &GroupLog> {
 /// its replica, and so would every other node with the same problem.
 #[must_use]
 pub fn can_read(logs: &[GroupLog]) -> bool {
-    let is_known = |log: &GroupLog| log.head == REMOVAL_HEAD || raft_log::can_read(log);
+    let is_known = |log: &GroupLog| log.head == REMOVAL_MARKER || raft_log::can_read(log);
     of_buckets(logs).all(|log| log.group.bucket().is_some() && is_known(log))
 }
 

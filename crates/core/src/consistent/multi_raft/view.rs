@@ -69,7 +69,7 @@ impl Groups {
     /// The views of the known groups in which this node is not a voter with all records. This is called often, so it
     /// builds no views of the healthy groups, which are most.
     pub(crate) fn unhealthy_views(&self, site: &Site) -> impl Iterator<Item = GroupView> {
-        let is_healthy = |GroupMember { raft_log, .. }: &GroupMember| raft_log.lack.is_none() && raft_log.is_voter();
+        let is_healthy = |GroupMember { raft_log, .. }: &GroupMember| raft_log.missing.is_none() && raft_log.is_voter();
         let unhealthy = (self.groups.iter()).filter(move |(_, group)| !group.member.as_ref().is_some_and(is_healthy));
         unhealthy.filter_map(|(id, _)| Some(self.view(site.routing.ring().cluster().bucket_of(*id)?, *id, site)))
     }
@@ -127,7 +127,7 @@ fn known_voters<'a>(group: &'a BucketGroup, site: &'a Site) -> &'a [MemberId] {
 fn serving_leader(group: &BucketGroup, site: &Site) -> Option<NodeId> {
     let leader = group.leader(site)?.node;
     let lacks = match &group.member {
-        Some(member) if leader == site.id => member.raft_log.lack.is_some(),
+        Some(member) if leader == site.id => member.raft_log.missing.is_some(),
         Some(_) | None => group.status_poll.leads_without_records(leader, site.now.time),
     };
     (!lacks).then_some(leader)
@@ -141,7 +141,7 @@ fn member_view(GroupMember { raft_log, .. }: &GroupMember) -> MemberView {
         committed: raft_log.raft.committed(),
         applied: raft_log.touched(),
         stored: raft_log.stored(),
-        is_caught_up: raft_log.lack.is_none() && !raft_log.is_superseded(),
+        is_caught_up: raft_log.missing.is_none() && !raft_log.is_superseded(),
         is_voter: raft_log.is_voter(),
         is_leading: raft_log.is_leading(),
         is_quiescent: raft_log.raft.is_quiescent(),

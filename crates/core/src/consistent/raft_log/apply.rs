@@ -23,7 +23,7 @@ impl RaftLog {
         assert!(upto > self.applied, "entries are applied in order, and once");
         assert!(upto <= self.raft.committed(), "only committed entries are applied");
         assert!(
-            upto <= self.head.committed,
+            upto <= self.hard_state.committed,
             "a batch is announced on disk before it is applied"
         );
         debug_assert!(

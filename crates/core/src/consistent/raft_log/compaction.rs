@@ -6,7 +6,7 @@ use crate::base::limits::GROUP_LOG_DISK_PARTS;
 use crate::base::mutants::{Mutant, active};
 use crate::consistent::budget::Held;
 use crate::consistent::raft_log::RaftLog;
-use crate::consistent::raft_log::lack::Lack;
+use crate::consistent::raft_log::missing_range::MissingRange;
 use crate::site::Site;
 
 impl RaftLog {
@@ -33,8 +33,8 @@ impl RaftLog {
         // Only the end of the snapshot transfer shortens the log. To finish it, the member needs the entries that its
         // pages reflect and the first entry of the current term, so those are accepted however long the log is.
         let last = self.raft.last();
-        let has_enough = |lack: &Lack| last.index >= lack.upto && last.term == self.raft.term();
-        let is_overlong = self.lack.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);
+        let has_enough = |missing: &MissingRange| last.index >= missing.upto && last.term == self.raft.term();
+        let is_overlong = self.missing.as_ref().is_some_and(has_enough) && self.share.is_overlong(held.unloaded);
         (is_overlong || !self.share.for_entries().admits(held.unstored)) && !active(Mutant::IgnoresBackpressure)
     }
 
@@ -54,7 +54,7 @@ impl RaftLog {
         if self.is_over_budget() {
             self.apply_now(site);
         } else if std::mem::take(&mut self.reported_over_budget) {
-            self.act(site, |raft, _, out| raft.acknowledge(out));
+            self.act(site, |raft, _, out| raft.send_ack(out));
         }
     }
 
@@ -69,7 +69,7 @@ impl RaftLog {
             shared = shared.max(self.raft.unloaded());
         }
         let stored = if active(Mutant::TrimsUnstored) {
-            self.head.committed
+            self.hard_state.committed
         } else {
             self.stored
         };
@@ -78,16 +78,16 @@ impl RaftLog {
         let in_memory = upto(bytes_max);
         let on_disk = upto(bytes_max / GROUP_LOG_DISK_PARTS);
         let on_disk = on_disk.min(self.raft.trimmable());
-        if on_disk > self.head.start.at.index
+        if on_disk > self.hard_state.start.at.index
             && let Some(start) = self.raft.start_at(on_disk)
         {
-            self.head.start = start;
+            self.hard_state.start = start;
         }
         self.raft.trim(in_memory);
         // The entry that reaches beyond the limit is unloaded too: many groups could each keep a large one.
         let kept_after = self.raft.index_keeping(bytes_max);
         let is_over = self.raft.bytes_between(kept_after, self.raft.last().index) > bytes_max;
         let beyond = (kept_after + u64::from(is_over)).min(stored);
-        self.raft.unload(beyond, self.head.start.at.index);
+        self.raft.unload(beyond, self.hard_state.start.at.index);
     }
 }

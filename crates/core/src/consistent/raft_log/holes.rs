@@ -2,9 +2,9 @@
 //! wrong. The member pulls only those, and serves pulls of the rest, so that members with damage in different places
 //! can repair one another. A single damaged record is no hole, since reading it fails by itself.
 //!
-//! The log's head has only one range around all holes. The holes themselves are stored in place of the log's snapshot,
-//! which the group of a bucket does not use. Release 0.4.0 ignores them, and may add damage without updating them. So
-//! only the next boot trusts stored holes, and stores them again.
+//! The log's hard state has only one range around all holes. The holes themselves are stored in place of the log's
+//! snapshot, which the group of a bucket does not use. Release 0.4.0 ignores them, and may add damage without updating
+//! them. So only the next boot trusts stored holes, and stores them again.
 
 use std::ops::Range;
 
@@ -62,7 +62,7 @@ impl Holes {
         self.is_changed
     }
 
-    /// What must be stored with a head that names the range `lacking`, if the disk does not have it yet.
+    /// What must be stored with a hard state that names the range `lacking`, if the disk does not have it yet.
     pub(super) fn take_change(&mut self, lacking: Range<&Bytes>, member_id: MemberId, boot: u64) -> Option<Bytes> {
         if !std::mem::take(&mut self.is_changed) {
             return None;

@@ -1,7 +1,7 @@
 //! Raft storage and the apply loop: persists a member's log, and applies committed entries to the bucket's records.
 //!
 //! Assumes that the store makes writes durable in the order in which they were requested. Entries are applied in
-//! batches, each as one store commit. The log's *head* (its hard state) records which entries are applied, and
+//! batches, each as one store commit. The log's hard state records which entries are applied, and
 //! *announces* how far the next batch reaches before that is committed to the store. A restart applies that batch
 //! again, which is harmless because entries hold complete records.
 
@@ -9,10 +9,10 @@ mod apply;
 mod clock;
 mod compaction;
 mod holes;
-mod lack;
+mod idle_time;
 pub(super) mod loader;
+mod missing_range;
 mod superseded;
-mod time_notes;
 
 use std::collections::VecDeque;
 
@@ -24,44 +24,44 @@ use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{self, Packed, structs};
 use crate::base::time::Time;
-use crate::consistent::budget::Share;
+use crate::consistent::budget::BudgetShare;
 use crate::consistent::full_disk;
 use crate::consistent::group_messages::send_about_group;
 use crate::consistent::placement::bucket_of;
 use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::holes::Holes;
-use crate::consistent::raft_log::lack::Lack;
+use crate::consistent::raft_log::missing_range::MissingRange;
 use crate::model::storage::{GroupLog, LogChange, StoreOp};
 use crate::protocol::consistent::{GroupMessage, Header};
-use crate::raft::{self, Ballot, Content, Effect, Entry, Head, MemberId, Raft, Save, Start, Stored};
+use crate::raft::{self, Ballot, Content, Effect, Entry, HardState, MemberId, Raft, Save, Start, Stored};
 use crate::site::Site;
 
-pub(crate) use time_notes::QUIESCENT_NOTE_TIME_MS;
+pub(crate) use idle_time::QUIESCENT_TIME_ENTRY_MS;
 
-/// The format version of [`StoredHead`].
+/// The format version of [`StoredState`].
 const VERSION: u8 = 2;
 /// Committed entries are batched for this many milliseconds before they are applied, so that one commit of the store
 /// serves several.
 const GATHER_MS: u64 = 10;
-/// Committed entries that have waited this many milliseconds are announced by a separate write of the head. Usually the
-/// head that is written with a later entry announces them sooner, at no extra sync.
+/// Committed entries that have waited this many milliseconds are announced by a separate write of the hard state.
+/// Usually the hard state that is written with a later entry announces them sooner, at no extra sync.
 const APPLY_MS: u64 = 50;
 /// An upper bound on the group's time, in milliseconds, which no real group reaches.
 const TIME_MS_MAX: u64 = 1 << 48;
 
-/// The head of the log as it is stored: Raft's hard state in `head`, and what the member must remember beside it.
+/// Raft's hard state as it is stored, with what the member must remember beside it.
 #[derive(Debug)]
-struct StoredHead {
-    head: Bytes,
+struct StoredState {
+    hard_state: Bytes,
     member_since_boot: u64,
     era: u64,
     applied: u64,
     time_ms: u64,
-    lack: Option<Lack>,
+    missing: Option<MissingRange>,
 }
 
 structs! {
-    StoredHead { head member_since_boot era applied time_ms lack }
+    StoredState { hard_state member_since_boot era applied time_ms missing }
 }
 
 /// What a pending write of the log makes durable.
@@ -82,8 +82,8 @@ pub(crate) struct RaftLog {
     pub member_since_boot: u64,
     pub raft: Raft,
     /// The records that this member still needs from a snapshot transfer.
-    pub lack: Option<Lack>,
-    /// The parts of `lack` in which even a readable record, or its absence, may be wrong.
+    pub missing: Option<MissingRange>,
+    /// The parts of `missing` in which even a readable record, or its absence, may be wrong.
     holes: Holes,
     /// No entry is applied while a page of a snapshot transfer is in flight.
     pub is_paused: bool,
@@ -94,7 +94,7 @@ pub(crate) struct RaftLog {
     /// No voter is alive but unreachable. If this member led, such a voter's clients would not be served.
     pub reaches_all: bool,
     /// This log's share of the node's memory budget.
-    pub share: Share,
+    pub share: BudgetShare,
     /// The last entry that could not be read back from the disk.
     pub unreadable: u64,
     /// How many records this member has applied since the node's start.
@@ -105,8 +105,8 @@ pub(crate) struct RaftLog {
     pub resumed_at: Time,
     /// Raft effects for the member to handle.
     pub news: Vec<Effect>,
-    /// The head that was last sent to the disk. The records reflect no entry after `head.committed`.
-    head: Head,
+    /// The hard state that was last sent to the disk. The records reflect no entry after `hard_state.committed`.
+    hard_state: HardState,
     /// The last entry that was sent to the disk.
     last: u64,
     /// The store was asked to apply all entries up to here.
@@ -127,23 +127,23 @@ pub(crate) struct RaftLog {
     /// The store commits in flight, in order: each one's token until it is answered, and the last entry that it
     /// applies.
     commits: VecDeque<(Option<Token>, u64)>,
-    /// When the head was last written, other than only to save the time.
+    /// When the hard state was last written, other than only to save the time.
     written_at: Time,
     time_saved_at: Time,
-    /// Since when committed entries have waited for a head that announces their batch.
+    /// Since when committed entries have waited for a hard state that announces their batch.
     unannounced_since: Time,
 }
 
 impl RaftLog {
     /// An empty log with a new member id.
     pub(crate) fn create(group: GroupId, era: u64, site: &mut Site) -> Self {
-        let head = Head {
+        let hard_state = HardState {
             member_id: draw_member_id(site),
             ballot: Ballot::default(),
             committed: 0,
             start: Start::default(),
         };
-        let mut raft_log = Self::of(group, head, Vec::new(), site).expect("it has applied nothing");
+        let mut raft_log = Self::of(group, hard_state, Vec::new(), site).expect("it has applied nothing");
         raft_log.era = era;
         raft_log.write(Awaited::MemberId, &[], site);
         raft_log
@@ -151,49 +151,49 @@ impl RaftLog {
 
     /// Opens the log from the disk; `None` if it can't be resumed, as when the replica is being removed.
     pub(crate) fn open(group: GroupId, log: &GroupLog, site: &mut Site) -> Option<Self> {
-        let (notes, head, entries) = read(log)?;
-        let lacking = notes.lack.clone().map(|lack| lack.start..lack.end);
+        let (state, hard_state, entries) = read(log)?;
+        let lacking = state.missing.clone().map(|missing| missing.start..missing.end);
         let mut raft_log = Self {
-            era: notes.era,
-            member_since_boot: notes.member_since_boot.min(site.incarnation),
-            holes: Holes::open(&log.snapshot, lacking, head.member_id, site.incarnation),
-            lack: if active(Mutant::LackNotDurable) {
+            era: state.era,
+            member_since_boot: state.member_since_boot.min(site.incarnation),
+            holes: Holes::open(&log.snapshot, lacking, hard_state.member_id, site.incarnation),
+            missing: if active(Mutant::LackNotDurable) {
                 None
             } else {
-                notes.lack
+                state.missing
             },
-            applied: notes.applied,
-            stored: notes.applied,
+            applied: state.applied,
+            stored: state.applied,
             is_member: true,
-            clock: GroupClock::at(notes.time_ms, site.now.time),
-            ..Self::of(group, head, entries, site)?
+            clock: GroupClock::at(state.time_ms, site.now.time),
+            ..Self::of(group, hard_state, entries, site)?
         };
-        raft_log.raft.unload(notes.applied, raft_log.head.start.at.index);
-        raft_log.tell_lack(site);
+        raft_log.raft.unload(state.applied, raft_log.hard_state.start.at.index);
+        raft_log.report_missing_range(site);
         Some(raft_log)
     }
 
-    fn of(group: GroupId, head: Head, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
-        let raft = raft_of(&head, entries, site)?;
+    fn of(group: GroupId, hard_state: HardState, entries: Vec<Entry>, site: &mut Site) -> Option<Self> {
+        let raft = raft_of(&hard_state, entries, site)?;
         Some(Self {
             group,
             era: 0,
             member_since_boot: site.incarnation,
             last: raft.last().index,
             raft,
-            lack: None,
+            missing: None,
             holes: Holes::default(),
             is_paused: false,
             is_read: false,
             is_fit: false,
             reaches_all: true,
-            share: Share::default(),
+            share: BudgetShare::default(),
             unreadable: 0,
             applied_records: 0,
             reported_over_budget: false,
             resumed_at: Time(0),
             news: Vec::new(),
-            head,
+            hard_state,
             applied: 0,
             stored: 0,
             discarded: VecDeque::new(),
@@ -212,13 +212,13 @@ impl RaftLog {
     /// Begins the era of a founding whose first `voters` include this member. The log continues with an entry that
     /// names those voters.
     pub(crate) fn found(&mut self, era: u64, voters: Vec<MemberId>, site: &mut Site) {
-        let term = self.head.ballot.term + 1;
+        let term = self.hard_state.ballot.term + 1;
         let vote = None;
         // A rescue (a founding after the loss of a majority) accepts this member's records even if some are lacking,
         // since no other copy is left.
         self.era = era;
-        self.head.ballot = Ballot { term, vote };
-        self.lack = None;
+        self.hard_state.ballot = Ballot { term, vote };
+        self.missing = None;
         self.is_superseded = false;
         let content = Content::Voters(voters);
         self.restart_raft(&[Entry { term, content }], site);
@@ -227,23 +227,23 @@ impl RaftLog {
     /// Takes a new member id, because the disk may have forgotten a vote or an entry. Log and records stay, and the new
     /// id has neither voted nor acknowledged anything.
     pub(crate) fn change_member_id(&mut self, site: &mut Site) {
-        self.head.member_id = draw_member_id(site);
+        self.hard_state.member_id = draw_member_id(site);
         self.member_since_boot = site.incarnation;
         self.restart_raft(&[], site);
     }
 
     fn restart_raft(&mut self, more: &[Entry], site: &mut Site) {
-        let entries = (self.head.start.at.index + 1..).map_while(|index| self.raft.entry(index));
+        let entries = (self.hard_state.start.at.index + 1..).map_while(|index| self.raft.entry(index));
         let entries = entries.chain(more).cloned().collect();
         let unloaded = self.raft.unloaded();
-        self.raft = raft_of(&self.head, entries, site).expect("the log has all that was applied");
-        self.raft.unload(unloaded, self.head.start.at.index);
+        self.raft = raft_of(&self.hard_state, entries, site).expect("the log has all that was applied");
+        self.raft.unload(unloaded, self.hard_state.start.at.index);
         // The new Raft member numbers its saves from 1, so replies to the old one's must not reach it.
         self.awaited.clear();
         self.discarded.clear();
         self.is_member = false;
         self.shared = 0;
-        self.tell_lack(site);
+        self.report_missing_range(site);
         self.write(Awaited::MemberId, more, site);
     }
 
@@ -253,7 +253,7 @@ impl RaftLog {
     }
 
     pub(crate) fn member_id(&self) -> MemberId {
-        self.head.member_id
+        self.hard_state.member_id
     }
 
     pub(crate) fn is_member(&self) -> bool {
@@ -261,11 +261,11 @@ impl RaftLog {
     }
 
     pub(crate) fn is_voter(&self) -> bool {
-        !self.is_superseded && self.raft.voters().contains(&self.head.member_id)
+        !self.is_superseded && self.raft.voters().contains(&self.hard_state.member_id)
     }
 
     pub(crate) fn is_leading(&self) -> bool {
-        self.raft.leader() == Some(self.head.member_id)
+        self.raft.leader() == Some(self.hard_state.member_id)
     }
 
     /// True if another node has the records too.
@@ -285,7 +285,7 @@ impl RaftLog {
 
     /// Reads of the store show no entry after this one.
     pub(crate) fn touched(&self) -> u64 {
-        self.head.committed
+        self.hard_state.committed
     }
 
     /// The group's time, by which its keys expire. At a follower it is never ahead of the leader's.
@@ -367,7 +367,7 @@ impl RaftLog {
                 }
             }
         }
-        if self.head.committed < self.raft.committed() {
+        if self.hard_state.committed < self.raft.committed() {
             self.unannounced_since = self.unannounced_since.min(site.now.time);
         }
     }
@@ -379,7 +379,7 @@ impl RaftLog {
             time_ms: self.time_ms(site.now.time),
             held: self.raft.held(),
             shared: self.raft.shared().unwrap_or(0),
-            is_fit: self.is_fit && self.reaches_all && self.lack.is_none(),
+            is_fit: self.is_fit && self.reaches_all && self.missing.is_none(),
             is_full: full_disk::refuses_replication(site) || self.reported_over_budget,
         }
     }
@@ -387,13 +387,13 @@ impl RaftLog {
     fn save(&mut self, save: Save, site: &mut Site) {
         if let Some(start) = save.start {
             self.applied = start.at.index;
-            self.head.committed = start.at.index;
+            self.hard_state.committed = start.at.index;
             // `stored` jumps to the new start only after the commits of the old log that are still in flight.
             self.commits.push_back((None, start.at.index));
-            self.head.start = start;
+            self.hard_state.start = start;
         }
-        debug_assert!(save.after >= self.head.committed, "no applied entry is truncated");
-        self.head.ballot = save.ballot;
+        debug_assert!(save.after >= self.hard_state.committed, "no applied entry is truncated");
+        self.hard_state.ballot = save.ballot;
         self.last = save.after;
         self.write(Awaited::Save(save.number), &save.entries, site);
     }
@@ -405,20 +405,20 @@ impl RaftLog {
         } else if self.owes_commit() {
             self.written_at
         } else {
-            let of_time = self.note_time_at().min(self.save_time_at());
+            let of_time = self.time_entry_at().min(self.save_time_at());
             self.raft.deadline().min(self.write_at()).min(of_time)
         }
     }
 
-    /// True if the last head has announced a batch that has not been sent to the store yet.
+    /// True if the last hard state has announced a batch that has not been sent to the store yet.
     fn owes_commit(&self) -> bool {
-        self.applied < self.head.committed && !self.is_paused
+        self.applied < self.hard_state.committed && !self.is_paused
     }
 
     /// Sends the announced batch to the store, if there is one.
     pub(crate) fn apply_announced(&mut self, site: &mut Site) {
         if self.is_member && self.owes_commit() {
-            self.apply(self.head.committed, site);
+            self.apply(self.hard_state.committed, site);
         }
     }
 
@@ -431,7 +431,7 @@ impl RaftLog {
     pub(crate) fn begin_read(&mut self, site: &mut Site) -> bool {
         self.is_read = true;
         self.apply_announced(site);
-        self.stored == self.head.committed
+        self.stored == self.hard_state.committed
     }
 
     /// True if committed entries have waited too long to be applied, or take too much memory.
@@ -465,8 +465,8 @@ impl RaftLog {
             return;
         }
         self.act(site, |raft, now, out| raft.on_time(now, out));
-        if site.now.time >= self.note_time_at() {
-            self.note_time(site);
+        if site.now.time >= self.time_entry_at() {
+            self.append_time_entry(site);
         }
         if site.now.time >= self.write_at() {
             self.write(Awaited::Nothing, &[], site);
@@ -481,7 +481,8 @@ impl RaftLog {
         }
     }
 
-    /// Writes the head, and appends these entries to the log on disk. The head announces the next batch to apply.
+    /// Writes the hard state, and appends these entries to the log on disk. The hard state announces the next batch to
+    /// apply.
     fn write(&mut self, awaited: Awaited, entries: &[Entry], site: &mut Site) -> Token {
         let now = site.now.time;
         let after = self.last;
@@ -493,10 +494,10 @@ impl RaftLog {
         } else {
             self.next_to_apply()
         };
-        self.head.committed = self.head.committed.max(upto);
+        self.hard_state.committed = self.hard_state.committed.max(upto);
         self.trim();
-        let notes = StoredHead {
-            head: self.head.to_bytes(),
+        let state = StoredState {
+            hard_state: self.hard_state.to_bytes(),
             member_since_boot: self.member_since_boot,
             era: self.era,
             applied: if active(Mutant::MarkerBeforeRecords) {
@@ -505,7 +506,7 @@ impl RaftLog {
                 self.applied
             },
             time_ms: self.time_ms(now),
-            lack: self.lack_to_store(),
+            missing: self.missing_range_to_store(),
         };
         let holes = self.holes_to_store(site);
         let data_of = |(index, entry): (u64, &Entry)| match &entry.content {
@@ -514,9 +515,9 @@ impl RaftLog {
         };
         let token = site.ask_store(StoreOp::ChangeLog(Box::new(LogChange {
             group: self.group,
-            head: packed::to_bytes(VERSION, &notes),
+            head: packed::to_bytes(VERSION, &state),
             snapshot: holes,
-            start: self.head.start.at.index,
+            start: self.hard_state.start.at.index,
             after,
             entries: entries.iter().map(Entry::to_bytes).collect(),
             to_apply: (after + 1..).zip(entries.iter()).filter_map(data_of).collect(),
@@ -571,30 +572,32 @@ fn draw_member_id(site: &mut Site) -> MemberId {
     MemberId { node, number }
 }
 
-/// True if head and entries are as this release writes them, and no entry is missing that the records reflect.
+/// True if hard state and entries are as this release writes them, and no entry is missing that the records reflect.
 pub(crate) fn can_read(log: &GroupLog) -> bool {
-    read(log).is_some_and(|(_, head, entries)| head.committed <= head.start.at.index + entries.len() as u64)
+    read(log).is_some_and(|(_, hard_state, entries)| {
+        hard_state.committed <= hard_state.start.at.index + entries.len() as u64
+    })
 }
 
 /// The last entry that is certainly applied to the records.
 pub(crate) fn applied_in(log: &GroupLog) -> Option<u64> {
-    packed::from_bytes(VERSION, &log.head).map(|notes: StoredHead| notes.applied)
+    packed::from_bytes(VERSION, &log.head).map(|state: StoredState| state.applied)
 }
 
-fn read(log: &GroupLog) -> Option<(StoredHead, Head, Vec<Entry>)> {
-    let notes: StoredHead = packed::from_bytes(VERSION, &log.head)?;
-    let head = Head::from_bytes(&notes.head)?;
+fn read(log: &GroupLog) -> Option<(StoredState, HardState, Vec<Entry>)> {
+    let state: StoredState = packed::from_bytes(VERSION, &log.head)?;
+    let hard_state = HardState::from_bytes(&state.hard_state)?;
     let entries = log.entries.iter().map(Entry::from_bytes).collect::<Option<_>>()?;
-    Some((notes, head, entries))
+    Some((state, hard_state, entries))
 }
 
-fn raft_of(head: &Head, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {
+fn raft_of(hard_state: &HardState, entries: Vec<Entry>, site: &mut Site) -> Option<Raft> {
     let stored = Stored {
-        ballot: head.ballot,
-        start: head.start.clone(),
+        ballot: hard_state.ballot,
+        start: hard_state.start.clone(),
         entries,
-        applied: head.committed,
+        applied: hard_state.committed,
         copying: None,
     };
-    Raft::new(head.member_id, stored, site.random.next_u64(), site.now.time)
+    Raft::new(hard_state.member_id, stored, site.random.next_u64(), site.now.time)
 }

@@ -9,7 +9,7 @@ use crate::consistent::raft_log::clock::GroupClock;
 use crate::consistent::raft_log::{Awaited, RaftLog, TIME_MS_MAX, draw_member_id};
 use crate::consistent::records;
 use crate::protocol::consistent::Status;
-use crate::raft::{Ballot, Head, is_too_far_ahead};
+use crate::raft::{Ballot, HardState, is_too_far_ahead};
 use crate::site::Site;
 
 impl RaftLog {
@@ -42,7 +42,7 @@ impl RaftLog {
             return None;
         }
         let applied = start.at.index;
-        let head = Head {
+        let hard_state = HardState {
             member_id: draw_member_id(site),
             ballot: Ballot {
                 term: status.term,
@@ -56,10 +56,10 @@ impl RaftLog {
             applied,
             stored: applied,
             clock: GroupClock::at(status.time_ms.min(TIME_MS_MAX), site.now.time),
-            ..Self::of(self.group, head, Vec::new(), site)?
+            ..Self::of(self.group, hard_state, Vec::new(), site)?
         };
-        successor.widen_lack(records::bounds(self.bucket()), true);
-        successor.tell_lack(site);
+        successor.widen_missing_range(records::bounds(self.bucket()), true);
+        successor.report_missing_range(site);
         successor.write(Awaited::MemberId, &[], site);
         Some(successor)
     }

@@ -75,8 +75,8 @@ impl StaleReader {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX), now);
     }
 
-    /// Notes the commit index while this member leads. It may have lost its majority up to an election timeout ago, so
-    /// the index counts as that old.
+    /// Records the commit index while this member leads. It may have lost its majority up to an election timeout ago,
+    /// so the index counts as that old.
     pub(crate) fn on_own_commit(&mut self, index: u64, now: Time) {
         self.aim_at(index, now.plus_ms(STALE_MS_MAX - ELECTION_TIMEOUT_MS), now);
     }
@@ -88,7 +88,7 @@ impl StaleReader {
     }
 
     fn aim_at(&mut self, index: u64, until: Time, now: Time) {
-        self.stalls.note_awake(now);
+        self.stalls.record_awake(now);
         // Under steady writes the records never reach the newest index, so an older goal is kept until it expires.
         if !self.stalls.is_in_doubt(now) && self.goal.is_none_or(|(_, until)| until <= now) {
             self.goal = Some((index, until));
@@ -98,7 +98,7 @@ impl StaleReader {
     /// True if this member can serve stale reads now. A leader does not: it runs them as linearizable reads.
     pub(crate) fn serves(&self, raft_log: &RaftLog, now: Time) -> bool {
         let is_recent = now < self.serves_until || (active(Mutant::StaleForEver) && self.serves_until > Time(0));
-        let is_caught_up = raft_log.lack.is_none() || active(Mutant::StaleWhileLacking);
+        let is_caught_up = raft_log.missing.is_none() || active(Mutant::StaleWhileLacking);
         // No entry is applied during a read, so a follower that lags leaves reads to the leader.
         let keeps_up = self.running.is_some() || !raft_log.is_overdue(now);
         is_recent && is_caught_up && keeps_up && raft_log.is_member() && !raft_log.is_leading()
@@ -113,7 +113,7 @@ impl StaleReader {
         n: u8,
         site: &mut Site,
     ) {
-        self.stalls.note_awake(site.now.time);
+        self.stalls.record_awake(site.now.time);
         if raft_log.raft.is_quiescent() {
             // The group is idle, without heartbeats. Its leader resumes them before it knows whether it still has a
             // majority, so the first ones are distrusted, as after a stall of this process.
@@ -235,7 +235,7 @@ impl StaleReader {
         let given = match (&running.state, reply) {
             (_, StoreReply::Record(record)) => Some(Given::Record(record.as_deref().map(records::value_of))),
             (State::Getting(_, key), StoreReply::Failed(StoreError::Damaged)) => {
-                site.note_damage(key);
+                site.record_damage(key);
                 None
             }
             (State::Scanning(_, direction), reply) => records::checked_page_in(reply, site)

@@ -25,7 +25,7 @@ impl Default for Stalls {
 
 impl Stalls {
     /// To be called with each event.
-    pub(crate) fn note_awake(&mut self, now: Time) {
+    pub(crate) fn record_awake(&mut self, now: Time) {
         if std::mem::replace(&mut self.awake_at, now).ms_until(now) > STALL_MS {
             self.doubts_until = now.plus_ms(ELECTION_TIMEOUT_MS + HEARTBEAT_MS);
         }

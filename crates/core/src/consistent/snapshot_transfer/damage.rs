@@ -34,7 +34,7 @@ pub(super) struct Lacking {
 }
 
 impl Lacking {
-    /// Notes a voter's [`lacking_page`] for a pull up to `asked_end`. True if that voter has answered so before.
+    /// Records a voter's [`lacking_page`] for a pull up to `asked_end`. True if that voter has answered so before.
     pub(super) fn add(&mut self, voter: NodeId, page: &Pulled, asked_end: &Bytes) -> bool {
         let named = page.records.first().map(|(name, _)| name);
         let named = named.filter(|name| page.end < **name && *name < asked_end && records::is_short(name));
@@ -68,12 +68,12 @@ pub(super) fn page_to_give(mut scan: ScanPage, pull: &Pull, raft_log: &RaftLog, 
             }
             break;
         }
-        site.note_lost(key);
+        site.record_lost(key);
         site.damage.remember_loss(key.to_bytes());
     }
     scan.records.retain(|(key, _)| key.as_bytes() < &end[..]);
     // A record that the source has just fetched itself may be ahead of its log.
-    let fetched_upto = raft_log.lack.as_ref().map_or(0, |lack| lack.upto);
+    let fetched_upto = raft_log.missing.as_ref().map_or(0, |missing| missing.upto);
     Pulled {
         records: records::of_page(&scan),
         end,
@@ -123,14 +123,14 @@ pub(super) fn judge(own: Option<&ScanPage>, lacking: &Lacking, raft_log: &RaftLo
     match own.damaged.first() {
         // A voter that is away may have the record. The group must serve its other keys until that is back.
         Some(key) if !lacking.is_unanimous(raft_log, site) => {
-            site.note_damage(key);
+            site.record_damage(key);
             site.damage.pause_fetches(key.bucket(), site.now.time);
             Remedy::Keep
         }
         Some(key) if site.damage.is_loss_accepted(key) && !records::is_root(key) => Remedy::Remove,
         Some(key) => {
-            site.note_damage(key);
-            site.note_lost(key);
+            site.record_damage(key);
+            site.record_lost(key);
             site.damage.keep_lost(key, site.now.time);
             Remedy::Keep
         }
@@ -145,12 +145,12 @@ pub(super) fn judge(own: Option<&ScanPage>, lacking: &Lacking, raft_log: &RaftLo
 /// Skips the part of the member's next hole that no voter gives, and reports it as lost if all other voters lack it. A
 /// member that is only behind has lost nothing itself, and waits.
 pub(super) fn skip_hole(lacking: Lacking, raft_log: &mut RaftLog, site: &mut Site) {
-    let Some(lack) = raft_log.lack.as_ref().filter(|lack| !lack.is_refill) else {
+    let Some(missing) = raft_log.missing.as_ref().filter(|missing| !missing.is_refill) else {
         return;
     };
     if lacking.is_unanimous(raft_log, site) {
         let bucket = site.routing.ring().cluster().bucket_of(raft_log.group);
-        site.note_lost_range(bucket.unwrap_or(raft_log.bucket()), lack.next.clone());
+        site.record_lost_range(bucket.unwrap_or(raft_log.bucket()), missing.next.clone());
     }
     if let Some(until) = lacking.until {
         raft_log.skip_unavailable(until);

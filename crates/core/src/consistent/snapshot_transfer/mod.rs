@@ -128,7 +128,7 @@ impl SnapshotTransfer {
         }
     }
 
-    /// Starts over, because the lacking range has changed. A page that is being written is still awaited, since reads
+    /// Starts over, because the missing range has changed. A page that is being written is still awaited, since reads
     /// may not show it.
     pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
         let fresh = Self::new(raft_log, Rc::clone(&self.pacing));
@@ -143,11 +143,11 @@ impl SnapshotTransfer {
         self.serve_pulls(raft_log, site);
         raft_log.save_holes(site);
         raft_log.skip_intact();
-        let Some(lack) = &raft_log.lack else { return };
+        let Some(missing) = &raft_log.missing else { return };
         match &mut self.state {
-            State::Resting { .. } if lack.next >= lack.end => {
+            State::Resting { .. } if missing.next >= missing.end => {
                 // Pages may be ahead of this member's log. Until it catches up, they may show half a transaction.
-                if raft_log.stored() >= lack.upto || active(Mutant::CaughtUpAfterPages) {
+                if raft_log.stored() >= missing.upto || active(Mutant::CaughtUpAfterPages) {
                     self.finish(raft_log, site);
                 }
             }
@@ -158,7 +158,7 @@ impl SnapshotTransfer {
                 token: token @ None,
                 ..
             } if raft_log.stored() == raft_log.applied() => {
-                let range = (lack.next.clone(), page.end.clone());
+                let range = (missing.next.clone(), page.end.clone());
                 let records = page
                     .records
                     .len()
@@ -181,8 +181,8 @@ impl SnapshotTransfer {
             return self.retry(raft_log, site);
         }
         match site.damage.next_in(raft_log.bucket(), site.now.time) {
-            Some(damaged) => raft_log.lack_record(&damaged, site),
-            None => raft_log.end_lack(site),
+            Some(damaged) => raft_log.set_missing_record(&damaged, site),
+            None => raft_log.clear_missing_range(site),
         }
     }
 
@@ -198,13 +198,16 @@ impl SnapshotTransfer {
 
     /// About how many records this member has yet to get.
     pub(crate) fn records_left(&self, raft_log: &RaftLog) -> u64 {
-        let lack = raft_log.lack.as_ref().filter(|lack| lack.next < lack.end);
-        lack.map_or(0, |_| self.progress.records_left().max(1))
+        let missing = raft_log.missing.as_ref().filter(|missing| missing.next < missing.end);
+        missing.map_or(0, |_| self.progress.records_left().max(1))
     }
 
     /// When `advance` is due.
     pub(crate) fn due(&self, raft_log: &RaftLog) -> Time {
-        let needs_pages = raft_log.lack.as_ref().is_some_and(|lack| lack.next < lack.end);
+        let needs_pages = raft_log
+            .missing
+            .as_ref()
+            .is_some_and(|missing| missing.next < missing.end);
         let own = match self.state {
             State::Resting { until } | State::Asked { until, .. } if needs_pages => until,
             _ => Time::NEVER,
@@ -325,7 +328,7 @@ impl SnapshotTransfer {
         raft_log: &mut RaftLog,
         site: &mut Site,
     ) {
-        let Some(lack) = &raft_log.lack else { return };
+        let Some(missing) = &raft_log.missing else { return };
         let State::Asked {
             source,
             nonce,
@@ -338,12 +341,12 @@ impl SnapshotTransfer {
         };
         if let Some(page) = &page
             && *nonce == answered
-            && page.end == lack.next
+            && page.end == missing.next
         {
             let has_asked_all = self.lacking.add(*source, page, end);
             return self.on_lacking(has_asked_all, raft_log, site);
         }
-        match page.filter(|page| lack.next < page.end && page.end <= lack.end && is_short(&page.end)) {
+        match page.filter(|page| missing.next < page.end && page.end <= missing.end && is_short(&page.end)) {
             // The answer to an earlier pull may predate entries that were applied since.
             _ if *nonce != answered && !active(Mutant::LatePageTaken) => {}
             Some(mut page) => {
@@ -386,7 +389,7 @@ impl SnapshotTransfer {
         };
         match damage::judge(own.as_ref(), &lacking, raft_log, site) {
             Remedy::Keep => {
-                raft_log.lack.as_mut().expect("a record is wanted").next = end;
+                raft_log.missing.as_mut().expect("a record is wanted").next = end;
                 raft_log.is_paused = false;
                 self.state = State::Resting { until: site.now.time };
             }
@@ -461,8 +464,8 @@ impl SnapshotTransfer {
     /// Makes the member's own records equal to a page, in the range that both the page and `own` cover.
     fn replace(&self, own: ScanPage, (page, sent): (&Pulled, usize), raft_log: &mut RaftLog, site: &mut Site) -> State {
         let bucket = raft_log.bucket();
-        let lack = raft_log.lack.as_mut().expect("a page was asked for");
-        let range = lack.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
+        let missing = raft_log.missing.as_mut().expect("a page was asked for");
+        let range = missing.next.clone()..own.next.unwrap_or_else(|| page.end.clone());
         site.stats.repaired_records += own.damaged.len() as u64;
         site.damage.forget_range(&range.start[..]..&range.end[..]);
         let mut changes: BTreeMap<RecordKey, Option<Bytes>> = own.damaged.into_iter().map(|key| (key, None)).collect();
@@ -480,8 +483,8 @@ impl SnapshotTransfer {
                 }
             }
         }
-        lack.next = range.end;
-        lack.upto = lack.upto.max(page.at_most);
+        missing.next = range.end;
+        missing.upto = missing.upto.max(page.at_most);
         raft_log.is_paused = false;
         site.stats.copied_bytes += bytes;
         let pause_us = site

@@ -44,7 +44,7 @@ pub(crate) type ActorEpochs = Vec<(NodeId, ActorEpoch)>;
 impl SiblingsRecord {
     /// Records `at` as the growth time of every entry that is new or higher than in `before`. Entries without a time
     /// get it too, since they grew no later.
-    pub(crate) fn note_growth(&mut self, before: &Context, at: Wall) {
+    pub(crate) fn record_growth(&mut self, before: &Context, at: Wall) {
         for actor in actors_of(&self.seen) {
             if self.growth.of(actor).is_none() || self.seen.highest(actor) > before.highest(actor) {
                 self.growth.note(actor, at);
@@ -180,7 +180,7 @@ mod tests {
         let before = record.seen.clone();
         let context = if has_seen { before.clone() } else { Context::new() };
         record.put(&context, dot(actor, counter), version());
-        record.note_growth(&before, Wall(at));
+        record.record_growth(&before, Wall(at));
     }
 
     #[test]

@@ -104,7 +104,7 @@ impl Node {
 
     /// Starts the requests whose turn it is.
     pub(super) fn let_bulk_in(&mut self) {
-        self.bulk.rooms.note_clients(&self.site);
+        self.bulk.rooms.record_clients(&self.site);
         while self.bulk.due() <= self.site.now.time
             && let Some(Waiting { request, deadline, .. }) = self.bulk.next(&mut self.site)
         {
@@ -119,7 +119,7 @@ impl Node {
     }
 
     pub(super) fn on_room_asked(&mut self, from: NodeId) {
-        self.bulk.rooms.note_clients(&self.site);
+        self.bulk.rooms.record_clients(&self.site);
         let room = self.bulk.rooms.own(&self.site);
         self.site.send(&[from], Message::Presence(RegistryMessage::Room(room)));
     }
@@ -159,9 +159,9 @@ impl Bulk {
         self.rooms.ask(site);
         let room = self.rooms.least(site);
         let overdue_at = self.waiting.iter().map(|waiting| waiting.overdue_at).min()?;
-        let turn_at = self.turn_beside_clients(now).min(overdue_at);
-        if room.has_clients && now < turn_at {
-            self.due = turn_at.min(self.rooms.ask_at);
+        let slice_at = self.next_slice_among_clients(now).min(overdue_at);
+        if room.has_clients && now < slice_at {
+            self.due = slice_at.min(self.rooms.ask_at);
             return None;
         }
         let first = self.waiting.pop_front()?;
@@ -182,7 +182,7 @@ impl Bulk {
         self.running.values().map(|running| running.cost).sum::<u64>() < WINDOW_BYTES
     }
 
-    fn turn_beside_clients(&self, now: Time) -> Time {
+    fn next_slice_among_clients(&self, now: Time) -> Time {
         if self.is_within_window() || active(Mutant::BulkFloods) {
             self.paced_until
         } else if active(Mutant::BulkHasNoFloor) || (self.may_be_queueing(now) && !active(Mutant::BulkFloorQueues)) {

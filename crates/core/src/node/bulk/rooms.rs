@@ -30,7 +30,7 @@ pub(super) struct Rooms {
 }
 
 impl Rooms {
-    pub(super) fn note_clients(&mut self, site: &Site) {
+    pub(super) fn record_clients(&mut self, site: &Site) {
         if std::mem::replace(&mut self.requests_seen, site.stats.requests) < site.stats.requests {
             self.has_clients_until = site.now.time.plus_ms(FRESH_MS);
         }

@@ -273,7 +273,7 @@ fn votes_are_kept_once_and_only_of_voters() {
         };
         world.deliver(message);
     }
-    assert!(matches!(&world.hosts[0].raft.role, Role::Candidate { yes, .. } if yes.len() == 2));
+    assert!(matches!(&world.hosts[0].raft.role, Role::Candidate { votes, .. } if votes.len() == 2));
 }
 
 #[test]

@@ -193,7 +193,7 @@ impl State {
         }
         match (&message.rpc, &raft.role) {
             (Rpc::RequestVote { .. }, _) => raft.ballot.vote.is_none(),
-            (Rpc::Vote { .. }, Role::Candidate { yes, .. }) => !yes.contains(&message.from),
+            (Rpc::Vote { .. }, Role::Candidate { votes, .. }) => !votes.contains(&message.from),
             (Rpc::Ack(ack), Role::Leading(leadership)) => {
                 let is_news = |peer: &Peer| ack.upto > peer.matched || ack.heartbeat > peer.heartbeat || peer.is_probed;
                 leadership.peer(message.from).is_some_and(is_news)

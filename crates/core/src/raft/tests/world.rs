@@ -240,8 +240,8 @@ impl World {
     /// Makes this node a candidate in a new term, without a pre-vote.
     pub(crate) fn stand(&mut self, node: usize) {
         self.act(node, |raft, now, out| {
-            raft.stand(now, Election::HandedOver);
-            raft.finish(out);
+            raft.become_candidate(now, Election::HandedOver);
+            raft.finish_step(out);
         });
     }
 

@@ -38,11 +38,11 @@ pub(crate) struct Doubts {
 }
 
 impl Doubts {
-    pub(crate) fn note_routine(&mut self, place: Place) {
+    pub(crate) fn record_routine(&mut self, place: Place) {
         self.causes.entry(place).or_insert(Cause::Routine);
     }
 
-    pub(crate) fn note_loss(&mut self, place: Place) {
+    pub(crate) fn record_loss(&mut self, place: Place) {
         self.causes.insert(place, Cause::Loss);
     }
 

@@ -352,7 +352,7 @@ impl Rebuild {
         let end = wanted_of(place, site).end;
         let next = page_end.filter(|next| end.is_none_or(|end| *next < end));
         if let Some(sources) = self.left.get_mut(&(aim, place)) {
-            sources.note_read(share);
+            sources.record_read(share);
             sources.on_page(from, reply.partial, next);
             if let Some(repetition) = sources.repetition(place, aim, site) {
                 *sources = repetition;
@@ -362,7 +362,7 @@ impl Rebuild {
                 if let Some(hole) = site.replica_states.hole(place)
                     && !sources.has_complete_copy
                 {
-                    site.note_lost_range(place.1, hole.start.clone());
+                    site.record_lost_range(place.1, hole.start.clone());
                 }
                 self.doubts.on_sources_read(place, sources.is_proven());
                 self.left.remove(&(aim, place));
@@ -403,7 +403,7 @@ impl Rebuild {
         }
         let now = site.now.time;
         if reply.has_clients {
-            background.controller.note_client_of_source(now);
+            background.controller.record_client_of_source(now);
         }
         let trip = Trip {
             from: pulling.from,

@@ -162,7 +162,7 @@ impl Sources {
     }
 
     /// Records that this fraction of one copy was read.
-    pub(crate) fn note_read(&mut self, share: f64) {
+    pub(crate) fn record_read(&mut self, share: f64) {
         self.read += share;
     }
 

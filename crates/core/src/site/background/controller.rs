@@ -144,7 +144,7 @@ impl Controller {
     }
 
     /// A node from which this one pulls has clients.
-    pub(crate) fn note_client_of_source(&mut self, now: Time) {
+    pub(crate) fn record_client_of_source(&mut self, now: Time) {
         self.source_has_clients_until = now.plus_ms(CLIENTS_MS);
     }
 
@@ -155,7 +155,7 @@ impl Controller {
     }
 
     /// This node works for a client of another node.
-    pub(crate) fn note_client(&mut self, now: Time) {
+    pub(crate) fn record_client(&mut self, now: Time) {
         self.has_clients_until = now.plus_ms(CLIENTS_MS);
     }
 
@@ -186,7 +186,7 @@ impl Controller {
             return false;
         }
         if std::mem::replace(&mut self.requests_before, requests) < requests {
-            self.note_client(now);
+            self.record_client(now);
         }
         let delayed_percent = if are_queueing {
             100

@@ -17,7 +17,7 @@ const GROWTH_RECORDS_MIN: u64 = 10_000;
 
 /// What a kind of work has left to do, for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Backlog {
+pub struct WorkBacklog {
     /// The records left, as the work estimates them.
     pub records: u64,
     /// By how many records it has changed in a second, over the last two minutes.
@@ -133,13 +133,13 @@ impl Trend {
             .is_some_and(|first| first.saturating_sub(self.records) > gained)
     }
 
-    pub(crate) fn backlog(&self, now: Time) -> Backlog {
+    pub(crate) fn backlog(&self, now: Time) -> WorkBacklog {
         let first = self.samples.front().filter(|first| first.at.ms_until(now) >= 1_000);
         let slope = first.map_or(0.0, |first| {
             (self.records as f64 - first.records as f64) * 1_000.0 / first.at.ms_until(now) as f64
         });
         let is_shrinking = slope < 0.0 && (self.is_finite || self.falls_steadily());
-        Backlog {
+        WorkBacklog {
             records: self.records,
             records_per_second: slope.round() as i64,
             seconds_left: is_shrinking.then(|| (self.records as f64 / -slope).ceil() as u64),
@@ -154,11 +154,11 @@ mod tests {
     use super::*;
 
     /// The backlog after so many seconds, in each of which it has these records.
-    fn after(seconds: u64, records: impl Fn(u64) -> u64) -> Backlog {
+    fn after(seconds: u64, records: impl Fn(u64) -> u64) -> WorkBacklog {
         after_in(Trend::default(), seconds, records)
     }
 
-    fn after_in(mut trend: Trend, seconds: u64, records: impl Fn(u64) -> u64) -> Backlog {
+    fn after_in(mut trend: Trend, seconds: u64, records: impl Fn(u64) -> u64) -> WorkBacklog {
         for second in 0..=seconds {
             trend.set(records(second));
             trend.advance(Time(second * 1_000_000));
@@ -169,11 +169,11 @@ mod tests {
     #[test]
     fn a_backlog_that_shrinks_says_when_it_will_be_gone() {
         let backlog = after(110, |second| if second < 100 { 0 } else { 200_000 - 1_000 * second });
-        let expected = Backlog {
+        let expected = WorkBacklog {
             records: 90_000,
             records_per_second: -1_000,
             seconds_left: Some(90),
-            ..Backlog::default()
+            ..WorkBacklog::default()
         };
         assert_eq!(backlog, expected);
     }

@@ -274,7 +274,7 @@ impl Trees {
         }
     }
 
-    /// Notes a commit that was handed to the store. Its `deltas` are applied once it is durable.
+    /// Records a commit that was handed to the store. Its `deltas` are applied once it is durable.
     pub(crate) fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<[Delta; 1]>) {
         if deltas.is_empty() {
             return;

@@ -3,7 +3,7 @@
 //! names. The settings last as long as the process.
 
 use torc_core::protocol::work::PaceChange;
-use torc_core::site::background::{Backlog, Pace};
+use torc_core::site::background::{Pace, WorkBacklog};
 
 use crate::http::api::{BacklogView, PaceBody, PaceView};
 use crate::http::reply::problem::Problem;
@@ -30,7 +30,7 @@ pub(crate) fn parse_pace(body: &[u8]) -> Result<PaceChange, Problem> {
 
 impl PaceView {
     #[must_use]
-    pub fn of(pace: &Pace, run_going: bool, backlog: Backlog) -> Self {
+    pub fn of(pace: &Pace, run_going: bool, backlog: WorkBacklog) -> Self {
         Self {
             paused: pace.paused,
             bytes_per_second: pace.bytes_per_second,
@@ -42,7 +42,7 @@ impl PaceView {
 
 impl BacklogView {
     #[must_use]
-    pub fn of(backlog: Backlog) -> Self {
+    pub fn of(backlog: WorkBacklog) -> Self {
         Self {
             records: backlog.records,
             trend_per_second: backlog.records_per_second,

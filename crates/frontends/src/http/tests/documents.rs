@@ -10,7 +10,7 @@ use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{self, LwwRecord, Payload, Record, Share, Shares, Timestamp, token};
 use torc_core::model::outcome::{Inspected, InspectedCopy, InspectedState, Outcome};
 use torc_core::protocol::work::{PaceChange, Work};
-use torc_core::site::background::{Background, Backlog};
+use torc_core::site::background::{Background, WorkBacklog};
 
 use crate::http::api::{
     AntiEntropyView, BlockReason, BlockView, BucketView, BucketsView, CircuitState, ClusterView, FaultSet, FsyncFault,
@@ -67,9 +67,9 @@ fn a_pace_says_whether_a_run_is_going() {
         ..PaceChange::default()
     };
     background.change(Work::Scrub, paused);
-    let backlog = Backlog {
+    let backlog = WorkBacklog {
         records: 7,
-        ..Backlog::default()
+        ..WorkBacklog::default()
     };
     for run_going in [true, false] {
         let body = held(&PaceView::of(background.pace(Work::Scrub), run_going, backlog), "Pace");

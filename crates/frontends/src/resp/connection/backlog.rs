@@ -11,7 +11,7 @@ use crate::resp::wire::args::OwnedArgs;
 
 /// The steps that run before any further input, in order.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog {
+pub(crate) struct CommandBacklog {
     steps: VecDeque<Step>,
     bytes: usize,
     is_in_transaction: bool,
@@ -45,7 +45,7 @@ impl Step {
     }
 }
 
-impl Backlog {
+impl CommandBacklog {
     pub(crate) fn is_empty(&self) -> bool {
         self.steps.is_empty()
     }
@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn a_transaction_is_unpacked_one_command_at_a_time_and_counts_until_it_has_run() {
         let command = OwnedArgs::of_words(&[b"PING".to_vec()]);
-        let mut backlog = Backlog::default();
+        let mut backlog = CommandBacklog::default();
         backlog.begin_transaction(vec![Step::Queued(Transaction {
             commands: std::iter::repeat_n(command.clone(), 100).collect(),
             bytes: 100 * command.weight(),

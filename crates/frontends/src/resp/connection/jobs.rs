@@ -16,7 +16,7 @@ use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 use torc_redis::{Caller, JobBuilder, JobLimits, RedisJob, Reply};
 
 use super::Connection;
-use super::backlog::{Backlog, Step};
+use super::backlog::{CommandBacklog, Step};
 use super::memory::SHORT_REPLY_BYTES;
 use crate::resp::access;
 use crate::resp::answer::Answer;
@@ -222,7 +222,7 @@ impl Connection {
         if std::mem::take(&mut self.has_given_up) && matches!(outcome, Outcome::Failed(_)) {
             self.pending = PendingCommands::default();
             self.batch = None;
-            self.backlog = Backlog::default();
+            self.backlog = CommandBacklog::default();
             self.is_closing = true;
             return;
         }

@@ -41,7 +41,7 @@ use crate::resp::session::Session;
 use crate::resp::session::shared::Shared;
 use crate::resp::wire::parser::Parser;
 use crate::resp::wire::writer::{Protocol, Writer};
-use backlog::{Backlog, Step};
+use backlog::{CommandBacklog, Step};
 use jobs::JobBatch;
 use overflow::Overflow;
 use reading::CommandSize;
@@ -73,7 +73,7 @@ pub struct Connection {
     /// This many bytes of unread output don't hold up further commands.
     unread_bytes_allowed: usize,
     has_more_messages: bool,
-    backlog: Backlog,
+    backlog: CommandBacklog,
     output: BytesMut,
     /// The offset from which this turn's output is dropped, because of CLIENT REPLY.
     muted_from: Option<usize>,
@@ -118,7 +118,7 @@ impl Connection {
             overflow: None,
             unread_bytes_allowed: 0,
             has_more_messages: false,
-            backlog: Backlog::default(),
+            backlog: CommandBacklog::default(),
             output: BytesMut::new(),
             muted_from: None,
             scratch: BytesMut::new(),

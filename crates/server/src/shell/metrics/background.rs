@@ -8,7 +8,7 @@
 use torc_core::base::time::Time;
 use torc_core::node::Node;
 use torc_core::protocol::work::Work;
-use torc_core::site::background::{Backlog, Pace};
+use torc_core::site::background::{Pace, WorkBacklog};
 
 use crate::shell::measures::exposition::Exposition;
 
@@ -273,8 +273,8 @@ fn feedback(node: &Node, now: Time, exposition: &mut Exposition) {
 }
 
 fn backlogs(node: &Node, exposition: &mut Exposition) {
-    let works = |value: fn(Backlog) -> Option<f64>| {
-        let of = |(work, backlog): (&str, Backlog)| Some((vec![("work", work.to_owned())], value(backlog)?));
+    let works = |value: fn(WorkBacklog) -> Option<f64>| {
+        let of = |(work, backlog): (&str, WorkBacklog)| Some((vec![("work", work.to_owned())], value(backlog)?));
         node.backlogs().into_iter().filter_map(of).collect::<Vec<_>>()
     };
     exposition.gauge(

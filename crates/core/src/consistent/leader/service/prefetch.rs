@@ -3,12 +3,12 @@
 use crate::consistent::leader::service::{LOOK_AHEAD, Running, Service, State};
 use crate::consistent::records;
 use crate::model::key::RecordKey;
-use crate::model::storage::AtHand;
+use crate::model::storage::CachedRecords;
 use crate::site::Site;
 
 impl Service {
     /// Tells the store, once for each job, of the records that it and the next jobs will probably read.
-    pub(super) fn prefetch(&mut self, storage: &dyn AtHand) {
+    pub(super) fn prefetch(&mut self, storage: &dyn CachedRecords) {
         let Some(running) = self.running.as_mut().filter(|running| !running.has_told) else {
             return;
         };

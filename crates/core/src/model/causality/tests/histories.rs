@@ -162,7 +162,7 @@ impl History {
         replica.put(&context, dot, version);
         // As puts do on long contexts, now and then.
         if time.is_multiple_of(2) {
-            replica.note_growth(&before, wall);
+            replica.record_growth(&before, wall);
         }
         if let Some(id) = request {
             replica.mark(RequestMark::new(replica.marks.next_order(wall), wall, (id, 0), dot));

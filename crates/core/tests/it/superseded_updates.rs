@@ -1,4 +1,4 @@
-//! Update retries: a replica outbids an update with a record that its read had not seen. Computed again, the update
+//! Update retries: a replica supersedes an update with a record that its read had not seen. Computed again, the update
 //! must not mistake its own earlier write for somebody else's.
 
 use bytes::Bytes;
@@ -70,7 +70,7 @@ fn a_hash_set_counts_the_fields_that_others_had_not_set() {
     let set = Update::HashSet(vec![pair("a"), pair("b"), pair("c")]);
     let reply = update(&mut cluster, replica, set, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(3), "its own read had found none");
-    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was superseded");
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn what_is_appended_is_appended_once() {
     let append = Update::Append(Bytes::from_static(b"xy"));
     let reply = update(&mut cluster, replica, append, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(2));
-    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was superseded");
     assert_eq!(string(&mut cluster, replica), UpdateReply::Integer(2));
 }
 
@@ -92,6 +92,6 @@ fn a_delete_says_that_there_was_something() {
     let (mut cluster, replica) = with_a_greater_record(cluster, b"");
     let reply = update(&mut cluster, replica, Update::Del, ONE_AND_ALL);
     assert_eq!(reply, UpdateReply::Integer(1));
-    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was outbid");
+    assert_eq!(cluster.nodes[&replica].stats().restamps, 1, "it was superseded");
     assert_eq!(string(&mut cluster, replica), UpdateReply::Integer(0), "it is gone");
 }

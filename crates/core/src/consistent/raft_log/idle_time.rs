@@ -1,5 +1,5 @@
 //! Keeps the time of an idle group (the clock by which its keys expire) on its members' disks. So a leader change, or a
-//! restart of all members, delays expiries by about [`NOTE_TIME_MS`] at most.
+//! restart of all members, delays expiries by about [`TIME_ENTRY_MS`] at most.
 
 use bytes::Bytes;
 
@@ -10,31 +10,31 @@ use crate::site::Site;
 
 /// An idle leader appends an entry this often, in milliseconds. Each member persists the group's time with the entry. A
 /// member that has missed the entry, and so has an older time, can't be elected.
-const NOTE_TIME_MS: u64 = 10_000;
+const TIME_ENTRY_MS: u64 = 10_000;
 /// The interval of those entries in a quiescent group (one that has stopped its heartbeats), in milliseconds. In
 /// between, each member saves the time by itself, and the group resumes if a member goes away.
-pub(crate) const QUIESCENT_NOTE_TIME_MS: u64 = 60_000;
+pub(crate) const QUIESCENT_TIME_ENTRY_MS: u64 = 60_000;
 
 impl RaftLog {
-    pub(super) fn note_time_at(&self) -> Time {
-        if !self.may_note_time() {
+    pub(super) fn time_entry_at(&self) -> Time {
+        if !self.may_append_time_entry() {
             Time::NEVER
         } else if self.raft.is_quiescent() {
-            shared_write_time(self.written_at.plus_ms(QUIESCENT_NOTE_TIME_MS))
+            shared_write_time(self.written_at.plus_ms(QUIESCENT_TIME_ENTRY_MS))
         } else {
-            shared_write_time(self.written_at.plus_ms(NOTE_TIME_MS))
+            shared_write_time(self.written_at.plus_ms(TIME_ENTRY_MS))
         }
     }
 
     /// Reads wait until the last entry is committed. So no entry is added if full disks could keep it from being
     /// committed.
-    fn may_note_time(&self) -> bool {
+    fn may_append_time_entry(&self) -> bool {
         self.is_fit && self.raft.may_propose() && self.raft.has_room()
     }
 
     /// At a leader: appends an empty entry, which makes all members save the group's time.
-    pub(crate) fn note_time(&mut self, site: &mut Site) {
-        if self.may_note_time() {
+    pub(crate) fn append_time_entry(&mut self, site: &mut Site) {
+        if self.may_append_time_entry() {
             let proposed = self.act(site, |raft, _, out| raft.propose(Bytes::new(), out));
             proposed.expect("it may propose");
         }
@@ -42,7 +42,7 @@ impl RaftLog {
 
     pub(super) fn save_time_at(&self) -> Time {
         if self.raft.is_quiescent() && self.is_fit && !active(Mutant::QuiescentTimeUnsaved) {
-            shared_write_time(self.written_at.max(self.time_saved_at).plus_ms(NOTE_TIME_MS))
+            shared_write_time(self.written_at.max(self.time_saved_at).plus_ms(TIME_ENTRY_MS))
         } else {
             Time::NEVER
         }
@@ -60,6 +60,6 @@ impl RaftLog {
 
 /// Rounds `latest` down to a time at which all idle groups write, so that they share one sync.
 fn shared_write_time(latest: Time) -> Time {
-    let step_us = NOTE_TIME_MS * 1_000 / 4;
+    let step_us = TIME_ENTRY_MS * 1_000 / 4;
     Time(latest.0 - latest.0 % step_us)
 }
