@@ -206,7 +206,10 @@ impl PlannedRestore {
             self.notes.push(note);
         }
         let is_saved = |name: &str| self.manifest.buckets.iter().any(|saved| saved.name == name);
-        let names = cluster.buckets().map(|(bucket, _)| &*bucket.name);
+        let listed = cluster
+            .buckets()
+            .filter(|(bucket, _)| !cluster.is_upgrade_marker(bucket));
+        let names = listed.map(|(bucket, _)| &*bucket.name);
         let others = Vec::from_iter(names.filter(|name| !is_saved(name))).join(", ");
         if !others.is_empty() {
             self.notes

@@ -1,8 +1,9 @@
 //! What an operator asks to be restored.
 
 use torc_core::access::TABLE_PREFIX;
+use torc_core::cluster::has_upgrade_marker_form;
 use torc_core::cluster::ring::Wanted;
-use torc_core::model::bucket::TABLES_BUCKET;
+use torc_core::model::bucket::{Bucket, TABLES_BUCKET};
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{Manifest, SavedBucket};
@@ -65,10 +66,17 @@ impl Request {
     }
 }
 
+/// True for the empty bucket that records the hold on an upgrade, which nodes of 0.4.0 back up like any other.
+fn is_upgrade_marker(saved: &SavedBucket) -> bool {
+    let settings = Bucket::from_saved(&saved.settings.0);
+    settings.is_some_and(|(bucket, _)| has_upgrade_marker_form(&saved.name, u64::from(bucket.value_bytes_max)))
+}
+
 /// The buckets of a backup that the request names. A table is read from the one bucket that holds all tables.
 pub(super) fn selected<'a>(manifest: &'a Manifest, request: &Request) -> Result<Vec<&'a SavedBucket>> {
     let Some(name) = &request.bucket else {
-        return Ok(manifest.buckets.iter().collect());
+        let all = manifest.buckets.iter();
+        return Ok(all.filter(|saved| !is_upgrade_marker(saved)).collect());
     };
     let own = if name.starts_with(TABLE_PREFIX) {
         TABLES_BUCKET

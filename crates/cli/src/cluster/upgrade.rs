@@ -7,7 +7,7 @@ use clap::Subcommand;
 use http::Method;
 use serde_json::{Value, json};
 use torc_core::base::time::Wall;
-use torc_core::cluster::upgrade_marker;
+use torc_core::cluster::{UPGRADE_MARKER, has_upgrade_marker_form, upgrade_marker};
 use torc_frontends::http::api::{UpgradeState, UpgradeView};
 use torc_host::escaping::one_line;
 
@@ -63,7 +63,16 @@ fn is_of_earlier_release(upgrade: &UpgradeView) -> bool {
 fn hold_at_old_node(session: &mut Session) -> Result<(), Failure> {
     let now = Wall(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64);
     let marker = upgrade_marker(now);
-    let settings = json!({"mode": "consistent", "value_bytes_max": marker.value_bytes_max, "ttl": marker.ttl_seconds});
+    let listed = session.json_of("/v1/buckets")?;
+    let mut buckets = listed["buckets"].as_array().into_iter().flatten();
+    let existing = buckets.find(|bucket| bucket["name"] == UPGRADE_MARKER);
+    let settings = match existing.and_then(|bucket| bucket["value_bytes_max"].as_u64()) {
+        // Any bucket of this name holds the upgrade. This one may have a user's data, so it must not become a marker.
+        Some(limit) if !has_upgrade_marker_form(UPGRADE_MARKER, limit) => json!({}),
+        // A repeated hold keeps its date.
+        Some(limit) if limit == u64::from(marker.value_bytes_max) => json!({"value_bytes_max": limit}),
+        _ => json!({"mode": "consistent", "value_bytes_max": marker.value_bytes_max, "ttl": marker.ttl_seconds}),
+    };
     session.send(Intent::Change, Method::PUT, &bucket_path(&marker.name), &[], &settings)?;
     let text = format!(
         "The upgrade is held until `torc cluster upgrade finalize`. Old nodes show the hold as the bucket '{}': don't \
@@ -81,7 +90,9 @@ pub(super) fn line(upgrade: &UpgradeView) -> String {
         (UpgradeState::Held, Some(since)) => {
             format!("{in_force} The upgrade is held since {since}; `torc cluster upgrade finalize` ends the hold.")
         }
-        (UpgradeState::Held, None) => format!("{in_force} The upgrade is held by this node's `upgrade_hold` alone."),
+        (UpgradeState::Held, None) => {
+            format!("{in_force} The upgrade is held by this node's `upgrade_hold`, or by a bucket '{UPGRADE_MARKER}'.")
+        }
         (UpgradeState::Pending, _) => format!(
             "{in_force} The upgrade becomes final when these nodes are up with the new release: {}.",
             upgrade.waits_for.join(", ")

@@ -9,6 +9,7 @@ use std::path::Path;
 use http::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use torc_core::cluster::has_upgrade_marker_form;
 use torc_core::model::bucket::Bucket;
 use torc_frontends::http::api::Databases;
 
@@ -126,6 +127,12 @@ impl Settings {
             "conflict"
         };
         Some(shown(&bucket[field]))
+    }
+
+    /// True for the empty bucket that records the hold on an upgrade, which nodes of 0.4.0 export like any other.
+    pub(super) fn is_upgrade_marker(&self, name: &str) -> bool {
+        let limit = self.bucket(name).and_then(|bucket| bucket["value_bytes_max"].as_u64());
+        limit.is_some_and(|limit| has_upgrade_marker_form(name, limit))
     }
 
     /// Creates a bucket as it is described here.

@@ -240,6 +240,7 @@ fn checked(
             ));
         }
         find_missing(dir, then, &buckets, doubts)?;
+        buckets.retain(|bucket| !then.is_upgrade_marker(bucket));
     }
     if buckets.is_empty() {
         let text = format!(

@@ -71,7 +71,7 @@ pub use crate::cluster::securing::{LinkSecurity, Unready};
 pub use crate::cluster::snapshot::Snapshot;
 pub(crate) use crate::cluster::snapshot::drawn_member_id;
 pub use crate::cluster::splits::SlotGroup;
-pub use crate::cluster::upgrade::{UPGRADE_MARKER, Upgrade, UpgradeStep, upgrade_marker};
+pub use crate::cluster::upgrade::{UPGRADE_MARKER, Upgrade, UpgradeStep, has_upgrade_marker_form, upgrade_marker};
 pub use crate::cluster::voters::voters_wanted;
 
 #[doc(hidden)]

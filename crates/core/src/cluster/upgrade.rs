@@ -39,7 +39,7 @@ pub enum Upgrade {
     Pending,
     /// The previous release's features stay in force.
     Held {
-        /// `None` while only this node's setting holds the upgrade, and the cluster has not recorded that.
+        /// `None` without a marker: this node's setting holds the upgrade, or another bucket with the marker's name.
         since: Option<Wall>,
     },
     /// This release's features are in force, and older nodes are refused.
@@ -62,6 +62,13 @@ pub fn upgrade_marker(now: Wall) -> Bucket {
         ttl_seconds: Some((now.0 / MINUTE_MS).clamp(1, TTL_SECONDS_MAX)),
         ..Bucket::consistent(BucketId(0), UPGRADE_MARKER)
     }
+}
+
+/// True if a bucket has the name and the `value_bytes_max` of a marker. The previous release puts the marker into its
+/// backups and exports, and restoring it would set or end a hold.
+#[must_use]
+pub fn has_upgrade_marker_form(name: &str, value_bytes_max: u64) -> bool {
+    name == UPGRADE_MARKER && matches!(u32::try_from(value_bytes_max), Ok(HELD | ENDED))
 }
 
 impl Member {
@@ -94,6 +101,9 @@ impl Cluster {
                     .map(|minutes| Wall(minutes.saturating_mul(MINUTE_MS))),
             },
             Some(_) if !active(Mutant::SettingOutlastsFinalize) => Upgrade::Pending,
+            // An old node lets anybody change the marker, such as a script that sets a limit for all buckets. That must
+            // not make the upgrade final.
+            None if self.bucket_named(UPGRADE_MARKER).is_some() => Upgrade::Held { since: None },
             _ if upgrade_hold => Upgrade::Held { since: None },
             _ => Upgrade::Pending,
         }
@@ -110,7 +120,7 @@ impl Cluster {
         if *bucket.name != *UPGRADE_MARKER {
             return false;
         }
-        // An old node's backup or export may bring a marker into a cluster whose upgrade is final. There it is an
+        // An import by an old `torc` may bring a marker into a cluster whose upgrade is final. There it is an
         // ordinary bucket, which the operator must see to drop it.
         bucket.value_bytes_max == ENDED || (bucket.value_bytes_max == HELD && !self.has_feature(NEW_FEATURE))
     }

@@ -7,7 +7,7 @@ use serde_json::json;
 use torc_core::cluster::UPGRADE_MARKER;
 use torc_frontends::findings::table;
 
-use crate::backups::{Target, refused, run};
+use crate::backups::{Target, assert_has, back_up, refused, run};
 use crate::harness::{Cluster, Node, Settings, done, eventually, torc};
 use crate::health::come;
 
@@ -46,6 +46,12 @@ fn only_finalize_ends_the_hold_of_the_setting_and_then_no_hold_is_taken() {
         "{status}"
     );
     assert!(!status.contains(UPGRADE_MARKER), "{status}");
+    for line in [
+        format!("bucket drop {UPGRADE_MARKER} --yes"),
+        format!("bucket set {UPGRADE_MARKER} --value-bytes-max 2"),
+    ] {
+        assert_has(&refused(&cluster, &line), "records the hold");
+    }
     assert_eq!(run(&cluster, "cluster upgrade hold")["state"], "held");
 
     restart_with_hold(&mut cluster[0], "true");
@@ -105,6 +111,30 @@ fn a_backup_carries_no_hold_and_a_restore_ends_none() {
     );
     run(&cluster, "restore latest --all --replace --yes");
     await_recorded_hold(&cluster[0]);
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn the_marker_in_an_old_backup_or_export_is_left_out() {
+    let target = Target::new();
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let export = folder.path().to_str().expect("UTF-8");
+    // Once its upgrade is final, a cluster saves a marker like any bucket, as the previous release does.
+    let source = target.cluster(1, "");
+    let marker = format!("/v1/buckets/{UPGRADE_MARKER}");
+    let settings = br#"{"mode":"consistent","value_bytes_max":1,"ttl":60}"#;
+    source[0].ask("PUT", &marker, &[], settings).expect(201);
+    source[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
+    done(&torc(&source, &["export", "--all", export]));
+    let backup = back_up(&source);
+
+    let cluster = target.cluster(1, HELD);
+    await_recorded_hold(&cluster[0]);
+    let hold = cluster[0].json("/v1/cluster")["upgrade"].take();
+    done(&torc(&cluster, &["import", "--all", export]));
+    cluster[0].get("/v1/kv/strong/k").expect(200);
+    run(&cluster, &format!("restore {backup} --all --replace --yes"));
+    assert_eq!(cluster[0].json("/v1/cluster")["upgrade"], hold);
 }
 
 #[test]

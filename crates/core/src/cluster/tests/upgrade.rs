@@ -162,6 +162,20 @@ fn an_imported_marker_and_a_users_bucket_of_that_name_are_ordinary_buckets() {
 }
 
 #[test]
+fn a_marker_whose_limit_an_old_node_has_changed_still_holds_and_is_not_dropped() {
+    let mut cluster = founded(&[PREVIOUS]);
+    hold(&mut cluster);
+    let mut changed = cluster.bucket_named(UPGRADE_MARKER).unwrap().clone();
+    changed.value_bytes_max = 4_096;
+    let command = cluster.to_adjust(changed, cluster.wanted_by_unused());
+    apply(&mut cluster, command).unwrap();
+    run(&mut cluster, 1, ALL, false);
+    assert_eq!(cluster.upgrade(false), Upgrade::Held { since: None });
+    let ending = cluster.to_finalize_upgrade(NOW).command;
+    assert_eq!(apply(&mut cluster, ending), Err(Refusal::NameTaken));
+}
+
+#[test]
 fn each_release_has_one_new_bit_and_its_own_marker() {
     let major = env!("CARGO_PKG_VERSION_MAJOR");
     let minor = env!("CARGO_PKG_VERSION_MINOR");

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use http::StatusCode;
 use tokio::sync::Semaphore;
 use torc_core::cluster::{Answer, ChangeRequest, Cluster, Command, LivenessView, Refusal};
-use torc_core::model::bucket::TABLES_BUCKET_ID;
+use torc_core::model::bucket::{Bucket, TABLES_BUCKET_ID};
 use torc_core::orders::{ChangeOrder, DoubtWait};
 use torc_frontends::http::{BucketChange, BucketView, Code, HttpReply, Order, PlanView, Problem};
 
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, drive, drive_change, undecided};
-use crate::shell::admin::rescue;
+use crate::shell::admin::{rescue, upgrade};
 use crate::shell::state::Shell;
 
 /// Plans are made one at a time, however many clients ask: a large one takes a processor for seconds.
@@ -21,6 +21,7 @@ static PROPOSER: Semaphore = Semaphore::const_new(1);
 
 /// Carries out an order and returns its HTTP reply. The `Plan` orders only show what would happen.
 pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem> {
+    upgrade::protect_marker(shell.shared.ring().cluster(), &order)?;
     let done = |_| HttpReply::empty(StatusCode::NO_CONTENT);
     let rate = shell.engine.borrow().node().move_bytes_per_second();
     match order {
@@ -98,6 +99,8 @@ pub async fn carry_out(shell: &Shell, order: Order) -> Result<HttpReply, Problem
             let (_, plan) = run_change(shell, order, make).await?;
             Ok(HttpReply::document(&plan))
         }
+        Order::HoldUpgrade => upgrade::hold(shell).await,
+        Order::FinalizeUpgrade => upgrade::finalize(shell).await,
         Order::PlanRescue => rescue::plan(shell).await.map(|(_, plan)| HttpReply::document(&plan)),
         Order::Rescue(agreed) => rescue::carry_out(shell, &agreed)
             .await
@@ -117,17 +120,26 @@ fn preview(
     Ok((preview.command, plan))
 }
 
+/// Returns a function that gives a new bucket its base revision, from what this node knows of earlier buckets now.
+pub(super) fn revision_stamp(shell: &Shell) -> impl Fn(&mut Bucket, &Cluster) + Clone + Send + use<> {
+    let now = shell.shared.agreed_wall(shell.shared.clock.now());
+    let decisions = &shell.engine.borrow().decisions;
+    let names = decisions.bucket_history.clone();
+    let clock = decisions.revision_clock;
+    move |bucket, cluster| {
+        let mut names = names.clone();
+        names.on_cluster(cluster);
+        clock.stamp(bucket, &names, cluster, now);
+    }
+}
+
 async fn put_bucket(shell: &Shell, bucket: Box<BucketChange>) -> Result<HttpReply, Problem> {
     let name = bucket.name.clone();
-    let names = shell.engine.borrow().decisions.bucket_history.clone();
-    let clock = shell.engine.borrow().decisions.revision_clock;
-    let now = shell.shared.agreed_wall(shell.shared.clock.now());
+    let stamp = revision_stamp(shell);
     let make = move |cluster: &Cluster, _: &LivenessView| {
         let mut command = bucket.command(cluster)?;
         if let Command::Create { bucket, .. } = &mut command {
-            let mut names = names.clone();
-            names.on_cluster(cluster);
-            clock.stamp(bucket, &names, cluster, now);
+            stamp(bucket, cluster);
         }
         Ok((command, ()))
     };
@@ -159,7 +171,7 @@ async fn compute_off_thread<T: Send + 'static>(
 }
 
 /// Has the group decide the command that `make` builds. If another decision comes first, the command is built again.
-async fn change<T: Send + 'static>(
+pub(super) async fn change<T: Send + 'static>(
     shell: &Shell,
     make: impl Fn(&Cluster, &LivenessView) -> Result<(Command, T), Problem> + Clone + Send + 'static,
 ) -> Result<(Answer, T), Problem> {

@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use torc_core::base::time::Wall;
-use torc_core::cluster::{Cluster, LivenessView, Upgrade, UpgradeStep};
+use torc_core::cluster::{Cluster, LivenessView, UPGRADE_MARKER, Upgrade, UpgradeStep};
 use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
 use torc_frontends::http::api::UpgradeView;
-use torc_frontends::http::{HttpReply, Problem};
+use torc_frontends::http::{HttpReply, Order, Problem};
 
 use crate::shell::admin::decisions::{DECISION_TIME_MAX, undecided, until};
 use crate::shell::admin::orders::change;
@@ -36,7 +36,17 @@ pub(super) async fn hold(shell: &Shell) -> Result<HttpReply, Problem> {
 }
 
 pub(super) async fn finalize(shell: &Shell) -> Result<HttpReply, Problem> {
-    let next: NextStep = |cluster, now| Ok(cluster.to_finalize_upgrade(now));
+    let next: NextStep = |cluster, now| {
+        let named = cluster.bucket_named(UPGRADE_MARKER);
+        // The marker is dropped in the end, and this bucket may have a user's data.
+        if named.is_some_and(|bucket| !cluster.is_upgrade_marker(bucket)) && cluster.upgrade(false) != Upgrade::Final {
+            return Err(Problem::change_refused(format!(
+                "the bucket '{UPGRADE_MARKER}' holds the upgrade, but somebody else has created or changed it; export \
+                 its keys if it has any, drop it, and finalize again"
+            )));
+        }
+        Ok(cluster.to_finalize_upgrade(now))
+    };
     take_steps(shell, next).await?;
     tracing::info!("an operator has ended the hold on the upgrade");
     let awaited = |node: &Node| node.ring().cluster().not_upgraded().count();
@@ -52,6 +62,25 @@ pub(super) async fn finalize(shell: &Shell) -> Result<HttpReply, Problem> {
         take_steps(shell, next).await?;
     }
     Ok(reply(shell))
+}
+
+/// Refuses to drop or change the bucket that records a hold, since that could make the upgrade final.
+pub(super) fn protect_marker(cluster: &Cluster, order: &Order) -> Result<(), Problem> {
+    let Some(bucket) = cluster.bucket_named(UPGRADE_MARKER) else {
+        return Ok(());
+    };
+    let is_affected = match order {
+        Order::PutBucket(put) => *put.name == *bucket.name,
+        Order::DropBucket(id) => *id == bucket.id,
+        _ => false,
+    };
+    if is_affected && cluster.is_upgrade_marker(bucket) {
+        return Err(Problem::change_refused(format!(
+            "the bucket '{UPGRADE_MARKER}' records the hold on the upgrade; `torc cluster upgrade finalize` ends the \
+             hold, and the bucket is dropped once the upgrade is final"
+        )));
+    }
+    Ok(())
 }
 
 async fn take_steps(shell: &Shell, next: NextStep) -> Result<(), Problem> {
