@@ -1,11 +1,12 @@
 //! Planted bugs for the simulator to catch, as in the core. Without the feature `mutants` they are not compiled.
 
+#[macro_use]
 mod table;
 
 #[doc(hidden)]
 pub use table::Hunter;
 
-crate::planted_bugs! {
+planted_bugs! {
     [GENERAL]
     /// A call runs again once a later call has replaced its answer.
     ForgottenRunsAgain: Run("consistent"),

@@ -1,5 +1,4 @@
-//! Encoding of Raft entries and of the log's [`HardState`], the same on disk and on the wire. Numbers are
-//! little-endian.
+//! Encoding of Raft entries and of the [`HardState`], the same on disk and on the wire. Numbers are little-endian.
 //!
 //! ```text
 //! entry:      | term u64 | 0 | data |      or | term u64 | 1 | member id … |

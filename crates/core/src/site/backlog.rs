@@ -34,13 +34,13 @@ pub enum Account {
 const ACCOUNTS: usize = Account::Forwarded as usize + 1;
 
 #[derive(Debug)]
-pub struct MemoryBacklog {
+pub struct Backlog {
     /// The limit of the accounts `Merged`, `Copied` and `Forwarded`. The others get a half or a quarter of it.
     pub bytes_max: usize,
     held: Rc<[Cell<usize>; ACCOUNTS]>,
 }
 
-impl Default for MemoryBacklog {
+impl Default for Backlog {
     fn default() -> Self {
         Self {
             bytes_max: BACKLOG_BYTES_MAX,
@@ -49,7 +49,7 @@ impl Default for MemoryBacklog {
     }
 }
 
-impl MemoryBacklog {
+impl Backlog {
     /// True if nothing more may be charged to the account.
     #[must_use]
     pub fn is_full(&self, account: Account) -> bool {

@@ -56,7 +56,7 @@ use crate::protocol::effect::{Effect, Notice, Outbox};
 use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
 use crate::site::background::Background;
-use crate::site::backlog::MemoryBacklog;
+use crate::site::backlog::Backlog;
 use crate::site::circuit::Circuits;
 use crate::site::collected::Collected;
 use crate::site::damage::Damage;
@@ -122,7 +122,7 @@ pub struct Site {
     /// The memory budget for read replies.
     pub memory_budget: MemoryBudget,
     /// The memory that unfinished work holds.
-    pub backlog: MemoryBacklog,
+    pub backlog: Backlog,
     /// The store's health as the server or the simulator last reported it. `slow` is also set while writes queue for
     /// long.
     pub health: StoreHealth,
@@ -216,7 +216,7 @@ impl Site {
             looks: Deadlines::default(),
             circuits,
             memory_budget: MemoryBudget::default(),
-            backlog: MemoryBacklog::default(),
+            backlog: Backlog::default(),
             health: StoreHealth::default(),
             out_of_service: false,
             incarnation: 0,

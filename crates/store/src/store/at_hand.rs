@@ -5,11 +5,11 @@ use std::sync::Arc;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{CachedRecords, Kept, TableUsage};
+use torc_core::model::storage::{AtHand, Kept, TableUsage};
 
 use super::{CACHE_PARTS, Store};
 
-impl CachedRecords for Store {
+impl AtHand for Store {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         if class == StorageClass::Memory {
             return Some(self.memory.get(key));

@@ -10,6 +10,7 @@ use crate::coordinator::task::{CoordinatorTask, Report};
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
 use crate::fuzzing::{group, reply_to};
+use crate::model::context::Release;
 use crate::model::context::Split;
 use crate::model::head::{Expiry, Head, Kind};
 use crate::model::names::{self, Name};
@@ -220,7 +221,7 @@ fn no_copy_is_retained_until_all_members_have_the_feature() {
     let mut pair = Pair::before_split();
     pair.0
         .iter_mut()
-        .for_each(|group| group.context.set_release(crate::Release::V0_3));
+        .for_each(|group| group.context.set_release(Release::V0_3));
     pair.split();
     assert!(pair.0.iter().all(|group| group.records[&names::GROUP][0] == 1));
     pair.0[0].sweep();

@@ -3,6 +3,7 @@
 use crate::coordinator::commit::script_copies::{fetch, spread};
 use crate::database::memory::Memory;
 use crate::fuzzing::group;
+use crate::model::context::Release;
 use crate::model::names::lasting;
 use crate::model::script_records::{SHA_BYTES, Script, Shelf, is_cached};
 use crate::model::slots::SlotRange;
@@ -89,7 +90,7 @@ fn a_rescued_group_gives_no_copy_before_it_is_reconciled() {
 #[test]
 fn a_group_that_has_lost_a_flush_in_a_rescue_can_still_give_copies() {
     let mut rescued = group(SlotRange::ALL);
-    rescued.context.set_release(crate::Release::V0_3);
+    rescued.context.set_release(Release::V0_3);
     let mut other = group(SlotRange::ALL);
     (other.records).insert(lasting(b'r', b""), 7_u64.to_be_bytes().to_vec().into());
     ask(&mut rescued, keep(b'a', 0));
