@@ -121,6 +121,15 @@ fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
     for value in [format!("svc:ann {key}"), format!("ann {key}\n"), format!("ann  {key} ")] {
         assert_eq!(showing(&value), "CLIENT_ERROR authentication failure|");
     }
+    let wrapped = format!("ann {}\n{}", &key[..40], &key[40..]);
+    for value in [
+        format!("ann:{key}"),
+        format!("ann {key} x"),
+        format!("ann {key}\0"),
+        wrapped,
+    ] {
+        assert_eq!(showing(&value), "CLIENT_ERROR authentication failure|");
+    }
     assert!(showing(&key).starts_with("STORED|END|CLIENT_ERROR NOPERM "));
     assert_eq!(said("get auth|"), "END|");
     // Text that is nobody's key is an item, and its client keeps the rights of anonymous ones.

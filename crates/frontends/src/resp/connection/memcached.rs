@@ -276,8 +276,11 @@ fn shows_key(value: &[u8], host: &mut dyn Host) -> bool {
     // A key that the client has read from a file may end with a newline.
     let (user, key) = user_and_key(value.trim_ascii());
     let key = key.trim_ascii();
-    let is_name = |user: &[u8]| (user.iter()).all(|byte| byte.is_ascii_alphanumeric() || b"._-@".contains(byte));
+    let is_name = |user: &[u8]| user.iter().all(is_of_name);
     let may_be_key = key.len() == 64 && key.iter().all(u8::is_ascii_hexdigit);
+    if !may_be_key && has_key_amid_stray_bytes(value.trim_ascii(), host) {
+        return true;
+    }
     let may_be_password = PASSWORD_BYTES.contains(&key.len()) && !key.iter().any(u8::is_ascii_control);
     if !(may_be_key || may_be_password && user.is_some_and(is_name)) {
         return false;
@@ -289,6 +292,27 @@ fn shows_key(value: &[u8], host: &mut dyn Host) -> bool {
     {
         return true;
     }
+    is_known_key(key, host)
+}
+
+fn is_of_name(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"._-@".contains(byte)
+}
+
+/// True if a user's name is followed by the digits of a real key, as in `ann:KEY` or a key that is wrapped in two.
+fn has_key_amid_stray_bytes(value: &[u8], host: &mut dyn Host) -> bool {
+    const KEY_WITH_STRAY_BYTES_MAX: usize = 96;
+    let name_bytes = value.iter().take_while(|byte| is_of_name(byte)).count();
+    let (name, rest) = value.split_at(name_bytes);
+    if rest.len() > KEY_WITH_STRAY_BYTES_MAX {
+        return false;
+    }
+    let digits = Vec::from_iter(rest.iter().copied().filter(u8::is_ascii_hexdigit));
+    let Some(key) = digits.get(..64) else { return false };
+    host.users().iter().any(|user| user.name.as_bytes() == name) && is_known_key(key, host)
+}
+
+fn is_known_key(key: &[u8], host: &mut dyn Host) -> bool {
     let is_known = host.authenticate(None, key);
     host.forget_identity();
     is_known
