@@ -20,24 +20,29 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
         return Ok(program);
     }
     let source = folder.join("source");
-    let archive = folder.join("source.tar");
-    std::fs::create_dir_all(&source)?;
-    let mut git = Command::new("git");
-    git.current_dir(root)
-        .args(["archive", COMMIT, "--output"])
-        .arg(&archive);
-    children::run(&mut git, BUILD_TIME_MAX)
-        .with_context(|| format!("cannot read commit {COMMIT}; a shallow clone needs `git fetch --unshallow`"))?;
-    children::run(
-        Command::new("tar").current_dir(&source).arg("-xf").arg(&archive),
-        BUILD_TIME_MAX,
-    )?;
+    unpack(root, COMMIT, &source)?;
     let words = ["build", "--locked", "--package", "torc", "--target-dir", "target"];
     let mut cargo = children::cargo(&source);
     cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
     children::run(cargo.args(words), BUILD_TIME_MAX)?;
     std::fs::rename(source.join("target/debug/torc"), &program)?;
     std::fs::remove_dir_all(source)?;
-    std::fs::remove_file(archive)?;
     Ok(program)
+}
+
+/// Writes the files of a commit into a folder.
+pub fn unpack(root: &Path, commit: &str, folder: &Path) -> anyhow::Result<()> {
+    std::fs::create_dir_all(folder)?;
+    let archive = folder.join("source.tar");
+    let mut git = Command::new("git");
+    git.current_dir(root)
+        .args(["archive", commit, "--output"])
+        .arg(&archive);
+    children::run(&mut git, BUILD_TIME_MAX)
+        .with_context(|| format!("cannot read commit {commit}; a shallow clone needs `git fetch --unshallow`"))?;
+    children::run(
+        Command::new("tar").current_dir(folder).arg("-xf").arg(&archive),
+        BUILD_TIME_MAX,
+    )?;
+    Ok(std::fs::remove_file(archive)?)
 }

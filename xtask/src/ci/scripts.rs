@@ -11,10 +11,11 @@ use crate::packages::{Program, ensure, from_npm, from_pypi};
 const RUFF: &str = "ruff==0.17.8";
 const NODE_TOOLS: &str = "eslint@9.39.1\n@eslint/js@9.39.1\ntypescript@5.9.3";
 const CONSOLE: &str = "crates/console/pages";
-const SHELL_SCRIPTS: [&str; 5] = [
+const SHELL_SCRIPTS: [&str; 6] = [
     "deploy/debian/postinst",
     "deploy/debian/postrm",
     "deploy/debian/prerm",
+    "xtask/old-manual/helpers.sh",
     "xtask/src/hosts/boot.sh",
     "xtask/src/hosts/systemctl.sh",
 ];
@@ -37,7 +38,13 @@ pub fn lint(root: &Path) -> anyhow::Result<String> {
             STEP_TIME_MAX,
         )
     };
-    for place in ["xtask/frameworks", "xtask/dynamodb", "xtask/etcd", "deploy/checks"] {
+    for place in [
+        "xtask/frameworks",
+        "xtask/dynamodb",
+        "xtask/etcd",
+        "xtask/old-manual",
+        "deploy/checks",
+    ] {
         run(
             place,
             Command::new(folder.join("python/bin/ruff")).args(["check", "--no-cache"]),

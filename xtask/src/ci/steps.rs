@@ -34,6 +34,7 @@ pub const PLAN: &[Round] = &[
             &[
                 step("fmt", &[], fmt),
                 step("tidy", &[], tidy_step),
+                step("exports", &[], crate::exports::check),
                 step("clients", &[], clients::prepare),
                 step("scripts", &[], super::scripts::lint),
                 step("site", &[], site::render),
@@ -137,6 +138,9 @@ pub const PLAN: &[Round] = &[
     // Each of these ends every process that is left after it, so nothing can run beside them.
     Round {
         lanes: &[&[
+            product_step("old-manual", &[], |root| {
+                crate::old_manual::run(root, &Default::default())
+            }),
             product_step("upgrade", &[], upgrade),
             product_step("chaos", &[], |root| chaos(root, "")),
             product_step("secured-chaos", &[], |root| chaos(root, "--secured --machines ")),
