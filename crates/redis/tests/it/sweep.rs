@@ -139,6 +139,24 @@ fn an_unreadable_key_holds_up_no_other_expiry_and_expires_after_its_repair() {
     }
 }
 
+/// With slow steps, the retry of some unreadable key is always due.
+#[test]
+fn the_retries_of_many_unreadable_keys_hold_up_no_other_expiry() {
+    let mut memory = Memory::new(None);
+    for key in 0..30 {
+        ask(&mut memory, &format!("set {key} v px 5"));
+    }
+    memory.corrupt = memory.records.keys().filter(|name| name[2] == b'H').cloned().collect();
+    for _ in 0..2 {
+        ask(&mut memory, "set good v px 6");
+        for _ in 0..500 {
+            memory.pass(500);
+            memory.sweep_once();
+        }
+        assert_eq!(records_in(&memory, b'H'), 30);
+    }
+}
+
 #[test]
 fn an_abort_at_any_read_is_reported_for_its_task_until_that_succeeds() {
     let mut reported = BTreeSet::new();

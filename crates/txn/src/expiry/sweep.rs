@@ -25,7 +25,6 @@ pub(crate) async fn expire_keys(tx: &Tx) -> SweepResult {
         tx.record_swept(TimeIndex::Keys, 0, None);
         return Ok(SweepProgress::Waiting);
     }
-    retry_skipped(tx).await;
     let from = tx.state().sweep.expiries_from.clone();
     let mut expired = 0;
     let next = if from.at_ms < now_ms {
@@ -38,7 +37,10 @@ pub(crate) async fn expire_keys(tx: &Tx) -> SweepResult {
     // A locked key stops the scan, and trying again at once would not help.
     let is_more = lag_ms > 0 && (next != from || !tx.is_split());
     // An abort rolls the deletions back, so the cursor is saved only now.
+    tx.settle();
     tx.state().sweep.expiries_from = next;
+    // The retries come last, because each is likely to abort the step.
+    retry_skipped(tx).await;
     Ok(SweepProgress::more_if(is_more))
 }
 
@@ -78,7 +80,7 @@ async fn expire_page(tx: &Tx, from: &ExpiryCursor, now_ms: u64, records_max: u32
     for (name, _) in page.records {
         match names::split_expiry(&name) {
             Some(ExpiryEntry { at_ms, .. }) if at_ms >= now_ms => return ExpiryCursor::at(at_ms),
-            Some(_) if tx.has_left(&name) => continue,
+            Some(_) if tx.has_left(&name) || tx.state().sweep.skipped_expiries.contains(&name) => continue,
             Some(ExpiryEntry { at_ms, key }) if !tx.may_clean(&name) => {
                 tx.record_left_due(TimeIndex::Keys, 0, now_ms - at_ms);
                 return ExpiryCursor {
