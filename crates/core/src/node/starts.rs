@@ -61,13 +61,8 @@ impl Node {
         self.site.share_limits = limits;
     }
 
-    /// Some of the counters that this node has lately failed to fold.
-    pub fn failed_folds(&self) -> impl Iterator<Item = FailedFold> {
-        self.fold_errors().map(|(failed, _)| failed)
-    }
-
-    /// Like [`Self::failed_folds`], with the cause of each counter's last failure.
-    pub fn fold_errors(&self) -> impl Iterator<Item = (FailedFold, impl std::fmt::Display)> {
+    /// Some of the counters that this node has lately failed to fold, each with the cause of its last failure.
+    pub fn failed_folds(&self) -> impl Iterator<Item = (FailedFold, impl std::fmt::Display)> {
         self.site.failed_folds.recent(self.site.now.time)
     }
 

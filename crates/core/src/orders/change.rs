@@ -9,7 +9,7 @@ use crate::access;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::{Answer, ChangeRequest, Command, Refusal};
-use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, Proposal};
+use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, PROPOSE_EVERY_MS, Proposal};
 use crate::orders::{Failure, Order, OrderContext, Step, Timeout, Verdict};
 
 /// How long a removal waits for gossip to say whether a silent node is dead, in milliseconds.
@@ -44,12 +44,16 @@ enum Stage {
     Doubt(DoubtWait),
     Majority(MajorityWait),
     Proposing(Proposal),
+    /// The command is built at this time.
+    Pause(Time),
 }
 
 /// When a stale command is built again.
 #[derive(Debug)]
 enum Retry {
     Never,
+    /// After a pause, and also if no verdict has come.
+    Always,
     /// Until [`DECISION_MS_MAX`] after the first try began.
     InTime,
     /// As `InTime`, but only if the command can't have been applied.
@@ -69,6 +73,16 @@ impl ChangeOrder {
     #[must_use]
     pub fn at_most_once() -> Self {
         Self::with(Retry::UnlessRepeated)
+    }
+
+    /// An order that is tried until its command is applied, is refused for another cause than staleness, or the node
+    /// is draining. The command must be safe to apply twice.
+    #[must_use]
+    pub fn until_decided() -> Self {
+        Self {
+            stage: Stage::Pause(Time(0)),
+            ..Self::with(Retry::Always)
+        }
     }
 
     /// An order that fails if the cluster has changed first.
@@ -125,8 +139,10 @@ impl ChangeOrder {
                 }
                 Failure::Contended
             }
-            Retry::Never | Retry::InTime | Retry::UnlessRepeated if self.may_be_applied => Failure::Unknown,
-            Retry::Never | Retry::InTime | Retry::UnlessRepeated => Failure::Refused(Refusal::Stale),
+            Retry::Never | Retry::Always | Retry::InTime | Retry::UnlessRepeated if self.may_be_applied => {
+                Failure::Unknown
+            }
+            Retry::Never | Retry::Always | Retry::InTime | Retry::UnlessRepeated => Failure::Refused(Refusal::Stale),
         };
         ChangeEvent::Ended(Err(failure))
     }
@@ -145,10 +161,18 @@ impl Order for ChangeOrder {
                 Ok(()) => Step::Report(ChangeEvent::Build),
                 Err(failure) => Step::Report(ChangeEvent::Ended(Err(failure))),
             }),
+            Stage::Pause(until) if context.now < *until => Step::Wait,
+            Stage::Pause(_) => Step::Report(ChangeEvent::Build),
             Stage::Proposing(proposal) => {
                 let step = proposal.advance(context);
                 self.may_be_applied |= proposal.is_repeated();
                 step.and_then(|result| match result {
+                    Err(Failure::Refused(Refusal::Stale) | Failure::Unknown)
+                        if matches!(self.retry, Retry::Always) && !context.is_draining =>
+                    {
+                        self.stage = Stage::Pause(context.now.plus_ms(PROPOSE_EVERY_MS));
+                        Step::Wait
+                    }
                     Err(Failure::Refused(Refusal::Stale)) => Step::Report(self.on_stale(context)),
                     result => Step::Report(ChangeEvent::Ended(result)),
                 })

@@ -1,12 +1,15 @@
 //! The control plane: operators' *orders*, which change the cluster through the cluster group. Each order is a state
 //! machine beside the [`Node`] that got it. It reads the node and never changes it, so it dies with the process and
-//! leaves nothing to recover.
+//! leaves nothing to recover. A node also gives itself orders, such as to take part in a backup.
 //!
 //! A *driver*, the server or the simulator, polls [`Order::advance`], hands the actions to the node, and feeds in the
 //! group's verdicts. Results are data: the wording is the driver's.
 
+mod backup_duty;
 mod change;
+mod join;
 mod proposal;
+mod repeated;
 mod rescue;
 mod rescue_plan;
 mod securing;
@@ -16,8 +19,11 @@ use crate::base::time::Time;
 use crate::cluster::{Answer, Command, Refusal};
 use crate::node::Node;
 
+pub use crate::orders::backup_duty::BackupDuty;
 pub use crate::orders::change::{ChangeEvent, ChangeOrder, DoubtWait};
+pub use crate::orders::join::JoinOrder;
 pub use crate::orders::proposal::{DECISION_MS_MAX, MajorityWait, PROPOSE_EVERY_MS, Proposal};
+pub use crate::orders::repeated::RepeatedProposal;
 pub use crate::orders::rescue::{RescueEvent, RescueFailure, RescueOrder, SkipReason};
 pub use crate::orders::rescue_plan::{RescuePlan, RescuePlanning, STATUS_POLL_MS, StoppedGroup};
 pub use crate::orders::securing::{NoSecuring, is_due_to_secure_alone, securing_command};
@@ -25,7 +31,8 @@ pub use crate::orders::securing::{NoSecuring, is_due_to_secure_alone, securing_c
 /// What the cluster group has made of a command.
 pub type Verdict = Result<Answer, Refusal>;
 
-/// An order, or a part of one. Between two events it proposes at most one command, though perhaps many times.
+/// An order, or a part of one. Between two events it awaits the verdict on at most one command, the first that it
+/// proposes.
 pub trait Order {
     /// What the order reports to its driver. An order that has reported its end must not be advanced again.
     type Event;

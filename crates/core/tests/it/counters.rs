@@ -271,7 +271,7 @@ fn a_counter_that_cannot_be_folded_refuses_at_its_limit_and_recovers_by_itself()
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn failed_folds_are_remembered_until_one_succeeds_or_none_is_tried() {
     let (mut cluster, [a, b, _]) = cluster();
-    let failed = |cluster: &Cluster| Vec::from_iter(cluster.nodes[&a].failed_folds());
+    let failed = |cluster: &Cluster| Vec::from_iter(cluster.nodes[&a].failed_folds().map(|(failed, _)| failed));
     import(&mut cluster, VOTES, counter((1..=20).map(Hlc)));
     cluster.cut(b);
     update(&mut cluster, a, by(1));

@@ -18,10 +18,11 @@ use crate::shell::state::Shell;
 pub const DECISION_TIME_MAX: Duration = Duration::from_millis(DECISION_MS_MAX);
 pub const PROPOSE_EVERY: Duration = Duration::from_millis(PROPOSE_EVERY_MS);
 const POLL_EVERY: Duration = Duration::from_millis(5);
+const RING_POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Runs an order until its next event.
 pub(super) async fn drive<O: Order>(shell: &Shell, order: &mut O) -> O::Event {
-    // An order proposes at most one command before its next event.
+    // An order awaits the verdict on at most one command before its next event.
     let mut awaited = None;
     loop {
         match advance(shell, order) {
@@ -33,8 +34,7 @@ pub(super) async fn drive<O: Order>(shell: &Shell, order: &mut O) -> O::Event {
                 }
                 engine.propose(command);
             }
-            Step::Act(Action::PollGroups) => shell.engine.borrow_mut().poll_groups(),
-            Step::Act(Action::Rescue(lost)) => shell.engine.borrow_mut().rescue(lost),
+            Step::Act(action) => act(shell, action),
             Step::Wait => {
                 let Some((command, mut receiver)) = awaited.take() else {
                     sleep(POLL_EVERY).await;
@@ -51,6 +51,28 @@ pub(super) async fn drive<O: Order>(shell: &Shell, order: &mut O) -> O::Event {
     }
 }
 
+/// Like [`drive`], for an order that needs no verdicts because it watches the cluster's state. Such an order may last
+/// for hours, so it is polled rarely, and whenever that state changes.
+pub async fn drive_by_ring<O: Order>(shell: &Shell, mut order: O) -> O::Event {
+    let mut rings = shell.shared.rings();
+    loop {
+        match advance(shell, &mut order) {
+            Step::Report(event) => return event,
+            Step::Act(action) => act(shell, action),
+            Step::Wait => drop(timeout(RING_POLL_EVERY, rings.changed()).await),
+        }
+    }
+}
+
+fn act(shell: &Shell, action: Action) {
+    let mut engine = shell.engine.borrow_mut();
+    match action {
+        Action::Propose(command) => engine.propose(command),
+        Action::PollGroups => engine.poll_groups(),
+        Action::Rescue(lost) => engine.rescue(lost),
+    }
+}
+
 fn advance<O: Order>(shell: &Shell, order: &mut O) -> Step<O::Event> {
     let engine = shell.engine.borrow();
     order.advance(OrderContext {
@@ -62,7 +84,7 @@ fn advance<O: Order>(shell: &Shell, order: &mut O) -> Step<O::Event> {
 
 /// Runs a change until it has its answer. Returns `None` when the caller is to build the change's command and pass it
 /// to `on_built`, so the first call only waits until the change may be proposed.
-pub(super) async fn drive_change(shell: &Shell, order: &mut ChangeOrder) -> Result<Option<Answer>, Problem> {
+pub async fn drive_change(shell: &Shell, order: &mut ChangeOrder) -> Result<Option<Answer>, Problem> {
     match drive(shell, order).await {
         ChangeEvent::Build => Ok(None),
         ChangeEvent::Ended(result) => result.map(Some).map_err(|failure| problem_of(shell, failure)),

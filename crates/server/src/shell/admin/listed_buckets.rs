@@ -11,16 +11,20 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{BucketHistory, Cluster, NameUse, RevisionClock};
+use torc_core::cluster::{BucketHistory, Cluster, Command, NameUse, RevisionClock};
 use torc_core::model::bucket::Bucket;
 use torc_host::files::durable::replace_file;
 
+use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority};
+use crate::shell::admin::orders::revision_stamp;
 use crate::shell::state::Shell;
 
 const FILE: &str = "buckets";
-/// The first retry interval: a proposal may get lost. It doubles while the cluster decides nothing.
-const RETRY_AFTER_MIN: Duration = Duration::from_millis(250);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(4);
+/// A copy of the file. Release 0.4.0 rewrites `FILE` without the fields about revisions, and leaves the copy alone.
+const COPY: &str = "revisions";
+
+/// The pause before the list is tried again, if there was no majority or the group would refuse all its buckets.
+const RECHECK_EVERY: Duration = Duration::from_secs(2);
 
 /// The JSON in the file: the cluster's id, and the fields of [`Remembered`].
 #[derive(Serialize, Deserialize)]
@@ -38,7 +42,7 @@ struct Stored {
 }
 
 /// What the file holds.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 struct Remembered {
     history: BucketHistory,
     clock: RevisionClock,
@@ -80,8 +84,12 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
     let mut rings = shared.rings();
     let cluster = Arc::clone(shared.ring().cluster());
     let stored = read(&shared.config.dir, &cluster);
-    let mut is_unwritten = stored.is_err();
-    let mut remembered = match stored {
+    let mut written = stored.as_ref().ok().cloned();
+    let Remembered {
+        mut history,
+        clock,
+        is_assumed,
+    } = match stored {
         Ok(remembered) => remembered,
         // The file was deleted, or the directory was written by a release that kept no history. That release never
         // created a listed bucket in a running cluster.
@@ -92,55 +100,81 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
         },
         Err(_) => Remembered::of_joiner(&cluster),
     };
-    shell.engine.borrow_mut().decisions.bucket_history = remembered.proven_history();
-    shell.engine.borrow_mut().decisions.revision_clock = remembered.clock;
+    shell.engine.borrow_mut().decisions.revision_clock = clock;
     let mut listed = shared.config.listed_buckets();
     let mut has_told_refusal = BTreeSet::new();
-    let mut retry_after = RETRY_AFTER_MIN;
     loop {
+        rings.mark_unchanged();
         let cluster = Arc::clone(shared.ring().cluster());
-        for (id, name) in shell.engine.borrow_mut().decisions.take_created() {
-            is_unwritten |= remembered.history.on_bucket(id, &name);
+        let current = catch_up(&shell, &cluster, &mut history, is_assumed);
+        if written.as_ref() != Some(&current) {
+            written = save(&shell, cluster.id(), current).await;
         }
-        is_unwritten |= remembered.history.on_cluster(&cluster);
-        let now = shared.agreed_wall(shared.clock.now());
-        shell
-            .engine
-            .borrow_mut()
-            .decisions
-            .revision_clock
-            .on_cluster(&cluster, now);
-        let clock = shell.engine.borrow().decisions.revision_clock;
-        is_unwritten |= clock != remembered.clock;
-        remembered.clock = clock;
-        if is_unwritten {
-            shell.engine.borrow_mut().decisions.bucket_history = remembered.proven_history();
-            let dir = shared.config.dir.clone();
-            let id = cluster.id();
-            let remembered = remembered.clone();
-            let result = tokio::task::spawn_blocking(move || write(&dir, id, remembered)).await;
-            match result.map_err(io::Error::other).flatten() {
-                Ok(()) => is_unwritten = false,
-                Err(error) => tracing::debug!(%error, "cannot note the names of the buckets"),
-            }
-        }
-        listed.retain(|bucket| is_to_create(bucket, &remembered.history, &cluster));
-        // One at a time: each creation makes the other proposals stale.
-        for bucket in &listed {
-            synchronize_clock(&shell, &bucket.name).await;
-            match propose(&shell, bucket, &cluster).await {
-                Ok(()) => break,
-                Err(why) if has_told_refusal.insert(Arc::clone(&bucket.name)) => {
-                    tracing::warn!(bucket = %bucket.name, why, "a bucket of [[buckets]] can't be created yet");
+        listed.retain(|bucket| is_to_create(bucket, &history, &cluster));
+        let mut creation = None;
+        if !listed.is_empty() && need_majority(&shell).await.is_ok() {
+            // One at a time: each creation makes the other commands stale.
+            for bucket in &listed {
+                synchronize_clock(&shell, &bucket.name).await;
+                match creation_of(&shell, bucket, &cluster).await {
+                    Ok(command) => {
+                        creation = Some(command);
+                        break;
+                    }
+                    Err(why) if has_told_refusal.insert(Arc::clone(&bucket.name)) => {
+                        tracing::warn!(bucket = %bucket.name, why, "a bucket of [[buckets]] can't be created yet");
+                    }
+                    Err(_) => {}
                 }
-                Err(_) => {}
             }
         }
-        retry_after = tokio::select! {
-            changed = rings.changed() => if changed.is_ok() { RETRY_AFTER_MIN } else { return },
-            () = tokio::time::sleep(retry_after), if !listed.is_empty() => RETRY_AFTER_MAX.min(retry_after * 2),
+        let attempt = async {
+            match creation {
+                Some(command) => {
+                    // The next pass sees in the cluster's state whether the bucket was created.
+                    drop(decide(&shell, command).await);
+                    tokio::time::sleep(PROPOSE_EVERY).await;
+                }
+                None => tokio::time::sleep(RECHECK_EVERY).await,
+            }
         };
+        // Any change of the cluster makes the command stale, and is due to enter the history.
+        tokio::select! {
+            biased;
+            changed = rings.changed() => if changed.is_err() { return },
+            () = attempt, if !listed.is_empty() => {}
+        }
     }
+}
+
+/// Brings the history and the node's revision clock up to this state of the cluster. Returns what the file should hold.
+fn catch_up(shell: &Shell, cluster: &Cluster, history: &mut BucketHistory, is_assumed: bool) -> Remembered {
+    let now = shell.shared.agreed_wall(shell.shared.clock.now());
+    let decisions = &mut shell.engine.borrow_mut().decisions;
+    for (id, name) in decisions.take_created() {
+        history.on_bucket(id, &name);
+    }
+    history.on_cluster(cluster);
+    decisions.revision_clock.on_cluster(cluster, now);
+    let current = Remembered {
+        history: history.clone(),
+        clock: decisions.revision_clock,
+        is_assumed,
+    };
+    decisions.bucket_history = current.proven_history();
+    current
+}
+
+/// Writes the file off the node's thread. Returns what it now holds, if that is known.
+async fn save(shell: &Shell, cluster: u64, remembered: Remembered) -> Option<Remembered> {
+    let dir = shell.shared.config.dir.clone();
+    let content = remembered.clone();
+    let result = tokio::task::spawn_blocking(move || write(&dir, cluster, content)).await;
+    if let Err(error) = result.map_err(io::Error::other).flatten() {
+        tracing::debug!(%error, "cannot record the names of the buckets");
+        return None;
+    }
+    Some(remembered)
 }
 
 /// True if the bucket should be created. Otherwise logs why not, unless it already exists as listed.
@@ -177,32 +211,35 @@ fn is_to_create(listed: &Bucket, history: &BucketHistory, cluster: &Cluster) -> 
     false
 }
 
-/// Proposes to create the bucket, or says why the group would refuse.
-async fn propose(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<(), String> {
+/// The command that creates the bucket, or why the group would refuse it.
+async fn creation_of(shell: &Shell, bucket: &Bucket, cluster: &Arc<Cluster>) -> Result<Command, String> {
     let mut bucket = bucket.clone();
     let cluster = Arc::clone(cluster);
-    // If the history is only assumed, a dropped bucket may have had this name.
-    let names = shell.engine.borrow().decisions.bucket_history.clone();
-    let clock = shell.engine.borrow().decisions.revision_clock;
-    let now = shell.shared.agreed_wall(shell.shared.clock.now());
-    clock.stamp(&mut bucket, &names, &cluster, now);
+    let stamp = revision_stamp(shell);
+    stamp(&mut bucket, &cluster);
     let command = tokio::task::spawn_blocking(move || {
         let wanted = Wanted::Copies(bucket.n);
         let command = cluster.to_create(bucket, wanted);
         let trial = Cluster::clone(&cluster).apply(cluster.epoch() + 1, command.clone());
         trial.map(|_| command).map_err(|refusal| refusal.to_string())
     });
-    let command = command.await.map_err(|error| error.to_string())??;
-    if !shell.shared.is_draining() {
-        shell.engine.borrow_mut().propose(command);
+    command.await.map_err(|error| error.to_string())?
+}
+
+fn read_file(path: &Path, cluster: &Cluster) -> io::Result<Stored> {
+    let stored: Stored = serde_json::from_slice(&std::fs::read(path)?)?;
+    if stored.cluster != cluster.id() {
+        return Err(io::Error::other("it is of another cluster"));
     }
-    Ok(())
+    Ok(stored)
 }
 
 fn read(dir: &Path, cluster: &Cluster) -> io::Result<Remembered> {
-    let stored: Stored = serde_json::from_slice(&std::fs::read(dir.join(FILE))?)?;
-    if stored.cluster != cluster.id() {
-        return Err(io::Error::other("it is of another cluster"));
+    let mut stored = read_file(&dir.join(FILE), cluster)?;
+    if let Ok(copy) = read_file(&dir.join(COPY), cluster) {
+        stored.revision_lead = stored.revision_lead.max(copy.revision_lead);
+        stored.revision_highest = stored.revision_highest.max(copy.revision_highest);
+        stored.is_assumed |= copy.is_assumed;
     }
     let history = BucketHistory {
         complete_to: stored.complete_to,
@@ -233,5 +270,9 @@ fn write(dir: &Path, cluster: u64, remembered: Remembered) -> io::Result<()> {
         revision_highest: clock.highest,
         is_assumed,
     };
-    replace_file(dir, FILE, &serde_json::to_string(&stored)?)
+    let text = serde_json::to_string(&stored)?;
+    if is_assumed || clock != RevisionClock::default() {
+        replace_file(dir, COPY, &text)?;
+    }
+    replace_file(dir, FILE, &text)
 }

@@ -10,14 +10,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use torc_backup::{Worker, restore, save};
-use torc_core::cluster::backups::{Duty, Job, JobChange, JobKind, Schedule};
-use torc_core::cluster::{Cluster, Command};
+use torc_core::base::time::Wall;
+use torc_core::cluster::Cluster;
+use torc_core::cluster::backups::{Job, JobKind, Schedule};
+use torc_core::orders::BackupDuty;
 use torc_frontends::http::api::NewBackup;
 use torc_host::archive;
 
-use crate::shell::admin::decisions::PROPOSE_EVERY;
+use crate::shell::admin::decisions::drive_by_ring;
 use crate::shell::state::Shell;
 pub use requests::answer;
 
@@ -68,32 +70,9 @@ async fn follow(shell: &Shell, begun: &Job) {
         // differs.
         !begun.settings
     });
-    let mut rings = shell.shared.rings();
-    let mut seen = Vec::new();
-    let mut seen_at = Instant::now();
-    while !shell.shared.is_draining() {
-        rings.mark_unchanged();
-        let cluster = cluster(shell);
-        let Some(job) = running(&cluster, begun.number) else {
-            return;
-        };
-        let state = Vec::from_iter(job.tasks.iter().map(|task| (task.worker, task.result.is_some())));
-        if state != seen {
-            seen = state;
-            seen_at = Instant::now();
-        }
-        let dead = shell.engine.borrow().node().liveness_view().dead;
-        let idle_ms = seen_at.elapsed().as_millis() as u64;
-        let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
-        match job.duty(shell.shared.id, settings, is_away, idle_ms, now_ms(shell)) {
-            Duty::Wait => {}
-            Duty::Propose(change) => propose(shell, job.number, change),
-            Duty::Work(task) => {
-                tasks::run(shell, &cluster, job.number, task).await;
-                continue;
-            }
-        }
-        drop(timeout(PROPOSE_EVERY, rings.changed()).await);
+    let duty = || BackupDuty::new(begun.number, settings, || Wall(now_ms(shell)));
+    while let Some(task) = drive_by_ring(shell, duty()).await {
+        tasks::run(shell, &cluster(shell), begun.number, task).await;
     }
 }
 
@@ -155,19 +134,4 @@ fn is_leading(shell: &Shell) -> bool {
 
 fn now_ms(shell: &Shell) -> u64 {
     shell.shared.agreed_wall(shell.shared.clock.now()).0
-}
-
-/// Proposes a change of the job once. The proposal may get lost.
-fn propose(shell: &Shell, number: u64, change: JobChange) {
-    if !shell.shared.is_draining() {
-        shell.engine.borrow_mut().propose(Command::Job { number, change });
-    }
-}
-
-/// Proposes a change of the job repeatedly, until the future is dropped.
-async fn insist(shell: &Shell, number: u64, change: JobChange) -> std::convert::Infallible {
-    loop {
-        propose(shell, number, change.clone());
-        sleep(PROPOSE_EVERY).await;
-    }
 }

@@ -13,10 +13,11 @@ use torc_backup::{Error, Result, Worker, save, verify};
 use torc_core::cluster::backups::{Job, JobChange, JobKind, TEXT_BYTES_MAX, TaskProgress};
 use torc_core::cluster::{Cluster, Command};
 use torc_core::model::bucket::TABLES_BUCKET;
+use torc_core::orders::{ChangeOrder, PROPOSE_EVERY_MS, RepeatedProposal};
 use torc_frontends::http::{Code, Order, Problem};
 
-use super::{cluster, insist, now_ms, propose, running, worker_thread};
-use crate::shell::admin::decisions::{PROPOSE_EVERY, decide};
+use super::{cluster, now_ms, running, worker_thread};
+use crate::shell::admin::decisions::{drive_by_ring, drive_change};
 use crate::shell::admin::{carry_out, users};
 use crate::shell::shared::Stage;
 use crate::shell::state::Shell;
@@ -68,23 +69,26 @@ impl Task<'_> {
     /// job.
     async fn work_and_tell(&self, cluster: &Arc<Cluster>) {
         let shell = self.shell;
-        let number = self.job.number;
         let reports = async {
-            loop {
-                sleep(REPORT_EVERY).await;
-                propose(shell, number, self.report(None));
-            }
+            sleep(REPORT_EVERY).await;
+            self.repeat(REPORT_EVERY.as_millis() as u64, || Some(self.report(None)))
+                .await;
         };
         let result = tokio::select! {
             result = self.work(cluster) => result,
-            never = reports => never,
+            () = reports => return,
         };
         let is_last = self.at + 1 == self.job.tasks.len();
         let error = match result {
-            Ok(result) if !is_last => match insist(shell, number, self.report(Some(result))).await {},
+            Ok(result) if !is_last => {
+                let done = self.report(Some(result));
+                return self.repeat(PROPOSE_EVERY_MS, || Some(done.clone())).await;
+            }
             other => other.err(),
         };
-        propose(shell, number, self.report(None));
+        // The final progress is proposed only once, since it is only for display.
+        let mut last_report = Some(self.report(None));
+        self.repeat(0, || last_report.take()).await;
         // The next backup must not build on damaged files.
         if matches!(error, Some(Error::Damaged { .. })) {
             drop(self.decide(|_| JobChange::NeedFull).await);
@@ -95,7 +99,14 @@ impl Task<'_> {
             error: text.map(|text| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].into()),
             at_ms: now_ms(shell),
         };
-        match insist(shell, number, end).await {}
+        self.repeat(PROPOSE_EVERY_MS, || Some(end.clone())).await;
+    }
+
+    /// Proposes changes of the job at intervals, until `wanted` gives none or the node is draining.
+    async fn repeat(&self, every_ms: u64, mut wanted: impl FnMut() -> Option<JobChange>) {
+        let number = self.job.number;
+        let command = || wanted().map(|change| Command::Job { number, change });
+        drive_by_ring(self.shell, RepeatedProposal::new(every_ms, command)).await;
     }
 
     fn report(&self, result: Option<Bytes>) -> JobChange {
@@ -248,7 +259,9 @@ impl Task<'_> {
         &self,
         make: impl Fn(&Cluster) -> Option<Command> + Clone + Send + 'static,
     ) -> std::result::Result<(), Problem> {
-        loop {
+        let mut order = ChangeOrder::until_decided();
+        while drive_change(self.shell, &mut order).await?.is_none() {
+            let began = self.shell.shared.clock.time();
             let cluster = cluster(self.shell);
             let make = make.clone();
             let command = tokio::task::spawn_blocking(move || make(&cluster)).await;
@@ -256,13 +269,9 @@ impl Task<'_> {
             let Some(command) = command.map_err(failed)? else {
                 return Ok(());
             };
-            match decide(self.shell, command).await {
-                Err(problem) if matches!(problem.code, Code::RingChanged | Code::Unavailable) => {
-                    sleep(PROPOSE_EVERY).await
-                }
-                verdict => return verdict.map(drop),
-            }
+            order.on_built(command, began);
         }
+        Ok(())
     }
 }
 

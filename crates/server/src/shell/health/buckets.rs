@@ -64,7 +64,7 @@ fn check_folds(shell: &Shell, report: &mut Report) {
     let engine = shell.engine.borrow();
     let ring = shell.shared.ring();
     let mut longest = BTreeMap::new();
-    for (failed, error) in engine.node().fold_errors() {
+    for (failed, error) in engine.node().failed_folds() {
         let failing_ms = failed.first_at.ms_until(failed.last_at) + age_ms(shell);
         if (failing_ms >= FAILING_MS_MAX || failed.shares >= SHARES_MAX)
             && let Some(bucket) = ring.catalog().bucket(failed.bucket)

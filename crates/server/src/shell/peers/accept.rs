@@ -2,20 +2,17 @@
 //! gate judges each caller's hello (its description of itself), and gives a [`JoinDecision`].
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use torc_core::cluster::LinkSecurity;
 use torc_core::cluster::handshake::{Hello, JoinDecision, Reply};
-use torc_core::cluster::{Arrival, Command, LinkSecurity};
+use torc_core::orders::JoinOrder;
 use torc_host::config::peer_address;
 
+use crate::shell::admin::decisions::drive_by_ring;
 use crate::shell::engine::notices::name;
 use crate::shell::peers::Membership;
 use crate::shell::peers::handshake::{InboundHandshake, InboundHandshakes, Warnings};
-
-/// How long a joining node waits for the group's decision before it is told to ask again.
-const DECISION_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Answers callers, for ever.
 pub async fn accept(membership: Rc<Membership>, listener: TcpListener) {
@@ -41,7 +38,7 @@ async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket:
     let origin = inbound.origin();
     let judge = || membership.join_gate(&shell.shared.ring()).judge(&caller, origin);
     if let Ok(JoinDecision::Propose(command)) = judge() {
-        propose(membership, *command, &caller).await;
+        drive_by_ring(shell, JoinOrder::new(caller.member.clone(), *command)).await;
     }
     let verdict = match judge() {
         Ok(verdict) => verdict,
@@ -70,20 +67,6 @@ async fn welcome(membership: &Membership, mut inbound: InboundHandshake, socket:
         membership.link(peer, &caller, call).await;
     }
     Ok(())
-}
-
-/// Proposes a joining node, and waits a moment for the decision.
-async fn propose(membership: &Membership, command: Command, caller: &Hello) {
-    let shell = &membership.shell;
-    if shell.shared.is_draining() {
-        return;
-    }
-    shell.engine.borrow_mut().propose(command.clone());
-    let mut rings = shell.shared.rings();
-    // Stop waiting also if another joining node gets the proposed id, so that this one asks again at once.
-    let open = Arrival::New(command);
-    let decided = rings.wait_for(|ring| ring.cluster().admit(&caller.member) != open);
-    drop(timeout(DECISION_TIME_MAX, decided).await);
 }
 
 /// The reply for a verdict. A member that an injected network fault cuts off is sent neither a snapshot of the

@@ -17,20 +17,21 @@ mod transport;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::spawn_local;
 use torc_core::base::features;
 use torc_core::base::id::NodeId;
-use torc_core::cluster::Member;
 use torc_core::cluster::handshake::{Hello, JoinGate, Standing};
 use torc_core::cluster::ring::Ring;
+use torc_core::cluster::{Command, Member};
 use torc_core::model::seal::Seals;
+use torc_core::orders::RepeatedProposal;
 use torc_host::config::peer_address;
 use torc_host::data_dir::departure::Departure;
 
+use crate::shell::admin::decisions::drive_by_ring;
 use crate::shell::clients;
 use crate::shell::state::Shell;
 use crate::shell::system::random::seed;
@@ -38,7 +39,7 @@ pub use bootstrap::{enter, resume};
 pub use remembered::knows_others;
 
 /// How often a node proposes its new address or release until the cluster shows it.
-const DESCRIBE_EVERY: Duration = Duration::from_millis(300);
+const DESCRIBE_EVERY_MS: u64 = 300;
 
 /// What the tasks of this module share.
 pub struct Membership {
@@ -155,16 +156,20 @@ impl Membership {
         }
         let mut rings = self.shell.shared.rings();
         loop {
-            let description = self.join_gate(&self.shell.shared.ring()).description();
-            if let Some(command) = description
-                && !self.shell.shared.is_draining()
-            {
-                self.shell.engine.borrow_mut().propose(command);
-                tokio::time::sleep(DESCRIBE_EVERY).await;
-            } else if rings.changed().await.is_err() {
+            let order = RepeatedProposal::new(DESCRIBE_EVERY_MS, || self.own_proposal());
+            drive_by_ring(&self.shell, order).await;
+            if rings.changed().await.is_err() {
                 return;
             }
         }
+    }
+
+    fn own_proposal(&self) -> Option<Command> {
+        let shared = &self.shell.shared;
+        let now = shared.agreed_wall(shared.clock.now());
+        let ring = shared.ring();
+        let cluster = ring.cluster();
+        cluster.own_proposal(shared.id, &self.own.member, shared.config.upgrade_hold, now)
     }
 
     fn depart(&self) {
