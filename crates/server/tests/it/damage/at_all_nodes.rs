@@ -94,11 +94,12 @@ fn a_lost_key_that_cannot_expire_is_a_finding_and_holds_up_no_other_key() {
     redis.insist(&[b"TORC.HOLDEXPIRY", b"600000"]);
     redis.insist(&[b"SET", b"{a}lost", &value(40), b"PX", b"1"]);
     redis.insist(&[b"SET", b"{a}sound", b"v", b"PX", b"50"]);
-    // Only a full segment of the log is written to tables, and then released.
+    // Only a full segment of the log is written to tables, and then released. The filler goes to the same bucket, or
+    // its Raft log could keep a good copy of the key, which the restart would apply again.
     let first_segment = newest_segment(&cluster[0].dir);
     let filler = vec![0; 500_000];
     for _ in 0..140 {
-        cluster[0].ask("PUT", "/v1/kv/redis/filler", &[], &filler).expect(204);
+        cluster[0].ask("PUT", "/v1/kv/strong/filler", &[], &filler).expect(204);
     }
     eventually("the first segment is released", REPAIR_TIME_MAX, || {
         cluster[0].ask("PUT", "/v1/kv/redis/busy", &[], b"v");
