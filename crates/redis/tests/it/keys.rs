@@ -197,7 +197,7 @@ fn the_keys_that_expire_are_counted_and_many_are_estimated() {
         .strip_prefix("[12000 ")
         .and_then(|rest| rest.strip_suffix(" 5000]"));
     assert!(
-        expiring.is_some_and(|keys| ("5600".."6400").contains(&keys)),
+        expiring.is_some_and(|keys| matches!(keys.parse::<u32>(), Ok(5_600..6_400))),
         "{counted}"
     );
 }
