@@ -4,6 +4,7 @@
 //! In a *split*, a parent Raft group hands some of its hash slots to a new child group. A *rescue* re-founds a group
 //! that has lost its majority from a survivor's log. A *watch* reads the *feed*, a bucket's recent changes.
 
+use std::cell::RefCell;
 use std::cmp::Ordering::{Equal, Less};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +16,7 @@ use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
 use torc_txn::groups::GROUP_LANGUAGE;
 
+use crate::excuses::Excuse;
 use crate::setup::kinds::RunKind;
 
 /// The first byte of a request that one group sends to another: this one to lock, the next to prepare a transaction.
@@ -66,6 +68,7 @@ pub enum Situation {
     /// Such a node's command is refused, because another node has joined first.
     JoinOvertakesSecuring,
     Merging(MergingEvent),
+    Excused(Excuse),
 }
 
 /// What may happen to a counter or a set. A *share* is what one coordinator has added to a counter.
@@ -173,6 +176,12 @@ impl Situation {
     /// The situations that a long sweep of this kind of run must meet.
     #[must_use]
     pub fn due_in(kind: RunKind) -> Vec<Self> {
+        let mut due = Self::dangers_of(kind);
+        due.extend(Excuse::due_in(kind).iter().copied().map(Self::Excused));
+        due
+    }
+
+    fn dangers_of(kind: RunKind) -> Vec<Self> {
         match kind {
             RunKind::SplitTablesRescue => vec![
                 Self::SplitMeets(SplitEvent::Rescue),
@@ -279,6 +288,8 @@ impl Situation {
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
     pub met: BTreeSet<Situation>,
+    /// In a cell, because checkers may only read the world.
+    excuses: RefCell<BTreeSet<Excuse>>,
     /// A watch has a read under way.
     pub is_watching: bool,
     /// The last expiry that was committed at each key of the lease that `RENAME` moves, in its group's time.
@@ -292,6 +303,17 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
+    pub(crate) fn excuse(&self, excuse: Excuse) {
+        self.excuses.borrow_mut().insert(excuse);
+    }
+
+    /// All that the run has met, with the excuses that it has used.
+    pub(crate) fn situations(&self) -> BTreeSet<Situation> {
+        let mut situations = self.met.clone();
+        situations.extend(self.excuses.borrow().iter().copied().map(Situation::Excused));
+        situations
+    }
+
     pub(crate) fn on_input(&mut self, input: &Input, cluster: &Cluster) {
         let Input::Message { envelope, .. } = input else { return };
         let Message::Consistent(ConsistentMessage::Group(group, message)) = &envelope.message else {

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use torc_core::base::features;
 use torc_core::base::id::{NodeId, RequestId};
 use torc_core::base::map::FastMap;
 use torc_core::base::time::{Now, Time, Wall};
@@ -59,7 +60,10 @@ impl FaultFreeCluster {
     /// minutes.
     #[must_use]
     pub fn of_size(nodes: usize, partitions: u32, seed: u64) -> Self {
-        let members = (1..=nodes).map(|number| Member::named(&format!("n{number}")));
+        let members = (1..=nodes).map(|number| Member {
+            features: features::ALL,
+            ..Member::named(&format!("n{number}"))
+        });
         Self::of_members(members.collect(), partitions, seed, NODES)
     }
 

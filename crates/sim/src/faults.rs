@@ -9,6 +9,7 @@
 
 use torc_core::model::storage::{DiskSpace, StoreError};
 
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
@@ -284,6 +285,7 @@ impl Faults {
         // A host that has yet to join can't outvote this clock.
         let counts = |other: &usize| *other == host || *other < world.setup.nodes || world.hosts[*other].boot > 0;
         if 2 * (off + 1) >= world.standing(Standing::Wanted).filter(counts).count() {
+            world.coverage.excuse(Excuse::NoClockMajority);
             return;
         }
         let far_ms = self.rng.log_between(500, 3_600_000) as i64;

@@ -10,6 +10,7 @@ mod available;
 mod checkers;
 mod consistent;
 pub mod coverage;
+pub mod excuses;
 pub mod fault_free;
 mod faults;
 pub mod fuzzing;

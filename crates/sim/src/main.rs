@@ -118,9 +118,9 @@ fn kind_sweep_command(options: &BTreeMap<&str, &str>) -> ExitCode {
     }
 }
 
-/// Sweeps each kind that has a share in a plain sweep, and stops at the first that fails.
+/// Sweeps each kind's share of the seeds, and stops at the first kind that fails.
 fn plain_sweep_command(seeds: u64) -> ExitCode {
-    for row in KINDS.iter().filter(|row| row.plain_sweep_percent > 0) {
+    for row in KINDS {
         println!("{}:", row.name);
         let share = seeds.saturating_mul(row.plain_sweep_percent).div_ceil(100);
         let code = sweep_command(row.seeds.start, share);
@@ -170,7 +170,11 @@ fn sweep_and_report(first: u64, seeds: u64, on_failure: impl Fn(u64)) -> ExitCod
     };
     let mut met = BTreeMap::from_iter(due.into_iter().map(|situation| (situation, 0_usize)));
     sweep(first, seeds, |report| {
-        (met.iter_mut()).for_each(|(situation, count)| *count += usize::from(report.met.contains(situation)));
+        for situation in report.met {
+            if matches!(situation, Situation::Excused(_)) || met.contains_key(&situation) {
+                *met.entry(situation).or_default() += 1;
+            }
+        }
         done += 1;
         steps += report.steps;
         if let Some(violation) = report.violation {

@@ -34,7 +34,7 @@ impl Report {
             hash: trace.hash(),
             steps: trace.steps(),
             violation: ended.map_or_else(|panic| Some(Violation::of_panic(&*panic)), Result::err),
-            met: world.coverage.met.clone(),
+            met: world.coverage.situations(),
             traces,
             last_steps: (0..world.hosts.len()).map(|host| trace.last_steps(host)).collect(),
             incidents: trace.incidents().to_vec(),

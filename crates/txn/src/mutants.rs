@@ -163,7 +163,7 @@ planted_bugs! {
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
     /// A page of a scan reads groups of which only some have applied a flush.
-    ScanIgnoresFlush: Run("flushes"),
+    ScanIgnoresFlush: Scenario("locks::a_scan_meets_a_flush"),
     /// A leader with a full disk confirms a renewal of the feed that it has not stored.
     FullDiskConfirmsRenewal: UnitTest,
     /// The feed is turned on above the revision at which a backup has locked the group.

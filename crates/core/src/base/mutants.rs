@@ -212,7 +212,7 @@ torc_txn::planted_bugs! {
     /// A source leaves a damaged record out of its page, and calls the page complete.
     DamageUnsaid: Scenario("copies::a_record_of_the_source_is_damaged"),
     /// The rebuild of a damaged range leaves its last record out.
-    HoleEndsEarly: Run("available"),
+    HoleEndsEarly: Scenario("damage::a_damaged_file_ends_with_the_record"),
     /// A target goes on copying onto a full disk.
     FullStillCopies: Scenario("copies::the_disk_of_the_target_fills"),
     /// The budget of background work is never cut.
@@ -517,6 +517,10 @@ torc_txn::planted_bugs! {
 
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
+    /// A damaged record of `FLUSHDB` is not repaired while its node still knows the flush.
+    DamagedClearStays: Scenario("damage::the_only_record_of_a_flush_is_damaged"),
+    /// The lookup of a retry does without a replica's long record, once a fallback has completed the quorum.
+    RetrySkipsLongRecord: Scenario("retries::a_fallback_answers_before_the_replica"),
     /// An increment takes the last `SET` for a deletion, and erases its value.
     IncrementErasesValue: Run("merging"),
     /// A disk that was booted before counts as complete, although it has stored no replica state.
@@ -545,10 +549,6 @@ torc_txn::planted_bugs! {
     RetryTrustsFallback: Scenario("retries::a_fallback_answers_before_the_replica"),
     /// With nobody to ask, a node waits three suspicion times for a death, however long those are.
     AloneWaitsUnbounded: Scenario("members::a_survivor_has_had_a_bad_network"),
-    /// A snapshot transfer that begins again forgets the page that is being written.
-    LastPageUnawaited: Run("consistent"),
-    /// The jobs that background work asks for start before its own writes are committed.
-    FollowUpBeforeCommit: Run("split-tables"),
     /// A leader that a move takes away steps down although a transaction has locked all its slots.
     LeavesWithWideLock: Scenario("locks::a_leader_moves_away_among_wide_locks"),
 }

@@ -170,7 +170,8 @@ impl Boots {
         }
         let known = self.peers.get(&from).copied().unwrap_or_default();
         // This boot is already judged. A late duplicate of its greeting lacks the promises that it has given since.
-        let is_judged = known.nonce == boot.nonce && site.peers.is_introduced(from);
+        let is_judged =
+            known.nonce == boot.nonce && site.peers.is_introduced(from) && !active(Mutant::LateGreetingJudged);
         let is_behind = !is_judged && is_behind(from, boot, site);
         // On its newer ring the peer may owe less: the bucket may be gone. It greets again, and this node catches up
         // meanwhile.

@@ -91,6 +91,8 @@ impl AccessRun {
             self.run_for(1_000_000)?;
             let verdict = if self.machines.is_removing() {
                 Violation::new("removal", "the removal of a node that is cut off does not end".into())
+            } else if self.world.is_upgrading() {
+                Violation::new("rest", "the upgrade has not ended".into())
             } else {
                 dismissal::check(&self.world).and_then(|()| users::check_rest(&self.world))
             };

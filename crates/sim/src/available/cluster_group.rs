@@ -3,19 +3,17 @@
 //! reach every node, and all must know the same cluster. No node may forget a decision that it has exposed, since it
 //! may have acted on it.
 
-use torc_core::base::features::{READ_BATCHES, UPKEEP, WRITE_BATCHES};
+use torc_core::base::features;
 use torc_core::cluster::{Cluster, Command, Member};
 use torc_core::protocol::effect::Input;
 
 use crate::available::AvailableRun;
 use crate::checkers::Violation;
-use crate::setup::kinds::RunKind;
+use crate::excuses::Excuse;
 use crate::world::membership::Standing;
 
 /// How long it may take until everybody knows a decision, in microseconds: an election, all voters, and some polls.
 const KNOWN_US_MAX: u64 = 60_000_000;
-/// An upgrade begins within so many seconds. That is late enough to meet tombstone GC, whose rules it changes.
-const UPGRADE_START_S_MAX: u64 = 241;
 /// The address that the last change gives a member. No earlier change uses it.
 const LAST: &str = "last";
 
@@ -27,43 +25,9 @@ impl AvailableRun {
         let member = self.decisions_rng.index(self.world.hosts.len());
         // In runs with ring changes, these proposals would make most of the operator's change requests stale.
         if self.world.setup.ring.is_none() {
-            self.propose(host, member, |member| member.address = address.into());
+            self.propose(host, member, &address);
         }
         self.remember()
-    }
-
-    /// In [`RunKind::Upgrading`]: proposes that the next member which lacks them gets the feature flags `UPKEEP` and
-    /// batches of reads and writes, as after its upgrade.
-    pub(super) fn upgrade_a_member(&mut self) {
-        let seed = self.world.setup.seed;
-        if self.world.setup.kind != RunKind::Upgrading || self.world.now_us < seed % UPGRADE_START_S_MAX * 1_000_000 {
-            return;
-        }
-        let host = self.decisions_rng.index(self.world.hosts.len());
-        let next = |known: &Cluster| known.members().position(|(_, member)| member.features & UPKEEP == 0);
-        if let Some(member) = self.world.cluster_at(host).and_then(next) {
-            self.propose(host, member, |member| {
-                member.features |= UPKEEP | WRITE_BATCHES | READ_BATCHES
-            });
-        }
-    }
-
-    /// Checks that a run about an upgrade has had one, or it would prove nothing. Runs with the hot-key workload have
-    /// neither tombstone GC nor an upgrade.
-    ///
-    /// It asks the nodes, and not the world's copy of the ring. That copy keeps the highest version ever seen, but a
-    /// lone node whose old disk is restored goes on from a lower one.
-    pub(super) fn check_upgraded(&self) -> Result<(), Violation> {
-        let is_upgrading = self.world.setup.kind == RunKind::Upgrading && self.world.setup.tombstone_gc.is_some();
-        let is_upgraded = |host| {
-            self.world
-                .cluster_at(host)
-                .is_some_and(|known| known.has_feature(UPKEEP))
-        };
-        if is_upgrading && !self.world.standing(Standing::Wanted).all(is_upgraded) {
-            return Violation::new("agreement", "the members were never upgraded".into());
-        }
-        Ok(())
     }
 
     /// Notes which decision each running node has reached, and checks that none has gone back, unless a disk was lost.
@@ -81,15 +45,17 @@ impl AvailableRun {
         Ok(())
     }
 
-    fn propose(&mut self, host: usize, member: usize, change: impl FnOnce(&mut Member)) {
+    fn propose(&mut self, host: usize, member: usize, address: &str) {
         let Some(known) = self.world.cluster_at(host) else {
             return;
         };
         let Some((id, member)) = known.members().nth(member) else {
             return;
         };
-        let mut member = member.clone();
-        change(&mut member);
+        let member = Member {
+            address: address.into(),
+            ..member.clone()
+        };
         let expected = known.epoch();
         let command = Command::Describe { expected, id, member };
         self.world.step(host, Input::Propose(Box::new(command)));
@@ -101,18 +67,16 @@ impl AvailableRun {
         nodes.map(|node| node.group().to_string()).collect()
     }
 
-    /// Proposes a last change until all nodes have it and know the same cluster. If the majority was lost, the operator
-    /// has re-founded the group by now. Nodes of release 0.3.0 are excused if one had its disk replaced by an older
-    /// copy: it may have committed a second entry at one index, which that release can't repair.
+    /// Proposes a last change until all nodes have it, know the same cluster, and have ended their upgrade. If the
+    /// majority was lost, the operator has re-founded the group by now. A cluster with the features of 0.3.0 is excused
+    /// if a disk was replaced by an older copy: it may have committed a second entry at one index, and can't repair
+    /// that.
     pub(super) fn agree(&mut self) -> Result<(), Violation> {
         let give_up_us = self.world.now_us + KNOWN_US_MAX;
-        let hosts = self.world.hosts.len();
         loop {
-            let drawn = self.decisions_rng.index(hosts);
-            let running = (drawn..hosts)
-                .chain(0..drawn)
-                .find(|host| self.world.cluster_at(*host).is_some());
-            self.propose(running.unwrap_or(drawn), 0, |member| member.address = LAST.into());
+            let wanted = Vec::from_iter(self.world.standing(Standing::Wanted));
+            let host = self.decisions_rng.pick(&wanted);
+            self.propose(host, 0, LAST);
             self.run_for(2_000_000)?;
             let known: Vec<Option<&Cluster>> = self
                 .world
@@ -122,14 +86,15 @@ impl AvailableRun {
             let is_decided =
                 |cluster: &Cluster| cluster.members().next().is_some_and(|first| *first.1.address == *LAST);
             let are_equal = known.iter().all(|cluster| *cluster == known[0]);
-            if are_equal && known[0].is_some_and(is_decided) {
+            if are_equal && known[0].is_some_and(is_decided) && !self.world.is_upgrading() {
                 return Ok(());
             }
             if self.world.now_us < give_up_us {
                 continue;
             }
             let has_old_disk = self.world.hosts.iter().any(|host| host.has_old_disk);
-            if has_old_disk && self.world.setup.ring.is_none() && !self.world.setup.has_upkeep {
+            if has_old_disk && self.world.setup.ring.is_none() && self.world.lacks_features(features::OF_0_4) {
+                self.world.coverage.excuse(Excuse::DivergedBeforeUpgrade);
                 return Ok(());
             }
             let epochs: Vec<Option<u64>> = known.iter().map(|cluster| Some((*cluster)?.epoch())).collect();

@@ -13,6 +13,7 @@ use torc_core::model::quorum::QuorumSize;
 use crate::available::AvailableRun;
 use crate::checkers::Violation;
 use crate::checkers::listing::{self, Listed};
+use crate::excuses::Excuse;
 use crate::history::puts::KeyId;
 use crate::history::reads::Shown;
 use crate::world::membership::Standing;
@@ -48,7 +49,10 @@ impl AvailableRun {
     pub(super) fn check_listings(&mut self, mut shown: Vec<Shown>) -> Result<(), Violation> {
         loop {
             match self.list_everything(&shown) {
-                Err(_) if self.has_any_expired(&shown) => shown = self.read_everything()?,
+                Err(_) if self.has_any_expired(&shown) => {
+                    self.world.coverage.excuse(Excuse::ExpiryBeforeListing);
+                    shown = self.read_everything()?;
+                }
                 verdict => return verdict,
             }
         }

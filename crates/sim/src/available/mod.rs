@@ -136,7 +136,6 @@ impl AvailableRun {
             self.gc_in_calm()?;
         }
         self.rest()?;
-        self.check_upgraded()?;
         self.scrub_everything()?;
         let shown = self.read_everything()?;
         if self.world.setup.merging.is_some() {

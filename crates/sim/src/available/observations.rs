@@ -10,6 +10,7 @@ use torc_core::protocol::effect::Notice;
 use crate::available::AvailableRun;
 use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::{Violation, causality, damage, hints, moving, tombstone_gc};
+use crate::excuses::Excuse;
 use crate::history::keys::{CleanedUp, HandedOver};
 use crate::world::disk::Changed;
 use crate::world::image::Records;
@@ -147,6 +148,9 @@ impl AvailableRun {
                 .iter()
                 .all(|replica| replica.node != this.id)
         {
+            if self.world.takes_writes(host, &name) {
+                self.world.coverage.excuse(Excuse::TargetCopiesAgain);
+            }
             if let Some(key) = self.history.key_of(&name) {
                 let at_us = self.world.now_us;
                 self.history.keys[key].cleared_out.push(CleanedUp { at_us, record });

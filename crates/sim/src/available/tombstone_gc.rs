@@ -21,7 +21,6 @@ impl AvailableRun {
         let Some(plan) = self.world.setup.tombstone_gc.clone() else {
             return;
         };
-        self.upgrade_a_member();
         // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
         let is_hostile = self.world.now_us < self.hostile_us + plan.faulty_us;
         if is_hostile && self.world.now_us >= self.hostile_us / 2 {

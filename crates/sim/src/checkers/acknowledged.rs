@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use torc_core::cluster::ring::Ring;
 
 use crate::checkers::Violation;
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::puts::PutId;
 use crate::world::World;
@@ -65,6 +66,12 @@ pub(crate) fn check(
     let then = grown
         .find(|grown| Some(grown.replicas_before.len() as u8) == part.map(|part| part.n))
         .map(|grown| &grown.replicas_before);
+    if known.is_some() {
+        world.coverage.excuse(Excuse::FallbacksOnOldRing);
+    }
+    if then.is_some() {
+        world.coverage.excuse(Excuse::BatchOutlastsGrowth);
+    }
     let asks = data_centres::asks(put.size, then.or(known.as_ref()).unwrap_or(&key.replicas), asked, dcs);
     if asks.is_empty() {
         let what = format!(
@@ -78,7 +85,12 @@ pub(crate) fn check(
         // By the end of such a batch the key may have fewer replicas than the part needed. Then each of them must hold
         // it.
         let left = key.replicas.iter().filter(|replica| is_there(replica)).count() as u8;
-        let count = if then.is_some() { count.min(left) } else { count };
+        let count = if then.is_some() && left < count {
+            world.coverage.excuse(Excuse::BatchOutlastsShrinking);
+            left
+        } else {
+            count
+        };
         let replicas = key
             .replicas
             .iter()
@@ -91,7 +103,13 @@ pub(crate) fn check(
             .handed_over
             .iter()
             .filter(|hint| !key.replicas.contains(&hint.host) && history.holds(id, Some(&hint.record)));
+        if earlier.clone().next().is_some() {
+            world.coverage.excuse(Excuse::HintHandedOver);
+        }
         let fallbacks = BTreeSet::from_iter(fallbacks.chain(earlier.map(|hint| hint.host)));
+        if fallbacks.iter().any(|host| world.is_removed(*host)) {
+            world.coverage.excuse(Excuse::RemovedFallback);
+        }
         let holders = replicas + fallbacks.iter().filter(|host| !put.strict && is_there(host)).count();
         if holders < usize::from(count) {
             return Violation::new(

@@ -2,6 +2,7 @@
 //! reads ask the new replicas, a write quorum (w) of these hold each such write. In the end every move is over.
 
 use crate::checkers::Violation;
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::puts::{KeyId, WriteFate};
 use crate::world::membership::Standing;
@@ -22,7 +23,11 @@ pub(crate) fn check(history: &History, key: KeyId, world: &World) -> Result<(), 
         let removed = key.replicas.iter().filter(|replica| world.is_removed(**replica));
         let had_it =
             |replica: &&usize| history.holds(id, world.hosts[**replica].disk.believed(&key.name).map(AsRef::as_ref));
-        let holders = history.holders(id, world).len() + removed.filter(had_it).count();
+        let removed_holders = removed.filter(had_it).count();
+        if removed_holders > 0 {
+            world.coverage.excuse(Excuse::RemovedWithSwitch);
+        }
+        let holders = history.holders(id, world).len() + removed_holders;
         let stays = |replica: &&usize| world.hosts[**replica].standing == Standing::Wanted;
         if holders
             < usize::from(data_centres::least(put.size, &key.replicas, world.setup.dcs))

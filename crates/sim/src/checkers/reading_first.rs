@@ -12,6 +12,7 @@ use torc_core::model::causality::{Dot, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::puts::{KeyId, PutId, WriteFate};
 use crate::history::reads::payload_of;
@@ -46,6 +47,9 @@ impl Stamps {
                 Some(id) if id < history.puts.len() => {
                     history.name(id, *dot);
                     if history.puts[id].reads_first {
+                        if history.keys[key].changing_since_us.is_some() {
+                            world.coverage.excuse(Excuse::ReadFirstDuringMove);
+                        }
                         let since_us = history.puts[id].started_us;
                         let stamp = history.stamp_of(key, record, since_us, world);
                         check_stamped(history, id, stamp)?;

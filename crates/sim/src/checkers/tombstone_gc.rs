@@ -8,6 +8,7 @@ use torc_core::model::causality::{LwwRecord, Payload, Record};
 use torc_core::model::key::RecordKey;
 
 use crate::checkers::Violation;
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::contexts::covers;
 use crate::world::World;
@@ -33,6 +34,7 @@ pub(crate) fn check_removed(
     let clear_at = |host| Some(world.current(host, &head)?.as_lww()?.cleared_at);
     // A node keeps the clear in memory, so it still knows it when the record on its disk is damaged.
     let cleared_at = if world.hosts[host].disk.is_damaged(&head) {
+        world.coverage.excuse(Excuse::DamagedClear);
         key.replicas.iter().copied().filter_map(clear_at).max()
     } else {
         clear_at(host)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use torc_core::base::time::Hlc;
 use torc_core::model::causality::{ClientContext, Dot, Timestamp};
+use torc_core::model::outcome::{Certainty, Failure};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::history::contexts::clock_of;
@@ -26,6 +27,15 @@ pub(crate) enum WriteFate {
     NotApplied,
     /// Nobody can tell.
     Unknown,
+}
+
+impl WriteFate {
+    pub(crate) fn of(failure: &Failure) -> Self {
+        match failure.certainty {
+            Certainty::NotApplied => Self::NotApplied,
+            Certainty::Unknown => Self::Unknown,
+        }
+    }
 }
 
 /// One put or delete.

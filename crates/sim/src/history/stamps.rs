@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use torc_core::model::causality::{Dot, Record, SiblingsRecord};
 
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::contexts::covers;
 use crate::history::puts::{KeyId, PutHistory, PutId, WriteFate};
@@ -75,7 +76,10 @@ impl History {
         for id in self.keys[key].puts.clone() {
             let put = &self.puts[id];
             let is_gone = put.reads_first && put.fate == WriteFate::Acknowledged && !self.is_cover_held(id, world);
-            self.puts[id].is_cover_void |= is_gone;
+            if is_gone {
+                world.coverage.excuse(Excuse::ReplacementForgotten);
+                self.puts[id].is_cover_void = true;
+            }
             let put = &self.puts[id];
             let has_lost_name = put.request.is_some() && put.dots.iter().any(|dot| !self.is_marked(key, *dot, world));
             self.puts[id].has_lost_name |= has_lost_name;

@@ -1,5 +1,6 @@
 //! Clusters for measuring what a rebalancing plan costs.
 
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{Cluster, Command, Conditions, Member, RingPlan};
@@ -65,7 +66,7 @@ impl PlannedCluster {
                 rack: format!("rack{}", node / 2 % 10).into(),
                 machine: None,
                 capacity: 1 + node % 3,
-                features: 0,
+                features: features::ALL,
                 is_gone: false,
             };
             self.say(Command::Join(NodeId(node + 1), member));

@@ -22,7 +22,7 @@ const KEYS: usize = 12;
 /// clock is behind. Its time to live changes the replicas' records although its value loses there.
 pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
-    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.has_upkeep = true);
+    let mut fixture = Fixture::with_bucket(seed, 3, bucket);
     fixture.world.hosts[AHEAD].clock.offset_ms += 1_000;
     for key in (0..KEYS).map(|number| Bytes::from(number.to_string())) {
         fixture.world.network.cut(THIRD, BEHIND);
@@ -33,11 +33,10 @@ pub(crate) fn a_later_put_is_stamped_below_an_earlier_one(seed: u64) {
     }
 }
 
-/// A quorum read shows a put that a quorum has acknowledged, also at the replica that has missed it. One seed in three
-/// batches its reads.
+/// A quorum read shows a put that a quorum has acknowledged, also at the replica that has missed it.
 pub(crate) fn the_reader_has_missed_a_put(seed: u64) {
     let bucket = Bucket::available(BucketId(1), BUCKET, Conflict::Lww);
-    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| setup.has_upkeep = true);
+    let mut fixture = Fixture::with_bucket(seed, 3, bucket);
     fixture.is_strict = false;
     for key in (0..KEYS).map(|number| Bytes::from(number.to_string())) {
         put(&mut fixture, AHEAD, &key, "earlier", Ttl::Never, &[]);

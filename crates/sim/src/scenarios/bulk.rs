@@ -95,7 +95,7 @@ pub(crate) fn an_import_waits_for_slow_syncs(seed: u64) {
 
 impl ImportLoad {
     fn new(seed: u64, importer: usize) -> Self {
-        let fixture = Fixture::upgraded(seed, &[A, B]);
+        let fixture = Fixture::new(seed, &[A, B]);
         let value = "v".repeat(VALUE_BYTES).leak();
         let Command::Import(mut import) = fixture.to_import(value, All) else {
             unreachable!("an import was asked for")

@@ -17,7 +17,7 @@ use crate::world::lifecycle::Death;
 pub(crate) fn a_key_is_deleted_beside_an_aborted_copy(seed: u64) {
     let mut fixture = Fixture::new(seed, &[A, SOURCE]);
     let gc = |fixture: &mut Fixture| {
-        for _ in 0..20 {
+        for _ in 0..25 {
             fixture.world.gc(A);
             fixture.pass_ms(10_000);
         }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, PartitionId, RequestId};
 use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_core::base::time::Wall;
@@ -21,6 +22,7 @@ use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::Update;
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
+use torc_core::node::Node;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::work::Work;
 use torc_redis::{RedisJob, RedisReplies, Reply};
@@ -28,6 +30,7 @@ use torc_txn::Job;
 
 use crate::setup::Setup;
 use crate::setup::kinds::RunKind;
+use crate::setup::releases::ReleasePlan;
 use crate::world::World;
 use crate::world::clock::EPOCH_MS;
 use crate::world::lifecycle::Death;
@@ -51,7 +54,7 @@ pub(crate) const PLACE: PartId = PartId {
 pub(crate) const BUCKET: &str = "default";
 const KEY: &[u8] = b"k";
 /// Longer than any scenario, in microseconds.
-const EVER_US: u64 = 3_600_000_000;
+pub(crate) const EVER_US: u64 = 3_600_000_000;
 
 pub(crate) fn id(host: usize) -> NodeId {
     NodeId(host as u32 + 1)
@@ -82,13 +85,10 @@ impl Fixture {
         fixture
     }
 
-    /// As [`Self::new`], with members that have the feature flag `UPKEEP` for the newer messages of background work.
-    pub(crate) fn upgraded(seed: u64, replicas: &[usize]) -> Self {
-        let bucket = Bucket {
-            n: replicas.len() as u8,
-            ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
-        };
-        let mut fixture = Self::with_setup(seed, TARGET + 1, bucket, |setup| setup.has_upkeep = true);
+    /// As [`Self::new`], with any available bucket.
+    pub(crate) fn with_replicas(seed: u64, replicas: &[usize], bucket: Bucket) -> Self {
+        let n = replicas.len() as u8;
+        let mut fixture = Self::with_bucket(seed, TARGET + 1, Bucket { n, ..bucket });
         fixture.move_to(replicas);
         fixture
     }
@@ -121,6 +121,12 @@ impl Fixture {
             buckets: vec![only],
             pauses_anti_entropy: true,
             hostile_us: EVER_US,
+            releases: match seed % 5 {
+                0..3 => ReleasePlan::PRESENT,
+                3 => ReleasePlan::staying_at(features::PREVIOUS),
+                _ => ReleasePlan::upgrading_from(features::PREVIOUS, 0),
+            },
+            declines_quick_paths: seed % 3 == 2,
             ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
         setup.ring.iter_mut().for_each(|plan| plan.spares = 2);
@@ -140,6 +146,8 @@ impl Fixture {
         fixture.pass_ms(4_000);
         (VOTERS.end..nodes).for_each(|host| fixture.world.add(host));
         fixture.pass_ms(3_000);
+        // The announcements of an upgrade would make the commands of the scenario stale.
+        fixture.until(|fixture| !fixture.world.is_upgrading());
         fixture
     }
 
@@ -190,6 +198,11 @@ impl Fixture {
     pub(crate) fn come_to_rest(&mut self) {
         self.until(|fixture| fixture.cluster().is_at_rest());
         self.pass_ms(200);
+    }
+
+    #[track_caller]
+    pub(crate) fn node(&self, host: usize) -> &Node {
+        self.world.hosts[host].node.as_ref().expect("the host runs")
     }
 
     pub(crate) fn cluster(&self) -> &Cluster {
@@ -316,6 +329,20 @@ impl Fixture {
         })
     }
 
+    /// As [`Self::to_write`], with any change of the put.
+    pub(crate) fn to_write_with(
+        &self,
+        value: Option<&'static str>,
+        w: QuorumSize,
+        change: impl FnOnce(&mut Put),
+    ) -> Command {
+        let mut command = self.to_write(value, w);
+        if let Command::Put(put) = &mut command {
+            change(put);
+        }
+        command
+    }
+
     /// An import of a value that another cluster has stamped.
     pub(crate) fn to_import(&self, value: &'static str, w: QuorumSize) -> Command {
         let mut other = Self::founded(0, 1, 1);
@@ -340,6 +367,14 @@ impl Fixture {
             .iter()
             .for_each(|other| self.world.network.repair(host, *other));
         self.outcomes.remove(&request)
+    }
+
+    /// Sends a command, and waits for its outcome.
+    #[track_caller]
+    pub(crate) fn outcome_of(&mut self, host: usize, command: Command) -> Outcome {
+        let request = self.world.request(host, command).expect("the host runs");
+        self.until(|fixture| fixture.outcomes.contains_key(&request));
+        self.outcomes.remove(&request).expect("it was waited for")
     }
 
     /// Sends a Redis command to a consistent bucket.

@@ -29,7 +29,7 @@ fn keys_at(fixture: &mut Fixture, host: usize, want: KeysWant, r: QuorumSize) ->
 
 /// The lister is a replica that lacks the key. A count or listing at a quorum must still include the key.
 pub(crate) fn the_lister_has_missed_a_put(seed: u64) {
-    let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+    let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", Quorum, &[A]);
     assert!(!fixture.holds(A));
     let want = WANTS[seed as usize % WANTS.len()];
@@ -39,7 +39,7 @@ pub(crate) fn the_lister_has_missed_a_put(seed: u64) {
 /// The lister still has the value of a deleted key. A count or listing at a quorum must leave the key out. All replicas
 /// have a record of it, so a digest of names alone would not differ.
 pub(crate) fn the_lister_has_missed_a_delete(seed: u64) {
-    let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+    let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.put(B, "v", All, &[]);
     let deleted = fixture.ask(B, fixture.to_write(None, Quorum), &[A]);
     assert!(matches!(deleted, Some(Outcome::Written(_))), "{deleted:?}");
@@ -50,7 +50,7 @@ pub(crate) fn the_lister_has_missed_a_delete(seed: u64) {
 /// One replica has not synced the put, so a crash could still undo it there. A listing at all replicas must wait for
 /// that sync, even if that replica sends only a digest and so has no records to check.
 pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
-    let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+    let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
     fixture.world.hosts[B].disk.mode = SyncMode::Slow(400_000);
     fixture.put(A, "v", One, &[]);
     let want = WANTS[seed as usize % WANTS.len()];
@@ -63,7 +63,7 @@ pub(crate) fn a_put_waits_for_the_disk_of_one_replica(seed: u64) {
 /// quorum must still be answered promptly, with the help of the other replica.
 pub(crate) fn a_replica_hears_nothing(seed: u64) {
     for deaf in [B, SOURCE] {
-        let mut fixture = Fixture::upgraded(seed, &[A, B, SOURCE]);
+        let mut fixture = Fixture::new(seed, &[A, B, SOURCE]);
         fixture.put(A, "v", All, &[]);
         fixture.world.network.cut(A, deaf);
         let want = WANTS[seed as usize % WANTS.len()];

@@ -2,8 +2,9 @@
 //! and `c`, the second `a` and `d`. The *coordinator* is the node that runs the transaction.
 
 use torc_core::base::id::GroupId;
-use torc_core::cluster;
-use torc_redis::Reply;
+use torc_core::cluster::{self, Copies, Replicas};
+use torc_core::model::command::{Call, Command, Options};
+use torc_redis::{JobBuilder, Reply};
 use torc_txn::slots::SLOTS;
 
 use crate::scenarios::fixture::{Fixture, id};
@@ -82,4 +83,65 @@ pub(crate) fn a_coordinator_dies_with_its_locks(seed: u64) {
         nodes.all(|node| !node.is_reachable(id(coordinator)))
     });
     assert_eq!(fixture.reply_within(100, hosts[0], "DEL b d"), Some(Reply::Integer(0)));
+}
+
+/// Locks end with their leader's term. So a leader must step down between two transactions over all slots, or those
+/// would be aborted again and again while one group after another moves.
+pub(crate) fn a_leader_moves_away_among_wide_locks(seed: u64) {
+    let (mut fixture, coordinator, hosts) = two_groups(seed);
+    let (leader, group) = fixture.leaders().remove(0);
+    let replicas = hosts.into_iter().filter(|host| *host != leader).map(id).collect();
+    let place = fixture.cluster().place_of_group(group.id).expect("it is placed");
+    let goals = vec![(
+        place,
+        Copies {
+            replicas,
+            fallbacks: Replicas::new(),
+        },
+    )];
+    let view = |fixture: &Fixture| fixture.node(leader).groups().remove(0);
+    let leads = |fixture: &Fixture| view(fixture).copy.is_some_and(|copy| copy.is_leading);
+    let flush = fixture.send_line(coordinator, "FLUSHDB");
+    fixture.until(|fixture| view(fixture).locks > 0);
+    fixture.world.pause(coordinator, 1_300_000);
+    fixture.decide(|expected| cluster::Command::Plan { expected, goals });
+    fixture.pass_ms(1_200);
+    assert!(leads(&fixture), "it has stepped down under the lock");
+    fixture.until(|fixture| !leads(fixture) && fixture.reply_to(flush).is_some());
+}
+
+/// A transaction flushes the bucket and writes its keys again. A scan must show those keys, even if it locks one group
+/// before the flush and the other after it.
+pub(crate) fn a_scan_meets_a_flush(seed: u64) {
+    let (mut fixture, coordinator, _) = two_groups(seed);
+    fixture.run_line(coordinator, "MSET b 0 d 0");
+    let whole_page = fixture.run_line(coordinator, "SCAN 0");
+    for (scanner, _) in fixture.leaders() {
+        // The flush reaches the scanner's own group last, and a scan reaches that group first.
+        fixture.world.network.slow_down(scanner, 5_000);
+        let mut flush = JobBuilder::transaction(&[]);
+        flush.push(["FLUSHDB"]);
+        flush.push(["MSET", "b", "1", "d", "1"]);
+        let call = Call {
+            bucket: STRONG,
+            job: flush.finish(),
+            wait_ms: 0,
+            options: Options::default(),
+        };
+        let flush = fixture
+            .world
+            .request(coordinator, Command::Call(call))
+            .expect("the host runs");
+        let mut scans = Vec::new();
+        while !fixture.outcomes.contains_key(&flush) {
+            scans.push(fixture.send_line(scanner, "SCAN 0"));
+            fixture.pass_ms(4);
+        }
+        assert!(fixture.reply_to(flush).is_some(), "the flush has failed");
+        fixture.until(|fixture| scans.iter().all(|scan| fixture.outcomes.contains_key(scan)));
+        for scan in scans {
+            assert_eq!(fixture.reply_to(scan).as_ref(), Some(&whole_page));
+        }
+        fixture.world.network.slow_down(scanner, 0);
+    }
 }

@@ -49,6 +49,36 @@ pub(crate) fn the_voters_are_lost_while_a_replica_leaves(seed: u64) {
     assert_eq!(fixture.get(B, All, &[]), ["v"]);
 }
 
+/// A node has the snapshot of a rescue, and no message from the new leader yet. It must offer no second rescue, or two
+/// groups would decide.
+pub(crate) fn a_node_hears_of_a_rescue_and_of_no_leader(seed: u64) {
+    let mut fixture = Fixture::new(seed, &[A]);
+    VOTERS.for_each(|voter| fixture.world.destroy(voter));
+    fixture.pass_ms(15_000);
+    assert!(fixture.node(B).rescue_plan().is_ok());
+    fixture.keep_news_from(&[B]);
+    fixture.world.step(A, Input::Rescue(VOTERS.map(id).collect()));
+    fixture.pass_ms(100);
+    let snapshot = fixture.node(A).snapshot();
+    fixture.world.step(B, Input::Snapshot(Box::new(snapshot)));
+    fixture.pass_ms(100);
+    assert!(fixture.node(B).ring().cluster().was_removed(id(0)));
+    assert!(fixture.node(B).rescue_plan().is_err());
+}
+
+/// Lost messages have made the failure detector patient, and then both peers are lost. The operator can remove them
+/// only once the survivor calls them dead, which must not take minutes.
+pub(crate) fn a_survivor_has_had_a_bad_network(seed: u64) {
+    let mut fixture = Fixture::founded(seed, 3, 3);
+    fixture.world.network.plan.loss = 700;
+    fixture.pass_ms(60_000);
+    fixture.world.network.calm();
+    fixture.until(|fixture| fixture.node(0).liveness_view().away.is_empty());
+    (1..3).for_each(|host| fixture.world.destroy(host));
+    fixture.pass_ms(120_000);
+    assert_eq!(fixture.node(0).liveness_view().dead.len(), 2);
+}
+
 /// The source is lost, so the target has the last copy. No abort of the move, long absence of the target or other plan
 /// may make the target delete it.
 pub(crate) fn the_only_replica_is_removed_in_a_move(seed: u64) {

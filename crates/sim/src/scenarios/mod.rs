@@ -8,6 +8,7 @@ mod clock_steps;
 mod clock_ties;
 mod copies;
 mod counters;
+mod damage;
 mod fences;
 mod fixture;
 mod full_disks;
@@ -22,14 +23,17 @@ mod paced_groups;
 mod pacing;
 mod redis_port;
 mod repairs;
+mod retries;
 mod scrubs;
 mod slow_disks;
 mod slow_links;
 mod split_bucket;
 mod splits;
 mod stale_reads;
+mod starts;
 mod tombstones;
 mod trims;
+mod upgrade_hold;
 
 use std::panic::catch_unwind;
 
@@ -77,6 +81,9 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     counters::an_expire_comes_after_a_deletion,
     counters::the_owner_of_a_share_misses_its_fold,
     counters::two_replicas_start_a_counter_again,
+    damage::a_damaged_file_ends_with_the_record,
+    damage::a_hint_meets_the_only_copy,
+    damage::the_only_record_of_a_flush_is_damaged,
     fences::a_former_replica_starts_on_a_restored_disk,
     fences::a_late_reader_asks_a_removed_source,
     fences::a_late_reader_asks_the_source,
@@ -94,11 +101,15 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     listings::the_lister_has_missed_a_delete,
     listings::the_lister_has_missed_a_put,
     locks::a_coordinator_dies_with_its_locks,
+    locks::a_leader_moves_away_among_wide_locks,
     locks::a_lock_holds_up_the_first_waiter,
+    locks::a_scan_meets_a_flush,
     machines::each_machine_crashes,
     machines::the_machine_of_the_founder_crashes,
     machines::the_nodes_name_other_machines,
+    members::a_node_hears_of_a_rescue_and_of_no_leader,
     members::a_removed_node_returns,
+    members::a_survivor_has_had_a_bad_network,
     members::all_replicas_and_a_target_are_removed,
     members::the_load_swings_across_the_thresholds,
     members::the_only_replica_is_removed_in_a_move,
@@ -131,6 +142,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     repairs::a_replica_returns_with_a_slow_disk,
     repairs::a_replica_returns_without_trees,
     repairs::buckets_are_dropped_beside_writes,
+    retries::a_fallback_answers_before_the_replica,
     scrubs::a_node_restarts_in_every_pass,
     scrubs::clients_leave_no_time,
     slow_disks::a_burst_meets_healthy_disks,
@@ -146,8 +158,14 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     splits::a_reassignment_comes_too_late,
     stale_reads::a_follower_is_cut_off,
     stale_reads::all_members_lose_power,
+    starts::a_node_starts_with_a_wrong_clock,
+    starts::a_wiped_node_dies_in_its_first_moment,
+    starts::a_wiped_node_is_given_an_old_ring,
+    starts::an_old_disk_loses_the_peers_that_know_better,
+    starts::the_ring_comes_after_the_deadline,
     tombstones::a_copy_stands_still,
     tombstones::a_former_replica_cleans_up_late,
+    tombstones::a_greeting_outlasts_a_collection,
     tombstones::a_hash_is_deleted,
     tombstones::a_hint_outlasts_the_wait,
     tombstones::a_key_is_deleted_after_the_first_walk,
@@ -155,11 +173,17 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     tombstones::a_replica_misses_a_delete_for_long,
     tombstones::a_replica_misses_the_agreement,
     tombstones::a_tombstone_reaches_a_replica_late,
+    tombstones::an_old_disk_delivers_a_hint_to_itself,
+    tombstones::an_old_disk_has_a_hint_of_a_memory_bucket,
     tombstones::the_clocks_jump_within_the_wait,
     tombstones::the_primary_misses_a_field,
     tombstones::the_primary_misses_a_persist,
     tombstones::the_replicas_differ_at_the_first_try,
     trims::a_trim_outlasts_a_split_and_a_leader,
+    upgrade_hold::a_hold_races_with_the_last_restart,
+    upgrade_hold::the_last_old_node_is_removed_right_after_a_hold,
+    upgrade_hold::all_nodes_go_back_and_are_upgraded_again,
+    upgrade_hold::a_hold_ends_after_a_node_has_gone_back,
 ];
 
 /// The scenario that is named `module::function`.

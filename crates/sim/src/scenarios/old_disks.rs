@@ -16,9 +16,7 @@ use crate::world::lifecycle::Death;
 const STRONG: BucketId = BucketId(1);
 
 fn three_nodes(seed: u64) -> Fixture {
-    Fixture::with_setup(seed, 3, Bucket::consistent(STRONG, "strong"), |setup| {
-        setup.has_upkeep = true
-    })
+    Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"))
 }
 
 fn node(fixture: &Fixture, host: usize) -> &Node {

@@ -2,6 +2,7 @@
 //! leaves, no more and no less, and go on at its minimum rate (the floor) when the client leaves none.
 
 use bytes::Bytes;
+use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::cluster::ring::placement_hash;
 use torc_core::cluster::{self, Copies, PartId};
@@ -13,6 +14,8 @@ use torc_core::protocol::work::Work;
 use torc_core::site::background::{BUDGET_MAX, TRANSFERS_FLOOR};
 
 use crate::scenarios::fixture::{BUCKET, Fixture, PLACE, id};
+use crate::setup::Setup;
+use crate::setup::releases::ReleasePlan;
 use crate::world::bandwidth::Bandwidth;
 
 /// The source of the move, and in the next constant its target.
@@ -93,7 +96,7 @@ pub(crate) fn a_move_meets_busy_threads(seed: u64) {
 /// The source is of release 0.3.0, and does not say what rate it can bear. So the move keeps to the floor while the
 /// source has clients.
 pub(crate) fn a_move_comes_from_the_previous_release(seed: u64) {
-    let mut fixture = ready_to_move(seed);
+    let mut fixture = ready_to_move_with(seed, |setup| setup.releases = ReleasePlan::staying_at(features::OF_0_3));
     fixture.world.hosts[GIVES].names_no_rates = true;
     fixture.serve_client(4_000, None);
     let before = fixture.copied();
@@ -154,11 +157,18 @@ pub(crate) fn a_move_ends_although_clients_always_wait(seed: u64) {
 
 /// All partitions but the client's are planned to move, and the target is paused. A page holds one record.
 fn ready_to_move(seed: u64) -> Fixture {
+    ready_to_move_with(seed, |_| {})
+}
+
+fn ready_to_move_with(seed: u64, change: fn(&mut Setup)) -> Fixture {
     let bucket = Bucket {
         n: 1,
         ..Bucket::available(BucketId(1), BUCKET, Conflict::Lww)
     };
-    let mut fixture = Fixture::with_partitions(seed, 3, bucket, 32);
+    let mut fixture = Fixture::with_setup(seed, 3, bucket, |setup| {
+        setup.partitions = 32;
+        change(setup);
+    });
     fixture.gather_at(GIVES);
     fixture.come_to_rest();
     for key in 0..RECORDS {

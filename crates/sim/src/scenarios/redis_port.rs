@@ -3,9 +3,8 @@
 //! directed.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, GroupId, NodeId};
-use torc_core::cluster::{self, Member};
+use torc_core::cluster;
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::{Cause, Outcome};
@@ -22,22 +21,17 @@ use crate::world::lifecycle::Death;
 const NODES: usize = 5;
 const STRONG: BucketId = BucketId(1);
 
-/// A cluster whose members are all upgraded, and the bucket that database 5 will get.
+/// A cluster, and the bucket that database 5 will get.
 fn with_unused_database(seed: u64) -> (Fixture, BucketId) {
     let mut fixture = Fixture::with_bucket(seed, NODES, Bucket::consistent(STRONG, "strong"));
-    for host in 0..NODES {
-        assert!(
-            fixture.world.ring.catalog().named("db.5").is_none(),
-            "not all are upgraded"
-        );
-        let known = fixture.cluster().member(id(host)).expect("it is a member").clone();
-        let id = id(host);
-        let features = features::ALL;
-        let member = Member { features, ..known };
-        fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
-    }
     fixture.pass_ms(1_000);
-    let bucket = fixture.world.ring.catalog().named("db.5").expect("all are upgraded").id;
+    let bucket = fixture
+        .world
+        .ring
+        .catalog()
+        .named("db.5")
+        .expect("its id is reserved")
+        .id;
     (fixture, bucket)
 }
 

@@ -1,12 +1,10 @@
 //! Scenarios of consistent buckets on links so slow that one message takes longer than any timeout.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId};
 use torc_core::base::limits::TIMEOUT_MS_MAX;
 use torc_core::cluster::group_view::GroupView;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{self, Member};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::Options;
 use torc_core::model::outcome::Outcome;
@@ -25,7 +23,7 @@ const VALUE_BYTES: usize = 1_000_000;
 /// A follower's client writes two values, and reads them. Meanwhile an idle group is called at each node. No group
 /// holds an election, no node is doubted, and nothing large is sent twice.
 pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
-    let mut fixture = upgraded(seed);
+    let mut fixture = with_leader(seed);
     let split = Bucket {
         groups: 1,
         ..Bucket::consistent(BucketId(0), "split")
@@ -82,7 +80,7 @@ pub(crate) fn a_large_write_and_its_read_take_long(seed: u64) {
 /// The group's messages stop, while its leader's node keeps its links full with others. Busy links must not excuse the
 /// silence for ever: the followers must elect another leader.
 pub(crate) fn a_leader_falls_silent_on_busy_links(seed: u64) {
-    let mut fixture = upgraded(seed);
+    let mut fixture = with_leader(seed);
     let silent = leader(&fixture);
     fixture.world.network.bandwidth = Some(Bandwidth::new(BYTES_PER_MS));
     for second in 0..20 {
@@ -103,7 +101,7 @@ pub(crate) fn a_leader_falls_silent_on_busy_links(seed: u64) {
 /// A follower has missed more than the logs keep, and each page of its snapshot takes ten seconds. The follower must
 /// catch up, and not give up on slow pages.
 pub(crate) fn each_page_of_a_snapshot_takes_long(seed: u64) {
-    let mut fixture = upgraded(seed);
+    let mut fixture = with_leader(seed);
     let leader = leader(&fixture);
     let value = vec![7; VALUE_BYTES];
     let behind = (leader + 1) % HOSTS;
@@ -129,16 +127,9 @@ pub(crate) fn each_page_of_a_snapshot_takes_long(seed: u64) {
     fixture.until(is_caught_up);
 }
 
-/// Nodes with all features, whose bucket has a leader.
-fn upgraded(seed: u64) -> Fixture {
+/// A cluster whose bucket has a leader.
+fn with_leader(seed: u64) -> Fixture {
     let mut fixture = Fixture::with_bucket(seed, HOSTS, Bucket::consistent(STRONG, "strong"));
-    for id in (0..HOSTS).map(id) {
-        let member = Member {
-            features: features::ALL,
-            ..fixture.cluster().member(id).expect("it is a member").clone()
-        };
-        fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
-    }
     fixture
         .call(0, STRONG, &[b"INCR", b"n"], longest_timeout())
         .expect("a reply");

@@ -1,17 +1,15 @@
-//! The fixture of scenarios with a split bucket, whose keys several Raft groups may share out by hash slot: five nodes
-//! that have all features, and Redis commands as lines.
+//! The fixture of scenarios with a split bucket, whose keys several Raft groups may share out by hash slot: five nodes,
+//! and Redis commands as lines.
 
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::cluster::group_view::GroupView;
-use torc_core::cluster::{self, Member};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::{RedisJob, RedisReplies, Reply};
 use torc_txn::Job;
 
-use crate::scenarios::fixture::{Fixture, id};
+use crate::scenarios::fixture::Fixture;
 
 pub(super) const STRONG: BucketId = BucketId(1);
 pub(super) const NODES: usize = 5;
@@ -24,19 +22,7 @@ impl Fixture {
             n,
             ..Bucket::consistent(STRONG, "strong")
         };
-        let mut fixture = Self::with_partitions(seed, NODES, bucket, 16);
-        for id in (0..NODES).map(id) {
-            let member = Member {
-                features: features::ALL,
-                ..fixture
-                    .cluster()
-                    .member(id)
-                    .expect("it has founded the cluster")
-                    .clone()
-            };
-            fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
-        }
-        fixture
+        Self::with_partitions(seed, NODES, bucket, 16)
     }
 
     /// Each group's leader with its view, in the order of their slots.

@@ -46,6 +46,7 @@ pub(crate) fn a_reassignment_comes_too_late(seed: u64) {
     fixture.propose(|_| cluster::Command::ReassignSplit { child, avoided });
 
     fixture.pass_ms(5_000);
+    assert!(fixture.cluster().slot_group(child).is_some(), "the child was replaced");
     assert_eq!(
         fixture.call(0, STRONG, &[b"INCR", KEY], Options::default()),
         Some(Reply::Integer(2))

@@ -5,11 +5,10 @@
 //! replicas agree. A hash has a record for each field, and a *head* record that holds its expiry or deletion.
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
-use torc_core::cluster::{self, Member, Stage};
-use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::cluster::{self, Stage};
+use torc_core::model::bucket::{Bucket, Conflict, Durability, StorageClass};
 use torc_core::model::command::{Command, PutContext};
 use torc_core::model::keyspace::{ExpireIf, Update};
 use torc_core::model::outcome::Outcome;
@@ -20,6 +19,7 @@ use torc_core::protocol::work::Work;
 use crate::scenarios::fixture::{A, B, BUCKET, Fixture, SOURCE, TARGET, goal, id};
 use crate::world::clock::EPOCH_MS;
 use crate::world::disk::SyncMode;
+use crate::world::lifecycle::Death;
 
 /// Just less than the wait of 185 s, in seconds.
 const TOO_SOON_S: u64 = 180;
@@ -28,7 +28,7 @@ const THEN_S: u64 = 70;
 
 /// The tombstone's timestamp is already old when the second replica gets it. The wait must count from that moment.
 pub(crate) fn a_tombstone_reaches_a_replica_late(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     delete_at_the_primary_alone(&mut fixture, |fixture| fixture.world.network.cut(A, B));
     fixture.pass_ms(65_000);
     fixture.world.network.repair(A, B);
@@ -44,7 +44,7 @@ pub(crate) fn a_tombstone_reaches_a_replica_late(seed: u64) {
 /// A replica with the old value is down for longer than the wait. The tombstone must stay, so that the value does not
 /// come back with that replica.
 pub(crate) fn a_replica_misses_a_delete_for_long(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     delete_at_the_primary_alone(&mut fixture, |fixture| fixture.kill(B));
     collect_for(&mut fixture, TOO_SOON_S + THEN_S);
     assert!(fixture.holds(A), "the tombstone outlasts the value");
@@ -55,7 +55,7 @@ pub(crate) fn a_replica_misses_a_delete_for_long(seed: u64) {
 /// A stand-in node keeps the old value as a *hint* (a write for a replica that was down) for longer than the wait. Its
 /// delivery must not bring the value back, and the tombstone must go one wait later.
 pub(crate) fn a_hint_outlasts_the_wait(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     fixture.decide(goal(&[A, B], &[TARGET]));
     fixture.world.pause_work(TARGET, Work::Hints, true);
     fixture.kill(B);
@@ -70,10 +70,80 @@ pub(crate) fn a_hint_outlasts_the_wait(seed: u64) {
     assert_goes_after_the_wait(&mut fixture);
 }
 
+/// Hints are on disk, also those of a memory bucket. The fallback must drop its old hint, and not deliver it again.
+pub(crate) fn an_old_disk_has_a_hint_of_a_memory_bucket(seed: u64) {
+    assert_old_hint_stays_deleted(with_hint_of_memory_bucket(seed));
+}
+
+/// The fallback has become a replica, and delivers the old hint to itself before a peer tells it that its disk is old.
+/// It must then remove the value from memory.
+pub(crate) fn an_old_disk_delivers_a_hint_to_itself(seed: u64) {
+    let mut fixture = with_hint_of_memory_bucket(seed);
+    fixture.decide(goal(&[A, TARGET], &[]));
+    fixture.until(|fixture| !fixture.part().replicas.contains(&id(B)));
+    fixture.pass_ms(3_000);
+    assert_old_hint_stays_deleted(fixture);
+}
+
+/// `TARGET` has a hint for `B`, and its delivery of hints is paused.
+fn with_hint_of_memory_bucket(seed: u64) -> Fixture {
+    let bucket = Bucket {
+        storage: StorageClass::Memory,
+        durability: Durability::Buffered,
+        ..Bucket::available(BucketId(1), BUCKET, Conflict::Siblings)
+    };
+    let mut fixture = Fixture::with_replicas(seed, &[A, B], bucket);
+    fixture.decide(goal(&[A, B], &[TARGET]));
+    fixture.world.pause_work(TARGET, Work::Hints, true);
+    fixture.kill(B);
+    fixture.is_strict = false;
+    fixture.put(A, "v", All, &[]);
+    fixture.start(B);
+    fixture
+}
+
+/// Copies the disk of `TARGET`, deletes and collects the key, and restores the copy while `TARGET` reaches nobody.
+fn assert_old_hint_stays_deleted(mut fixture: Fixture) {
+    assert_eq!(fixture.world.hosts[TARGET].disk.hints(), 1);
+    fixture.world.hosts[TARGET].copy = Some(fixture.world.hosts[TARGET].disk.copy());
+    fixture.world.pause_work(TARGET, Work::Hints, false);
+    fixture.until(|fixture| fixture.world.hosts[TARGET].disk.hints() == 0);
+    fixture.ask(A, fixture.to_write(None, All), &[]);
+    collect_for(&mut fixture, TOO_SOON_S + THEN_S);
+    assert!(!fixture.holds(A), "not collected");
+    fixture.world.isolate(TARGET);
+    fixture.world.kill(TARGET, Death::Restore, 0);
+    fixture.pass_ms(10_000);
+    fixture.world.end_isolation();
+    fixture.pass_ms(20_000);
+    assert!(fixture.get(A, All, &[]).is_empty(), "the value is back");
+}
+
+/// A late copy of a greeting lacks the promises that its sender has given to tombstone GC since. The sender must not be
+/// told that its disk is old.
+pub(crate) fn a_greeting_outlasts_a_collection(seed: u64) {
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
+    fixture.put(A, "v", All, &[]);
+    fixture.ask(A, fixture.to_write(None, All), &[]);
+    collect_for(&mut fixture, TOO_SOON_S - 10);
+    fixture.world.disconnect(A, B);
+    fixture.pass_ms(2_100);
+    fixture.world.network.slow_down(B, (THEN_S + 11) * 1_000_000);
+    fixture.world.connect(A, B);
+    fixture.pass_ms(50);
+    fixture.world.network.slow_down(B, 0);
+    collect_for(&mut fixture, THEN_S + 10);
+    assert!(!fixture.holds(A), "not collected");
+    let until_us = fixture.world.now_us + 2_000_000;
+    while fixture.world.advance(until_us).is_some() {
+        assert!(!fixture.node(B).is_settling(), "its disk is taken for an old one");
+    }
+}
+
 /// The copying of the partition to a new replica is paused. The partial copy may hold the deleted value, and tombstone
 /// GC does not ask that node, so the tombstone must stay.
 pub(crate) fn a_copy_stands_still(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     fixture.put(A, "v", All, &[]);
     fixture.world.pause_work(SOURCE, Work::Transfers, true);
     fixture.decide(goal(&[A, SOURCE], &[]));
@@ -86,7 +156,7 @@ pub(crate) fn a_copy_stands_still(seed: u64) {
 /// A node that began to copy the partition holds the value until it has deleted that copy. The tombstone must stay
 /// until then.
 pub(crate) fn a_former_replica_cleans_up_late(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     fixture.put(A, "v", All, &[]);
     fixture.decide(goal(&[A, SOURCE], &[]));
     fixture.until_known(Stage::Joining, &[A]);
@@ -106,7 +176,7 @@ pub(crate) fn a_former_replica_cleans_up_late(seed: u64) {
 /// A copy of the field may be in flight when the field is collected, and only the head hides it. So the head must stay
 /// for another wait.
 pub(crate) fn a_hash_is_deleted(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Lww);
+    let mut fixture = two_replicas(seed, Conflict::Lww);
     fixture.update(A, set_a_field(), One);
     fixture.update(A, Update::Del, One);
     let field = fixture.name().with_sort_key(b"\x01f");
@@ -119,7 +189,7 @@ pub(crate) fn a_hash_is_deleted(seed: u64) {
 /// The primary has missed a `PERSIST`, so by its copy of the head the hash has long expired. The field is live, and
 /// must not be collected.
 pub(crate) fn the_primary_misses_a_persist(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Lww);
+    let mut fixture = two_replicas(seed, Conflict::Lww);
     fixture.update(A, set_a_field(), One);
     let at = Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 30_000);
     let condition = ExpireIf::Always;
@@ -140,7 +210,7 @@ pub(crate) fn the_primary_misses_a_persist(seed: u64) {
 
 /// The first walk has found the partition empty, and no operator asks for another. A later tombstone must still go.
 pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     fixture.pass_ms(70_000);
     fixture.put(A, "v", All, &[]);
     fixture.ask(A, fixture.to_write(None, All), &[]);
@@ -151,7 +221,7 @@ pub(crate) fn a_key_is_deleted_after_the_first_walk(seed: u64) {
 /// All clocks jump an hour ahead, and back a minute later. The hash looks expired for less than the whole wait, so its
 /// field must not be collected.
 pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Lww);
+    let mut fixture = two_replicas(seed, Conflict::Lww);
     fixture.update(A, set_a_field(), One);
     let at = Wall(EPOCH_MS + fixture.world.now_us / 1_000 + 600_000);
     let condition = ExpireIf::Always;
@@ -169,7 +239,7 @@ pub(crate) fn the_clocks_jump_within_the_wait(seed: u64) {
 /// The primary knows nothing of the second field of a deleted hash. Only the head hides that field, so the head must
 /// stay.
 pub(crate) fn the_primary_misses_a_field(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Lww);
+    let mut fixture = two_replicas(seed, Conflict::Lww);
     fixture.update(A, set_a_field(), One);
     fixture.kill(A);
     fixture.update(B, Update::HashSet(vec![("g".into(), "v".into())]), One);
@@ -184,7 +254,7 @@ pub(crate) fn the_primary_misses_a_field(seed: u64) {
 /// A read repairs the replica after tombstone GC has passed the key, and no operator asks for another walk. The
 /// tombstone must still go.
 pub(crate) fn the_replicas_differ_at_the_first_try(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     fixture.pass_ms(70_000);
     delete_at_the_primary_alone(&mut fixture, |fixture| fixture.world.network.cut(A, B));
     fixture.world.network.repair(A, B);
@@ -202,7 +272,7 @@ pub(crate) fn the_replicas_differ_at_the_first_try(seed: u64) {
 /// not bring it back at once, as if that replica were only late. But it must in the end, or the two could never agree
 /// again.
 pub(crate) fn a_replica_misses_the_agreement(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Siblings);
+    let mut fixture = two_replicas(seed, Conflict::Siblings);
     for host in [A, B] {
         fixture.world.pause_work(host, Work::AntiEntropy, false);
     }
@@ -225,7 +295,7 @@ pub(crate) fn a_replica_misses_the_agreement(seed: u64) {
 /// The second replica misses the order to collect an expired counter. The key's next life gets an expiry of its own,
 /// which replaces the one that hid the old count.
 pub(crate) fn a_replica_keeps_an_expired_counter(seed: u64) {
-    let mut fixture = upgraded(seed, Conflict::Merge);
+    let mut fixture = two_replicas(seed, Conflict::Merge);
     let expires_at = Some(fixture.wall_after_ms(100));
     fixture.update(A, Update::Incr { by: 1, expires_at }, All);
     cut_off_after_agreeing(&mut fixture);
@@ -252,22 +322,9 @@ fn cut_off_after_agreeing(fixture: &mut Fixture) {
     fixture.world.network.cut(A, B);
 }
 
-/// The replicas are `A` and `B`, and all members have all features.
-fn upgraded(seed: u64, conflict: Conflict) -> Fixture {
-    let bucket = Bucket {
-        n: 2,
-        ..Bucket::available(BucketId(1), BUCKET, conflict)
-    };
-    let mut fixture = Fixture::with_bucket(seed, TARGET + 1, bucket);
-    for id in (0..=TARGET).map(id) {
-        let member = Member {
-            features: features::ALL,
-            ..fixture.cluster().member(id).expect("it is a member").clone()
-        };
-        fixture.decide(|expected| cluster::Command::Describe { expected, id, member });
-    }
-    fixture.move_to(&[A, B]);
-    fixture
+/// The replicas are `A` and `B`.
+fn two_replicas(seed: u64, conflict: Conflict) -> Fixture {
+    Fixture::with_replicas(seed, &[A, B], Bucket::available(BucketId(1), BUCKET, conflict))
 }
 
 /// Both replicas get a value, and the second one misses its delete.

@@ -1,5 +1,6 @@
 //! The planted bugs of all crates, each with the checks of the simulator that its row names.
 
+use torc_core::base::features;
 use torc_txn::mutants::Hunter;
 
 use crate::checkers::Violation;
@@ -7,7 +8,8 @@ use crate::fuzzing::claims;
 use crate::gossip::rules;
 use crate::run::run;
 use crate::scenarios;
-use crate::setup::kinds::KINDS;
+use crate::setup::Setup;
+use crate::setup::kinds::RunKind;
 
 /// A planted bug, by its crate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,9 +57,17 @@ fn resolve<M: Copy>(rows: &[(M, &[Hunter])], bug_of: fn(M) -> Bug) -> Vec<(Bug, 
 fn check_of(hunter: &Hunter) -> Option<Check> {
     match *hunter {
         Hunter::Run(name) => {
-            let row = KINDS.iter().find(|row| row.name == name);
-            let kind = row.unwrap_or_else(|| panic!("no kind of run is named {name}")).kind;
+            let kind = kind_named(name);
             Some(Box::new(move |seed| run(kind.seed(seed), 0).violation))
+        }
+        Hunter::OldRun(name) => {
+            let kind = kind_named(name);
+            assert!(kind.may_begin_at_0_3(), "no run of {name} begins at 0.3.0");
+            Some(Box::new(move |number| {
+                let mut seeds =
+                    (kind.seed(0)..).filter(|seed| Setup::draw(*seed).releases.first_features == features::OF_0_3);
+                run(seeds.nth(number as usize)?, 0).violation
+            }))
         }
         Hunter::Scenario(name) => {
             let scenario = scenarios::find(name).unwrap_or_else(|| panic!("no scenario is named {name}"));
@@ -67,6 +77,10 @@ fn check_of(hunter: &Hunter) -> Option<Check> {
         Hunter::ContextFuzzer => Some(Box::new(|seed| claims::check(seed).err())),
         Hunter::UnitTest => None,
     }
+}
+
+fn kind_named(name: &str) -> RunKind {
+    RunKind::named(name).unwrap_or_else(|| panic!("no kind of run is named {name}"))
 }
 
 #[cfg(test)]

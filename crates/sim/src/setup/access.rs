@@ -9,9 +9,8 @@ use crate::setup::{FaultKind, Setup};
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 90;
-/// The stream that decides whether a run begins with one node. Of many numbers, this one picks none of the seeds that
-/// tests have saved.
-const ALONE_STREAM: u64 = 97;
+/// The stream that decides whether a run begins with one node.
+const ALONE_STREAM: u64 = 103;
 /// The runs that begin with one node, in percent.
 const ALONE_PERCENT: u64 = 15;
 /// Names that are prefixes of one another, so that a grant which matches too much shows.

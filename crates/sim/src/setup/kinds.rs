@@ -1,7 +1,7 @@
 //! The kinds of run, and the range of seeds of each. All other code asks for a seed's [`RunKind`] and never compares
 //! the seed with a bound, so [`KINDS`] lists everything that a search has to sweep.
 //!
-//! Regression tests and `mutant_seeds.txt` name seeds by number. Never move a range; give a new kind unused seeds.
+//! `failed_seeds.txt` names seeds by number. Never move a range; give a new kind unused seeds.
 
 use std::ops::Range;
 
@@ -9,8 +9,7 @@ use std::ops::Range;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RunKind {
     Available,
-    Upgraded,
-    Upgrading,
+    TombstoneGc,
     Merging,
     Backlog,
     Moves,
@@ -66,25 +65,17 @@ pub static KINDS: &[KindRow] = &[
         kind: RunKind::Available,
         name: "available",
         seeds: 0..1_000_000_000,
-        search_seeds: 5_000,
+        search_seeds: 6_000,
         plain_sweep_percent: 100,
         description: "available buckets, with any mix of faults and ring changes",
     },
     KindRow {
-        kind: RunKind::Upgraded,
-        name: "upgraded",
-        seeds: 100_000_000..200_000_000,
+        kind: RunKind::TombstoneGc,
+        name: "tombstone-gc",
+        seeds: 100_000_000..300_000_000,
         search_seeds: 2_500,
-        plain_sweep_percent: 50,
-        description: "available buckets whose members all have the feature UPKEEP; half with tombstone GC",
-    },
-    KindRow {
-        kind: RunKind::Upgrading,
-        name: "upgrading",
-        seeds: 200_000_000..300_000_000,
-        search_seeds: 1_000,
-        plain_sweep_percent: 20,
-        description: "members get UPKEEP and batches one by one, during faults and tombstone GC",
+        plain_sweep_percent: 40,
+        description: "available buckets whose keys are deleted and collected under faults",
     },
     KindRow {
         kind: RunKind::Merging,
@@ -99,7 +90,7 @@ pub static KINDS: &[KindRow] = &[
         name: "backlog",
         seeds: 900_000_000..1_000_000_000,
         search_seeds: 1_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "slow disks and tiny write backlogs, so that nodes refuse or delay writes",
     },
     KindRow {
@@ -107,7 +98,7 @@ pub static KINDS: &[KindRow] = &[
         name: "moves",
         seeds: 1_000_000_000..2_000_000_000,
         search_seeds: 5_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 20,
         description: "partitions move under all faults",
     },
     KindRow {
@@ -115,7 +106,7 @@ pub static KINDS: &[KindRow] = &[
         name: "shared-machines",
         seeds: 1_200_000_000..1_250_000_000,
         search_seeds: 2_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "partitions move, and two nodes share each machine and crash with it",
     },
     KindRow {
@@ -123,7 +114,7 @@ pub static KINDS: &[KindRow] = &[
         name: "moves-with-backlog",
         seeds: 1_300_000_000..1_400_000_000,
         search_seeds: 1_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "partitions move, with slow disks and tiny write backlogs",
     },
     KindRow {
@@ -131,7 +122,7 @@ pub static KINDS: &[KindRow] = &[
         name: "queued-writes",
         seeds: 1_400_000_000..1_500_000_000,
         search_seeds: 1_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "partitions move while writes wait in the stores' queues, where no scan finds them",
     },
     KindRow {
@@ -139,7 +130,7 @@ pub static KINDS: &[KindRow] = &[
         name: "moves-with-gc",
         seeds: 1_500_000_000..1_900_000_000,
         search_seeds: 2_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "partitions move under all faults while keys are deleted and collected",
     },
     KindRow {
@@ -147,7 +138,7 @@ pub static KINDS: &[KindRow] = &[
         name: "overtaken-writes",
         seeds: 1_900_000_000..2_000_000_000,
         search_seeds: 1_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "keys are deleted and collected while older writes are still in the network",
     },
     KindRow {
@@ -155,7 +146,7 @@ pub static KINDS: &[KindRow] = &[
         name: "ring-only",
         seeds: 2_000_000_000..3_000_000_000,
         search_seeds: 1_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "the ring changes under the hot-key workload, and nothing else goes wrong",
     },
     KindRow {
@@ -163,7 +154,7 @@ pub static KINDS: &[KindRow] = &[
         name: "consistent",
         seeds: 3_000_000_000..3_900_000_000,
         search_seeds: 5_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 50,
         description: "a consistent bucket with one Raft group",
     },
     KindRow {
@@ -187,7 +178,7 @@ pub static KINDS: &[KindRow] = &[
         name: "access-with-downgrades",
         seeds: 4_500_000_000..5_000_000_000,
         search_seeds: 5_000,
-        plain_sweep_percent: 0,
+        plain_sweep_percent: 3,
         description: "access control, and nodes go back to plain links while the cluster is being secured",
     },
     KindRow {
@@ -287,6 +278,12 @@ impl RunKind {
                 | Self::MovesWithGc
                 | Self::OvertakenWrites
         )
+    }
+
+    /// False if the run needs what release 0.3.0 lacked: merging, etcd's API, machines, or the recovery of splits.
+    #[must_use]
+    pub fn may_begin_at_0_3(self) -> bool {
+        !matches!(self, Self::Merging | Self::Etcd | Self::SharedMachines) && !self.is_split()
     }
 
     /// True if the run secures a cluster and changes its users.

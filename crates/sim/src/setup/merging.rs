@@ -30,7 +30,6 @@ impl Setup {
         self.nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 4, 5]);
         self.dcs = 1;
         self.partitions = rng.pick(&[1, 1, 4]);
-        self.has_upkeep = true;
         self.has_abandoned_keys = false;
         self.load.clients = 0;
         self.load.keys = 0;

@@ -1,13 +1,14 @@
 //! The setup of a run, drawn from its seed before it begins: the cluster, its buckets, how its network, disks and
 //! clocks behave, which faults strike, and what the clients do.
 //!
-//! Saved seeds depend on the order and the number of draws from each random stream. A new choice takes a new stream.
+//! A new choice takes a new random stream, so that it leaves the other choices of each seed as they are.
 
 pub(crate) mod access;
 pub(crate) mod consistent;
 mod delayed_writes;
 pub mod kinds;
 pub(crate) mod merging;
+pub mod releases;
 pub mod ring_changes;
 
 use torc_core::base::id::BucketId;
@@ -21,15 +22,15 @@ use crate::setup::access::AccessPlan;
 use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
 use crate::setup::merging::MergingPlan;
+use crate::setup::releases::ReleasePlan;
 use crate::setup::ring_changes::RingPlan;
 
 /// Runs in which one host restarts in quick succession, in percent.
 const RESTARTS_PERCENT: u64 = 8;
 
-/// The numbers of the seed's random streams, one for each choice. This one is for clears (FLUSHDB), and was chosen
-/// because it leaves the runs of the regression seeds unchanged.
-const CLEARS_STREAM: u64 = 272;
-
+/// The numbers of the seed's random streams, one for each choice.
+const CLEARS_STREAM: u64 = 102;
+const QUICK_PATHS_STREAM: u64 = 101;
 const FAILING_READS_STREAM: u64 = 15;
 const READS_FIRST_STREAM: u64 = 72;
 const DATA_CENTRES_STREAM: u64 = 18;
@@ -160,9 +161,9 @@ pub struct Setup {
     pub dcs: usize,
     /// How many consecutive hosts share a machine; mostly 1.
     pub nodes_per_machine: usize,
-    /// The members have the feature flag `UPKEEP`, which turns on newer messages of background work, whatever else the
-    /// run is about.
-    pub has_upkeep: bool,
+    pub releases: ReleasePlan,
+    /// The stores have no record cached, so nodes decline every quick path that needs one.
+    pub declines_quick_paths: bool,
     /// The number of the ring's partitions.
     pub partitions: u32,
     /// In runs with available buckets, the first keeps siblings, and in the second the last write wins.
@@ -217,6 +218,12 @@ impl Setup {
     /// Draws the setup of a seed.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
+        let mut setup = Self::draw_for_present_release(seed);
+        setup.releases = setup.draw_releases();
+        setup
+    }
+
+    fn draw_for_present_release(seed: u64) -> Self {
         let kind = RunKind::of(seed);
         let mut rng = Rng::new(seed, 1);
         let nodes = rng.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]);
@@ -236,11 +243,10 @@ impl Setup {
         }
         let mut contexts = Rng::new(seed, 11);
         let mut tombstone_gc = Rng::new(seed, 7);
-        let has_upkeep = kind == RunKind::Upgraded;
         let is_about_gc = matches!(
             kind,
-            RunKind::Upgrading | RunKind::MovesWithGc | RunKind::OvertakenWrites
-        ) || (has_upkeep && seed.is_multiple_of(2));
+            RunKind::TombstoneGc | RunKind::MovesWithGc | RunKind::OvertakenWrites
+        );
         let tombstone_gc = (tombstone_gc.percent(15) || is_about_gc).then(|| GcPlan {
             every_us: tombstone_gc.pick(&[2_000_000, 10_000_000]),
             faulty_us: tombstone_gc.between(200, 600) * 1_000_000,
@@ -260,7 +266,8 @@ impl Setup {
             nodes,
             dcs: draw_data_centres(seed, nodes),
             nodes_per_machine: if kind == RunKind::SharedMachines { 2 } else { 1 },
-            has_upkeep,
+            releases: ReleasePlan::PRESENT,
+            declines_quick_paths: Rng::new(seed, QUICK_PATHS_STREAM).percent(15),
             partitions: rng.pick(&[1, 4, 16]),
             buckets: vec![
                 draw_bucket(1, "default", Conflict::Siblings, &mut rng),

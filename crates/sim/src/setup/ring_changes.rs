@@ -14,9 +14,8 @@ use crate::setup::{FaultKind, Setup, draw_network};
 /// The numbers of two separate random streams, so that these choices shift no other draws.
 const RING_STREAM: u64 = 31;
 const MOVING_STREAM: u64 = 34;
-/// The stream that decides whether a run favours [`Action::GiveUp`]. Of many numbers, this one favours none of
-/// the seeds that tests have saved.
-const GIVING_UP_STREAM: u64 = 284;
+/// The stream that decides whether a run favours [`Action::GiveUp`].
+const GIVING_UP_STREAM: u64 = 104;
 /// About how long the failure detectors take to call a host dead that is cut off, in microseconds.
 const CALLED_DEAD_US: u64 = 15_000_000;
 /// The n that checkers assume in runs in which n changes. Quorums given by name (`one`, `quorum`, `all`) that overlap

@@ -2,17 +2,16 @@
 //! it is answered, deletes what the answer names, sometimes repeats the put once more, and never touches the key again.
 //! So no later write hides a resurrected value.
 
-use torc_core::base::id::{ClientRequestId, RequestId};
-use torc_core::model::causality::{ClientContext, Value};
-use torc_core::model::command::{self, Command, Options, PutAction, PutContext, Ttl};
-use torc_core::model::outcome::{Certainty, Outcome};
+use torc_core::base::id::RequestId;
+use torc_core::model::causality::ClientContext;
+use torc_core::model::outcome::Outcome;
 
 use crate::checkers::{Violation, acknowledged, bounds, request_ids};
 use crate::history::History;
 use crate::history::puts::{PutHistory, PutId, WriteFate};
-use crate::history::reads::value_of;
 use crate::rng::Rng;
 use crate::workloads::closed_loop::ClosedLoop;
+use crate::workloads::key_value::put_command;
 use crate::world::World;
 use crate::world::events::Alarm;
 
@@ -125,11 +124,7 @@ impl AbandonedKeys {
         Some(in_time.and_then(|()| match outcome {
             Outcome::Written(written) => self.on_written(client, in_flight.host, &written.context, history, world),
             Outcome::Failed(failure) => {
-                let fate = match failure.certainty {
-                    Certainty::NotApplied => WriteFate::NotApplied,
-                    Certainty::Unknown => WriteFate::Unknown,
-                };
-                self.on_failed(client, fate, history, world);
+                self.on_failed(client, WriteFate::of(failure), history, world);
                 Ok(())
             }
             other => Violation::new("outcomes", format!("a put was answered {other:?}")),
@@ -188,7 +183,7 @@ impl AbandonedKeys {
         };
         let host = self.rng.index(world.hosts.len());
         let sent_us = world.now_us;
-        let Some(request) = world.request(host, command_of(id, history)) else {
+        let Some(request) = world.request(host, put_command(id, TIMEOUT_MS, history)) else {
             self.rest(client, world);
             return;
         };
@@ -237,28 +232,4 @@ fn put_of(phase: Phase) -> Option<PutId> {
         Phase::Left => None,
         Phase::Put(id) | Phase::Delete(id, _) | Phase::Repeat(id) => Some(id),
     }
-}
-
-fn command_of(id: PutId, history: &History) -> Command {
-    let put = &history.puts[id];
-    let action = if put.is_delete {
-        PutAction::Delete
-    } else {
-        PutAction::Value(Value::plain(value_of(id, 0)), Ttl::Never)
-    };
-    Command::Put(command::Put {
-        target: history.keys[put.key].target.clone(),
-        action,
-        context: put.sent.clone().map_or(PutContext::Blind, PutContext::Seen),
-        request: put.request.as_deref().and_then(ClientRequestId::parse),
-        options: Options {
-            read: None,
-            write: Some(put.size),
-            strict: put.strict,
-            stale: false,
-            by_key: false,
-            is_bulk: false,
-            timeout_ms: Some(TIMEOUT_MS as u32),
-        },
-    })
 }

@@ -1,8 +1,9 @@
 //! The bookkeeping of closed-loop clients, which wait for an answer or a timeout before they send their next request.
-//! It draws no random numbers: each workload decides what to send and when.
+//! Each workload decides what to send, and lends its own random stream.
 
 use torc_core::base::id::RequestId;
 
+use crate::rng::Rng;
 use crate::world::World;
 use crate::world::events::{Alarm, Event};
 
@@ -77,5 +78,34 @@ impl<D> ClosedLoop<D> {
     /// True if no client has a request that it has not forgotten.
     pub(crate) fn are_idle(&self) -> bool {
         self.clients.iter().all(|client| client.sent.is_none())
+    }
+}
+
+/// The clients of a consistent bucket. They stop waiting for a slow answer, which is still judged if it comes.
+impl ClosedLoop<()> {
+    /// The setup's clients, which all make their first call at `at_us`.
+    pub(crate) fn calling_from(at_us: u64, world: &mut World) -> Self {
+        let count = world.setup.load.clients;
+        let mut closed_loop = Self::new(count, Alarm::Client);
+        (0..count).for_each(|client| closed_loop.wake_at(client, at_us, world));
+        closed_loop
+    }
+
+    /// True if this alarm is a client's latest, and the phase in which clients work is not over.
+    pub(crate) fn is_call_due(&self, client: usize, wait: u64, world: &World) -> bool {
+        self.is_current(client, wait) && world.now_us < world.setup.hostile_us
+    }
+
+    /// Lets a client wait a while for its answer, or only a moment if no node has taken its request.
+    pub(crate) fn await_answer(&mut self, client: usize, request: Option<RequestId>, rng: &mut Rng, world: &mut World) {
+        self.note_sent(client, request, ());
+        let give_up_after_us = request.map_or(10_000, |_| rng.between(200_000, 2_000_000));
+        self.wake_on_tick(client, give_up_after_us, world);
+    }
+
+    /// Lets a client pause between an answer and its next call.
+    pub(crate) fn think(&mut self, client: usize, rng: &mut Rng, world: &mut World) {
+        let think_us = rng.log_between(10, world.setup.load.think_us_max);
+        self.wake_on_tick(client, think_us, world);
     }
 }

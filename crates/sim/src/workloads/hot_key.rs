@@ -13,6 +13,7 @@ use torc_core::model::keyspace::{KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Certainty, Outcome};
 
 use crate::checkers::{Violation, bounds};
+use crate::excuses::Excuse;
 use crate::rng::Rng;
 use crate::world::World;
 use crate::world::data_centres::answers_of;
@@ -143,6 +144,7 @@ impl HotKeyWorkload {
         } else if !self.updates.is_empty() {
             self.read_back(world);
         } else if world.setup.is_about_the_ring() && world.now_us < MEETING_US && !have_all_met(world) {
+            world.coverage.excuse(Excuse::NodesHaveNotMet);
             self.pause(world);
         } else if world.now_us < self.until_us {
             self.burst(world);

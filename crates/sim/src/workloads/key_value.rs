@@ -12,7 +12,7 @@ use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
     self, Batch, Command, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
 };
-use torc_core::model::outcome::{Certainty, Failure, Found, Listed, Outcome};
+use torc_core::model::outcome::{Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
 
 use crate::checkers::acknowledged::BatchPart;
@@ -288,11 +288,7 @@ impl KeyValueClients {
     }
 
     fn on_failed(&mut self, client: usize, id: PutId, failure: &Failure, history: &mut History, world: &World) {
-        let fate = match failure.certainty {
-            Certainty::NotApplied => WriteFate::NotApplied,
-            Certainty::Unknown => WriteFate::Unknown,
-        };
-        history.end(id, fate, None, world);
+        history.end(id, WriteFate::of(failure), None, world);
         self.consider_retry(client, id, history);
     }
 
@@ -322,8 +318,7 @@ impl KeyValueClients {
     fn rest(&mut self, client: usize, world: &mut World) {
         let think_us_max = world.setup.load.think_us_max;
         let think_us = self.rng.log_between(0, think_us_max);
-        let at = (world.now_us + think_us + 1).next_multiple_of(world.setup.load.tick_us);
-        self.closed_loop.wake_at(client, at, world);
+        self.closed_loop.wake_on_tick(client, think_us + 1, world);
     }
 
     fn ask(&mut self, client: usize, history: &mut History, world: &mut World) {
@@ -340,10 +335,9 @@ impl KeyValueClients {
         let ring = Arc::clone(node.ring());
         let timeout_ms = self.rng.pick(&[300_u64, 1_000, 3_000]);
         let (command, parts) = if let Some(id) = self.clients[client].retry.take() {
-            let options = self.put_options(id, timeout_ms, history);
             history.puts[id].attempts += 1;
             history.puts[id].fate = WriteFate::Pending;
-            (put_command(id, options, history), vec![Part::Put(id)])
+            (put_command(id, timeout_ms, history), vec![Part::Put(id)])
         } else if self.rng.percent(6) {
             let count = self.rng.between(2, 5);
             let (commands, parts) = (0..count)
@@ -452,10 +446,7 @@ impl KeyValueClients {
             strict,
             ..PutHistory::new(key, world.now_us)
         });
-        (
-            put_command(id, self.put_options(id, timeout_ms, history), history),
-            Part::Put(id),
-        )
+        (put_command(id, timeout_ms, history), Part::Put(id))
     }
 
     /// A quorum that counts by data centre, now and then where there are several.
@@ -510,23 +501,17 @@ impl KeyValueClients {
             _ => None,
         }
     }
-
-    fn put_options(&self, id: PutId, timeout_ms: u64, history: &History) -> Options {
-        let put = &history.puts[id];
-        Options {
-            read: None,
-            write: Some(put.size),
-            strict: put.strict,
-            stale: false,
-            by_key: false,
-            is_bulk: false,
-            timeout_ms: Some(timeout_ms as u32),
-        }
-    }
 }
 
-fn put_command(id: PutId, options: Options, history: &History) -> Command {
+/// The command for an attempt of a put.
+pub(super) fn put_command(id: PutId, timeout_ms: u64, history: &History) -> Command {
     let put = &history.puts[id];
+    let options = Options {
+        write: Some(put.size),
+        strict: put.strict,
+        timeout_ms: Some(timeout_ms as u32),
+        ..Options::default()
+    };
     let ttl = put.ttl_ms.map_or(Ttl::Never, Ttl::AfterMs);
     let action = if put.is_delete {
         PutAction::Delete

@@ -16,6 +16,7 @@ use torc_core::orders::{RescueEvent, RescueOrder, RescuePlanning};
 use torc_core::protocol::effect::Input;
 
 use crate::coverage::Situation;
+use crate::excuses::Excuse;
 use crate::rng::Rng;
 use crate::setup::FaultKind;
 use crate::setup::ring_changes::{Action, RingPlan};
@@ -164,7 +165,9 @@ impl Operator {
             Action::Lose | Action::GiveUp if !self.may_lose => {}
             // The ring after the next rescue could have a lower version than one that only this host knows, and the
             // checkers follow the highest.
-            Action::Lose | Action::GiveUp if world.is_rescued && !world.is_ring_known_beside(host) => {}
+            Action::Lose | Action::GiveUp if world.is_rescued && !world.is_ring_known_beside(host) => {
+                world.coverage.excuse(Excuse::RescuerSpared);
+            }
             Action::Lose if self.may_go(host, world) => world.destroy(host),
             Action::GiveUp if self.may_go(host, world) && is_never_alone(plan, world) => self.give_up(host, world),
             Action::Leave | Action::Lose | Action::GiveUp => {}
@@ -489,6 +492,7 @@ fn agrees_to_rescue(host: usize, lost: &[NodeId], world: &World) -> bool {
         .cluster_at(host)
         .is_some_and(|known| known.epoch() < world.ring.epoch().number);
     if world.is_rescued && is_behind && world.is_ring_known_beside(host) {
+        world.coverage.excuse(Excuse::RescueNotRepeated);
         return false;
     }
     let is_gone = |node: &NodeId| world.hosts[world.index_of(*node)].standing == Standing::Gone;

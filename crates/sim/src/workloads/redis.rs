@@ -232,8 +232,7 @@ impl RedisClients {
     ) -> Result<(), Violation> {
         let fate = match outcome {
             Outcome::Written(_) => WriteFate::Acknowledged,
-            Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => WriteFate::NotApplied,
-            Outcome::Failed(_) => WriteFate::Unknown,
+            Outcome::Failed(failure) => WriteFate::of(failure),
             other => return Violation::new("redis", format!("a clear was answered {other:?}")),
         };
         self.end_flush(client, flush, fate, history, world);

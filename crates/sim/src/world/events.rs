@@ -32,6 +32,8 @@ pub(crate) enum Event {
     Link(LinkNews),
     /// A node ends, because it knows that it was removed.
     Dismissed(usize),
+    /// During an upgrade, a host tells the cluster of its new release.
+    AnnounceRelease(usize),
     /// A host starts.
     Boot(usize, u32),
     /// A paused host resumes.

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::handshake::{
     Bootstrap, Hello, JoinDecision, JoinGate, Lesson, Next, Origin, PROTOCOL, Reply, Standing,
@@ -71,12 +70,16 @@ pub(crate) struct Handshakes {
     remotes: BTreeMap<(u32, usize), Remote>,
 }
 
+fn name_of(host: usize) -> String {
+    format!("n{}", host + 1)
+}
+
 /// How a host describes itself.
-pub(super) fn member(host: usize) -> Member {
-    let name = format!("n{}", host + 1);
+pub(super) fn member(host: usize, features: u64) -> Member {
+    let name = name_of(host);
     Member {
         address: format!("{name}:7000").into(),
-        features: features::ALL,
+        features,
         ..Member::named(&name)
     }
 }
@@ -119,7 +122,7 @@ impl World {
     /// A host calls another one, if its ring has a member there.
     pub(super) fn call_member(&mut self, caller: usize, called: usize) {
         let node = self.hosts[caller].node.as_ref();
-        if let Some(id) = node.and_then(|node| node.ring().cluster().named(&member(called).name)) {
+        if let Some(id) = node.and_then(|node| node.ring().cluster().named(&name_of(called))) {
             self.call(caller, called, Some(id));
         }
     }
@@ -181,7 +184,7 @@ impl World {
         let this = &self.hosts[host];
         Hello {
             cluster: "torc".into(),
-            member: member(host),
+            member: member(host, self.setup.releases.features_at(self.now_us)),
             version: PROTOCOL,
             seals: Seals::public().fingerprint(),
             is_tls_only: this.transport == Transport::TlsOnly,

@@ -8,6 +8,7 @@ use torc_core::protocol::effect::{Input, Outbox};
 use torc_core::protocol::work::{PaceChange, Work};
 use torc_core::site::admission::AdmissionLimits;
 
+use crate::excuses::Excuse;
 use crate::languages::journal::Journaling;
 use crate::languages::lists::Lists;
 use crate::setup::kinds::RunKind;
@@ -63,6 +64,7 @@ impl World {
         // Different for every boot of every host; not drawn from an rng, so that it shifts no other draws.
         let nonce = twox_hash::XxHash3_64::oneshot_with_seed(now_us, &[host as u8]) | 1;
         let image = this.disk.boot(nonce);
+        this.disk.has_cache = !self.setup.declines_quick_paths;
         let mut out = Outbox::new();
         let mut languages = torc_txn::Languages::from(torc_redis::Redis::default());
         if self.setup.kind.has_tables() && self.setup.kind.is_split() {
@@ -159,6 +161,8 @@ impl World {
         if (self.setup.ring.is_none() && !is_empty) || self.is_ring_known_beside(host) {
             self.hosts[host].ring_awaited = self.setup.ring.as_ref().map_or(0, |_| self.ring.epoch().number);
             self.kill(host, Death::Restore, down_us);
+        } else {
+            self.coverage.excuse(Excuse::LastDiskWithRing);
         }
     }
 
@@ -324,6 +328,7 @@ impl World {
         self.trace.event(self.now_us, host, || "goes on".into());
         self.hosts[host].is_paused = false;
         self.hosts[host].undisturbed_since_us = self.now_us;
+        self.held_up_until_us = self.held_up_until_us.max(self.now_us);
         self.hosts[host].tick_at_us = u64::MAX;
         self.step(host, Input::Tick);
         while let Some(input) = self.hosts[host].inbox.pop_front() {

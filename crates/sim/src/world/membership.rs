@@ -4,14 +4,13 @@
 
 use std::sync::Arc;
 
-use torc_core::base::features;
 use torc_core::base::id::NodeId;
 use torc_core::cluster::ring::Ring;
 use torc_core::cluster::{Arrival, Cluster, Member, Snapshot};
 use torc_core::protocol::effect::Input;
 
+use crate::excuses::Excuse;
 use crate::setup::Setup;
-use crate::setup::kinds::RunKind;
 use crate::world::data_centres::dc_of;
 use crate::world::events::Event;
 use crate::world::lifecycle::Death;
@@ -34,7 +33,7 @@ pub(crate) enum Standing {
 /// The first state of a setup's cluster, as its Raft group begins with it.
 pub(super) fn founding(setup: &Setup) -> Snapshot {
     let founder = |host| match setup.access {
-        Some(_) => handshakes::member(host),
+        Some(_) => handshakes::member(host, setup.releases.first_features),
         None => member(host, setup),
     };
     let members = (0..setup.nodes).map(founder).collect();
@@ -45,44 +44,20 @@ pub(super) fn founding(setup: &Setup) -> Snapshot {
 fn member(host: usize, setup: &Setup) -> Member {
     let number = host + 1;
     let dcs = setup.dcs;
-    let named = Member::named(&format!("n{number}"));
+    let named = Member {
+        features: setup.releases.first_features,
+        ..Member::named(&format!("n{number}"))
+    };
     if setup.nodes_per_machine > 1 {
         let machine = Some(format!("m{}", host / setup.nodes_per_machine + 1).into());
-        return Member {
-            machine,
-            features: features::ALL,
-            ..named
-        };
+        return Member { machine, ..named };
     }
     Member {
         dc: format!("dc{}", dc_of(host, dcs) + 1).into(),
         // Consecutive hosts of one data centre are in different racks.
         rack: format!("r{}", number / dcs % 3).into(),
-        features: features_of(setup),
         ..named
     }
-}
-
-/// Tombstone GC, writes and collections work differently with and without a feature, and runs must cover both.
-fn features_of(setup: &Setup) -> u64 {
-    if setup.kind.has_tables() || setup.kind.is_split() || setup.merging.is_some() || setup.kind == RunKind::Etcd {
-        return features::ALL;
-    }
-    if setup.kind == RunKind::Upgrading {
-        return features::FEED;
-    }
-    let mut features = features::FEED;
-    if setup.has_upkeep || (setup.tombstone_gc.is_some() && setup.seed % 2 == 1) {
-        features |= features::UPKEEP;
-    }
-    if setup.has_upkeep || setup.seed % 4 != 3 {
-        features |= features::WRITE_BATCHES | features::APPLY_MARKERS | features::ROW_NODES;
-    }
-    // Batches take most gets off the ordinary path, which needs its share of the seeds.
-    if setup.seed % 3 == 1 {
-        features |= features::READ_BATCHES;
-    }
-    features
 }
 
 impl World {
@@ -153,6 +128,7 @@ impl World {
         // As the docs say, an operator starts a wiped member only while a node runs that knows the newest ring.
         let is_moving = self.setup.ring.is_some() && self.now_us < self.setup.hostile_us;
         if is_moving && self.hosts[host].boot > 0 && !self.is_ring_known_beside(host) {
+            self.coverage.excuse(Excuse::WipedNodeWaits);
             return false;
         }
         let mut own = snapshot
@@ -160,9 +136,7 @@ impl World {
             .member(id)
             .cloned()
             .unwrap_or_else(|| member(host, &self.setup));
-        if self.setup.kind == RunKind::Upgrading {
-            own.features |= snapshot.cluster.features();
-        }
+        own.features = self.setup.releases.features_at(self.now_us);
         match snapshot.cluster.admit(&own) {
             Arrival::Known(known) if known == id => {
                 let log = snapshot.log_of(id, self.rng.draw());

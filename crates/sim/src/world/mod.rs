@@ -24,6 +24,7 @@ mod queue;
 pub(crate) mod sending;
 mod storing;
 pub(crate) mod trace;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,6 +90,8 @@ pub(crate) struct World {
     pub has_lost_disk: bool,
     /// The operator has founded the cluster's Raft group again, after it lost its majority.
     pub is_rescued: bool,
+    /// The latest time at which a message of a consistent bucket was lost or overdue, or a node was paused.
+    pub held_up_until_us: u64,
 }
 
 impl World {
@@ -137,10 +140,14 @@ impl World {
             last_boot_us: vec![0; count],
             has_lost_disk: false,
             is_rescued: false,
+            held_up_until_us: 0,
         };
         for index in 0..world.setup.nodes {
             let at = world.rng.between(0, 200_000);
             world.schedule(at, Event::Boot(index, 0));
+        }
+        if let Some(at_us) = world.setup.releases.upgrade_at_us {
+            world.schedule(at_us, Event::AnnounceRelease(0));
         }
         world
     }
@@ -343,6 +350,7 @@ impl World {
                 }
             }
             Event::Link(news) => self.on_link(news),
+            Event::AnnounceRelease(host) => self.announce_release(host),
             Event::Dismissed(host) => self.destroy(host),
             Event::Boot(host, boot) => {
                 if self.is_boot(host, boot) {

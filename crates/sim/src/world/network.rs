@@ -59,17 +59,21 @@ impl Network {
     }
 
     /// After how many microseconds each copy of a message arrives.
-    pub(crate) fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + use<> {
-        let lost = self.cuts.contains(&(from, to)) || self.is_severed(from, to) || !self.ends[from][to].is_up;
+    pub(crate) fn arrivals(&mut self, from: usize, to: usize) -> impl ExactSizeIterator<Item = u64> + Clone + use<> {
         let mut arrivals = [0; 4];
         let mut count = 0;
-        let mut arrives = !lost && !self.rng.per_mille(self.plan.loss);
+        let mut arrives = self.is_open(from, to) && !self.rng.per_mille(self.plan.loss);
         while arrives && count < arrivals.len() {
             arrivals[count] = self.delay_us() + self.slow_us[from] + self.slow_us[to];
             count += 1;
             arrives = self.rng.per_mille(self.plan.duplicates);
         }
         arrivals.into_iter().take(count)
+    }
+
+    /// True if the link carries messages in this direction.
+    pub(crate) fn is_open(&self, from: usize, to: usize) -> bool {
+        self.ends[from][to].is_up && !self.cuts.contains(&(from, to)) && !self.is_severed(from, to)
     }
 
     /// What `host` believes of its connection to `peer`.

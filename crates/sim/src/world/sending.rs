@@ -3,7 +3,7 @@
 use std::iter::repeat_n;
 
 use bytes::{Bytes, BytesMut};
-use torc_core::base::id::NodeId;
+use torc_core::base::id::{CLUSTER_GROUP, NodeId};
 use torc_core::protocol::anti_entropy::AntiEntropyMessage;
 use torc_core::protocol::consistent::{ConsistentMessage, GroupMessage};
 use torc_core::protocol::message::{Envelope, Message, WriteReply, WriteResult};
@@ -49,6 +49,8 @@ impl World {
             Message::AntiEntropy(AntiEntropyMessage::Records { .. }) => self.network.pages_late_us,
             _ => 0,
         };
+        let is_of_bucket =
+            raft_group != Some(CLUSTER_GROUP) && matches!(envelope.message, Message::Consistent(_) | Message::Raft(..));
         let parcel = self.pack(envelope);
         for (&node, parcel) in to.iter().zip(repeat_n(parcel, to.len())) {
             let to = self.index_of(node);
@@ -58,6 +60,9 @@ impl World {
             }
             let at = self.now_us + late_us + u64::from(is_of_group) * self.hosts[to].hears_late_us;
             let arrivals = self.network.arrivals(from, to);
+            if is_of_bucket {
+                self.note_hold_up(from, to, arrivals.clone().min());
+            }
             if self.network.bandwidth.is_some() && arrivals.len() > 0 {
                 self.send_slowly(from, to, parcel.open());
                 continue;
@@ -74,6 +79,17 @@ impl World {
                 self.schedule(at + delay_us, event);
             }
         }
+    }
+
+    /// Notes a message that is late, or lost on a working link. `delay_us` is that of its first copy to arrive.
+    fn note_hold_up(&mut self, from: usize, to: usize, delay_us: Option<u64>) {
+        let (_, usual_us_max) = self.network.plan.delay_us;
+        let until_us = match delay_us {
+            Some(delay_us) if delay_us > usual_us_max => self.now_us + delay_us,
+            None if self.network.is_open(from, to) => self.now_us,
+            _ => return,
+        };
+        self.held_up_until_us = self.held_up_until_us.max(until_us);
     }
 
     fn pack(&self, envelope: Box<Envelope>) -> Parcel {

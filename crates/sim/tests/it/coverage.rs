@@ -1,10 +1,11 @@
-//! Runs meet the situations of operators' orders, and of counters. Only long sweeps check the whole coverage; these
-//! tests show sooner that a change has made a situation impossible. Each ends at the first seed that meets its own.
+//! Runs meet their required situations. Only long sweeps check the whole coverage; these tests show sooner that a
+//! change has made a situation impossible. Each ends at the first seed that meets its situation.
 
 use torc_sim::coverage::{MergingEvent, Situation};
+use torc_sim::excuses::Excuse;
 use torc_sim::run::run;
 use torc_sim::setup::Setup;
-use torc_sim::setup::kinds::RunKind;
+use torc_sim::setup::kinds::{KINDS, RunKind};
 use torc_sim::setup::ring_changes::Action;
 
 /// Many times as many as it takes on average.
@@ -66,4 +67,28 @@ fn a_peer_that_hears_late_of_a_removal_reaches_the_removed_node() {
     is_met(Situation::RemovedNodeReached, RunKind::Consistent, |setup| {
         setup.nodes >= 5 && (setup.ring.as_ref()).is_some_and(|plan| plan.actions.contains(&Action::GiveUp))
     });
+}
+
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn a_rescue_recovers_a_split_that_the_child_or_the_map_has_lost() {
+    is_met(Situation::RescueUsesKeptCopy, RunKind::SplitRescue, |_| true);
+    is_met(Situation::RescueForgetsGroup, RunKind::SplitRescue, |_| true);
+}
+
+#[test]
+#[ignore = "slow: cargo xtask ci slow-tests"]
+fn every_required_excuse_is_used_by_a_clean_run() {
+    for row in KINDS {
+        let mut unused = Excuse::due_in(row.kind).to_vec();
+        let mut seeds = row.kind.seed(0)..row.kind.seed(SEEDS_MAX);
+        while !unused.is_empty() {
+            let Some(seed) = seeds.next() else {
+                panic!("no run of {} has used {unused:?}", row.name)
+            };
+            let report = run(seed, 0);
+            assert_eq!(report.violation, None, "cargo xtask repro {seed}");
+            unused.retain(|excuse| !report.met.contains(&Situation::Excused(*excuse)));
+        }
+    }
 }

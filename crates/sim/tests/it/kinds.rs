@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use torc_core::base::features;
 use torc_core::base::limits::BACKLOG_BYTES_MAX;
 use torc_sim::search::failed_seeds;
 use torc_sim::setup::Setup;
@@ -16,7 +17,6 @@ const BLOCK_SEEDS: u64 = 50_000_000;
 fn properties_from(first: u64) -> BTreeSet<(&'static str, bool)> {
     let properties = |setup: Setup| {
         [
-            ("upgraded", setup.has_upkeep),
             ("shared machines", setup.nodes_per_machine > 1),
             ("tombstone GC", setup.tombstone_gc.is_some()),
             ("ring changes", setup.ring.is_some()),
@@ -44,6 +44,35 @@ fn every_range_that_the_setup_tells_apart_is_in_the_table() {
             properties_from(kind.seed(0)),
             "the seeds from {first} are unlike the first of {kind:?}: give them a row"
         );
+    }
+}
+
+#[test]
+fn every_kind_mostly_runs_the_present_release_and_no_features_that_no_release_had() {
+    for row in KINDS {
+        let setups = Vec::from_iter((0..1_000).map(|offset| Setup::draw(row.kind.seed(offset))));
+        let count = |first_features: u64, is_upgraded: bool| {
+            let plans = setups.iter().map(|setup| setup.releases);
+            plans
+                .filter(|plan| plan.first_features == first_features && plan.upgrade_at_us.is_some() == is_upgraded)
+                .count()
+        };
+        let shares = [
+            count(features::ALL, false),
+            count(features::PREVIOUS, false),
+            count(features::PREVIOUS, true),
+            count(features::OF_0_3, true),
+        ];
+        let [present, previous, from_previous, from_0_3] = shares;
+        let name = row.name;
+        assert_eq!(shares.iter().sum::<usize>(), setups.len(), "{name}: {shares:?}");
+        assert!(
+            present > 650 && previous > 60 && from_previous > 60,
+            "{name}: {shares:?}"
+        );
+        assert_eq!(from_0_3 > 60, row.kind.may_begin_at_0_3(), "{name}: {shares:?}");
+        let declining = setups.iter().filter(|setup| setup.declines_quick_paths).count();
+        assert!((100..200).contains(&declining), "{name}: {declining}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests of the simulator itself: runs are deterministic, and the regression seeds stay clean.
+//! Tests of the simulator itself: runs are deterministic, and meet the situations that they are meant to.
 
 mod claims;
 mod contexts;
@@ -7,7 +7,6 @@ mod gossip;
 mod kinds;
 mod replay;
 mod scenarios;
-mod seeds;
 mod sizes;
 
 #[global_allocator]

@@ -244,7 +244,9 @@ impl Putting {
         // The lookup of a request id alone needs no strict quorum: a request that it finds is answered only after being
         // replicated again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
-        let round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
+        let mut round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
+        // The round ends when the put is stamped. An answer that `on_read` still waits for may have the request id.
+        round.needs_late_answers = self.command.request.is_some() && !active(Mutant::RetrySkipsLongRecord);
         self.stage = Stage::Reading(Box::new(round));
         let Stage::Reading(round) = &mut self.stage else {
             return OperationProgress::Continue;

@@ -227,7 +227,8 @@ pub(super) fn is_stray(purpose: Purpose, changes: &[(RecordKey, Change)], site: 
 /// True if a write replaces a damaged record that no replica can repair. A write that is stamped here was checked for
 /// that before.
 pub(super) fn replaces_lost(purpose: Purpose, key: &RecordKey, site: &Site) -> bool {
-    purpose == Purpose::Stamp || purpose == Purpose::Merge && (site.damage.is_lost(key) || holds_up_move(key, site))
+    let is_merge = purpose == Purpose::Merge && !active(Mutant::DamageHoldsUpMove);
+    purpose == Purpose::Stamp || is_merge && (site.damage.is_lost(key) || holds_up_move(key, site))
 }
 
 /// True if a hint must replace a damaged record: no other replica is left to repair it, and a node can't clean up the

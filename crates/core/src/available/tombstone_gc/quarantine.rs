@@ -11,8 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::available::cleanup::{Cleanup, Extent};
 use crate::base::id::{Epoch, NodeId, Place};
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::ring::Ring;
-use crate::model::bucket::Mode;
+use crate::model::bucket::{Mode, StorageClass};
 use crate::model::storage::Generation;
 use crate::protocol::message::Generations;
 use crate::site::Site;
@@ -56,7 +57,9 @@ impl Quarantine {
 
     fn ask_about(&mut self, is_asked: impl Fn(Place) -> bool, site: &Site) {
         for bucket in site.catalog.iter() {
-            if bucket.mode != Mode::Available {
+            if bucket.mode != Mode::Available
+                || (active(Mutant::OldMemoryHintKept) && bucket.storage == StorageClass::Memory)
+            {
                 continue;
             }
             for partition in site.routing.partitions().all() {
@@ -121,7 +124,8 @@ impl Quarantine {
                         epoch,
                     },
                 );
-                if !self.is_new {
+                let is_spared = active(Mutant::OldRecordsStayInMemory) && site.class_of(bucket) == StorageClass::Memory;
+                if !self.is_new && !is_spared {
                     cleanup.add(place, Extent::Records);
                 }
             }
@@ -144,7 +148,8 @@ impl Quarantine {
     pub(crate) fn take_known(&mut self, cleanup: &Cleanup, site: &Site) -> Option<BTreeMap<Place, Generation>> {
         // Wait while any member has a newer ring, even one whose connection has broken since: its ring may name
         // replicas that this node has not asked.
-        let mut members = site.routing.members().iter().map(|member| member.id);
+        let members = site.routing.members().iter().map(|member| member.id);
+        let mut members = members.filter(|peer| !active(Mutant::SettlesOnOldRing) || site.peers.is_up(*peer));
         let is_ahead = |peer| site.peers.ring_number_of(peer) > site.routing.ring_epoch().number;
         let is_clear = self.behind.keys().all(|place| cleanup.is_clear(*place));
         if !self.is_open || !self.unknown.is_empty() || !is_clear || members.any(is_ahead) {

@@ -56,7 +56,7 @@ impl Key<'_> {
     /// and not up to the present: otherwise two data centres that start its next life would erase each other's counts.
     fn hidden_up_to(&mut self, record: Option<&LwwRecord>, is_shown: bool, cleared_at: Hlc) -> Hlc {
         let Some(record) = record else { return cleared_at };
-        if is_shown {
+        if is_shown && !active(Mutant::IncrementErasesValue) {
             return record.hidden_up_to(cleared_at);
         }
         let has_expired = record.is_expired(self.wall) && record.expiry.timestamp.hlc > cleared_at;

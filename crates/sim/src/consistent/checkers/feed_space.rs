@@ -4,10 +4,12 @@
 
 use std::collections::BTreeMap;
 
+use torc_core::base::id::NodeId;
 use torc_core::cluster::group_view::GroupView;
 
 use crate::checkers::Violation;
 use crate::consistent::views::views;
+use crate::excuses::Excuse;
 use crate::world::World;
 
 #[derive(Default)]
@@ -24,15 +26,20 @@ impl FeedSpaceChecker {
         if dropped == 0 || self.dropped.insert((host, this.boot), dropped) == Some(dropped) {
             return Ok(());
         }
-        let lacked_room = |view: &GroupView| {
-            let voters = view.voters.iter();
-            let with_room = voters.filter(|voter| !world.hosts[world.index_of(**voter)].was_full);
-            view.copy.is_some() && 2 * with_room.count() <= view.voters.len()
-        };
+        let lacked_room = |view: &GroupView| view.copy.is_some() && !has_majority_had_room(&view.voters, world);
         if !this.was_full || !views(host, world).iter().any(lacked_room) {
             return Violation::new("feed", format!("host {host} drops it although a majority has room"));
         }
+        world.coverage.excuse(Excuse::FeedDroppedForSpace);
         world.has_dropped_changes = true;
         Ok(())
     }
+}
+
+/// True if most of these voters have never had a full disk.
+pub(crate) fn has_majority_had_room(voters: &[NodeId], world: &World) -> bool {
+    let with_room = voters
+        .iter()
+        .filter(|voter| !world.hosts[world.index_of(**voter)].was_full);
+    2 * with_room.count() > voters.len()
 }

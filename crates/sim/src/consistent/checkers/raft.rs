@@ -294,7 +294,8 @@ impl RaftChecker {
     }
 }
 
-fn voters_of(entry: &Entry) -> Option<Vec<NodeId>> {
+/// The voters that an entry appoints, sorted.
+pub(crate) fn voters_of(entry: &Entry) -> Option<Vec<NodeId>> {
     let Content::Voters(member_ids) = &entry.content else {
         return None;
     };

@@ -4,15 +4,18 @@
 
 use std::collections::BTreeMap;
 
+use torc_core::base::id::NodeId;
 use torc_etcd::protocol::messages::kv::{DeleteRangeResponse, KeyValue, RangeResponse, TxnResponse};
 use torc_etcd::protocol::messages::lease::LeaseResponse;
 use torc_etcd::protocol::messages::watch::event_kind;
 use torc_etcd::{Error, Reply};
 
 use crate::checkers::Violation;
-use crate::consistent::checkers::raft::RaftChecker;
+use crate::consistent::checkers::feed_space::has_majority_had_room;
+use crate::consistent::checkers::raft::{RaftChecker, voters_of};
 use crate::consistent::etcd::history::{Added, History};
 use crate::consistent::etcd::request::{Request, call_in};
+use crate::excuses::Excuse;
 use crate::setup::consistent::DRIFT_PPM_MAX;
 use crate::world::World;
 
@@ -32,10 +35,12 @@ pub(super) struct Checker {
     pub sent: Vec<Sent>,
     /// The highest revision that any client has been told.
     pub told: i64,
-    /// The highest revision at which a client has asked to compact, or at which a full disk has made the leader do it.
+    /// The highest revision at which a client has asked to compact, or at which full disks have made the leader do it.
     pub compacted: i64,
     /// How many entries of the log are in the history.
     entries: usize,
+    /// The group's voters as of those entries.
+    voters: Vec<NodeId>,
     /// By lease: the time until which acknowledged grants and renewals keep it, in microseconds.
     kept_until_us: BTreeMap<i64, u64>,
     /// By lease: when its end was committed.
@@ -50,6 +55,7 @@ impl Checker {
             told: 1,
             compacted: 0,
             entries: 0,
+            voters: Vec::new(),
             kept_until_us: BTreeMap::new(),
             ended_us: BTreeMap::new(),
         }
@@ -83,14 +89,18 @@ impl Checker {
                 revisions,
                 ended_leases,
             } = self.history.add(committed)?;
-            if self.history.floor > self.compacted && !world.hosts.iter().any(|host| host.was_full) {
-                let what = format!(
-                    "nobody has asked for the floor {}, and no disk was full",
-                    self.history.floor
-                );
-                return Violation::new("compaction", what);
+            if let Some(voters) = voters_of(&committed.entry) {
+                self.voters = voters;
             }
-            self.compacted = self.compacted.max(self.history.floor);
+            let floor = self.history.floor;
+            if floor > self.compacted {
+                if has_majority_had_room(&self.voters, world) {
+                    let what = format!("nobody has asked for the floor {floor}, and a majority has room");
+                    return Violation::new("compaction", what);
+                }
+                world.coverage.excuse(Excuse::CompactedForSpace);
+                self.compacted = floor;
+            }
             for revision in revisions {
                 self.explain(revision, &ended_leases)?;
             }

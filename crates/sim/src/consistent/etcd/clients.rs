@@ -63,10 +63,8 @@ pub(crate) struct EtcdClients {
 
 impl EtcdClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
-        let count = world.setup.load.clients;
         let mut rng = Rng::new(world.setup.seed, STREAM);
-        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
-        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
+        let closed_loop = ClosedLoop::calling_from(plan.first_call_us, world);
         world.schedule(plan.first_call_us, Event::Outside(Alarm::Client(WATCHER, 0)));
         Self {
             calls: Vec::new(),
@@ -84,7 +82,7 @@ impl EtcdClients {
 
     /// A client sends its next request. The answer to its last one is still judged if it comes.
     pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
-        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_call_due(client, wait, world) {
             return;
         }
         let host = self.rng.index(world.hosts.len());
@@ -94,9 +92,7 @@ impl EtcdClients {
             self.draw_write()
         };
         let id = self.send(host, request, world);
-        self.closed_loop.note_sent(client, id, ());
-        let give_up_after_us = id.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
+        self.closed_loop.await_answer(client, id, &mut self.rng, world);
     }
 
     fn draw_read(&mut self) -> Request {
@@ -272,8 +268,7 @@ impl EtcdClients {
             }
         }
         if let Some(client) = self.closed_loop.client_of(id) {
-            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.closed_loop.wake_on_tick(client, think_us, world);
+            self.closed_loop.think(client, &mut self.rng, world);
         }
         Ok(())
     }

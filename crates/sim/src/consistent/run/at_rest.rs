@@ -17,6 +17,7 @@ use crate::consistent::record_names::TRANSACTIONS;
 use crate::consistent::run::ConsistentRun;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::{view, views};
+use crate::excuses::Excuse;
 use crate::world::membership::Standing;
 
 /// A group's records, by name.
@@ -34,6 +35,9 @@ impl<W: Workload> ConsistentRun<W> {
         }
         if self.first_group.log.is_empty() {
             W::found(self, hosts[0])?;
+        }
+        if self.world.is_upgrading() {
+            return Violation::new("rest", "the upgrade has not ended".into());
         }
         self.groups().try_for_each(|raft| self.check_rest(raft))?;
         W::judge(self, &hosts)
@@ -72,6 +76,9 @@ impl<W: Workload> ConsistentRun<W> {
     pub(crate) fn records_at_rest(&self) -> Result<Vec<(GroupId, Records)>, Violation> {
         if self.checks_raft {
             let of_log = |raft: &RaftChecker| (raft.group(), raft.records.records.clone());
+            if self.groups().any(|raft| self.was_replaced(raft)) {
+                self.world.coverage.excuse(Excuse::ReplacedChild);
+            }
             let kept = self.groups().filter(|raft| !self.was_replaced(raft));
             return Ok(kept.map(of_log).collect());
         }

@@ -4,7 +4,6 @@
 pub(crate) mod at_rest;
 mod faults;
 pub(crate) mod rescue;
-mod rest_deadline;
 mod situations;
 pub(crate) mod workload;
 
@@ -18,7 +17,6 @@ use crate::consistent::checkers::feed_space::FeedSpaceChecker;
 use crate::consistent::checkers::raft::RaftChecker;
 use crate::consistent::history::call::Call;
 use crate::consistent::run::faults::Trigger;
-use crate::consistent::run::rest_deadline::RestDeadline;
 use crate::consistent::run::workload::Workload;
 use crate::consistent::views::views;
 use crate::faults::Faults;
@@ -36,6 +34,9 @@ use crate::world::observations::Observation;
 const STREAM: u64 = 42;
 /// The stream for the sizes of the nodes' record tables.
 const TABLES_STREAM: u64 = 43;
+/// The time that the cluster has to come to rest after the last fault, in microseconds. It includes the time to find
+/// lost nodes dead, and to remove them.
+const REST_US_MAX: u64 = 200_000_000;
 /// A run with more steps than this counts as not terminating.
 const STEPS_MAX: u64 = 1_000_000;
 
@@ -101,11 +102,11 @@ impl<W: Workload> ConsistentRun<W> {
         }
         self.run_for(self.world.setup.hostile_us - self.world.now_us)?;
         self.stop_faults();
-        let mut deadline = RestDeadline::new(&self.world);
+        let give_up_us = self.world.now_us + REST_US_MAX;
         loop {
             self.run_for(1_000_000)?;
             match self.judge() {
-                Err(found) if ["rest", "expiry"].contains(&found.property) && !deadline.is_over(&self.world) => {}
+                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
                 verdict => return verdict,
             }
         }

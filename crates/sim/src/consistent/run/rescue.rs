@@ -13,9 +13,8 @@ use torc_txn::names::{Owner, owner_of};
 
 use crate::checkers::{Violation, bounds, moving};
 use crate::consistent::checkers::raft::{Committed, RaftChecker};
-use crate::consistent::run::ConsistentRun;
-use crate::consistent::run::rest_deadline::RestDeadline;
 use crate::consistent::run::workload::Workload;
+use crate::consistent::run::{ConsistentRun, REST_US_MAX};
 use crate::consistent::views::view;
 use crate::coverage::{RescueLoss, Situation, SplitEvent};
 use crate::workloads::orders::{Progress, Running};
@@ -79,11 +78,11 @@ impl<W: Workload> ConsistentRun<W> {
         let into_split_us = self.rng.below(1_500_000);
         self.run_for(into_split_us)?;
         let mut remains = self.lose(lost);
-        let mut deadline = RestDeadline::new(&self.world);
+        let give_up_us = self.world.now_us + REST_US_MAX;
         loop {
             self.rescue_groups(&mut remains)?;
             match self.judge_rescued(&remains, judge) {
-                Err(found) if ["rest", "expiry"].contains(&found.property) && !deadline.is_over(&self.world) => {}
+                Err(found) if ["rest", "expiry"].contains(&found.property) && self.world.now_us < give_up_us => {}
                 verdict => return verdict,
             }
         }
@@ -189,6 +188,9 @@ impl<W: Workload> ConsistentRun<W> {
         let unrest = moving::unrest(&self.world).or(bounds::check_rest(&self.world).err().map(|found| found.what));
         if let Some(why) = unrest {
             return Violation::new("rest", why);
+        }
+        if self.world.is_upgrading() {
+            return Violation::new("rest", "the upgrade has not ended".into());
         }
         self.check_unlocked(&hosts)?;
         judge(self, &hosts, remains)?;

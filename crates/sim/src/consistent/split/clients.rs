@@ -17,6 +17,7 @@ use crate::consistent::split::renames::Renames;
 use crate::consistent::split::scans::Scans;
 use crate::consistent::split::tracker::Tracker;
 use crate::coverage::SplitEvent;
+use crate::excuses::Excuse;
 use crate::languages::lists::{LEASE_MS_MAX, MOVING_LEASE, Script, Step, answers_in};
 use crate::rng::Rng;
 use crate::setup::FaultKind;
@@ -24,11 +25,12 @@ use crate::setup::consistent::{BUCKET, GroupPlan};
 use crate::setup::kinds::RunKind;
 use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::Alarm;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 4_045;
 pub(super) const TIMEOUT_MS: u32 = 5_000;
+/// A job's time limit of four seconds, less the drift and the rounding of a clock.
+const STOPPED_AFTER_US_MIN: u64 = 3_995_000;
 /// A loose key is one that a single call writes, for flushes to delete. With more of them, the final listing of all
 /// keys would exceed its time limit.
 const LOOSE_KEYS_MAX: usize = 200;
@@ -76,8 +78,7 @@ pub(in crate::consistent) struct ListClients {
 impl ListClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
-        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
-        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
+        let closed_loop = ClosedLoop::calling_from(plan.first_call_us, world);
         let has_queues = !world.setup.kind.has_rescue() && world.setup.kind != RunKind::Flushes;
         Self {
             calls: Vec::new(),
@@ -100,8 +101,7 @@ impl ListClients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
-        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
-        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_call_due(client, wait, world) {
             return;
         }
         let host = self.rng.index(world.hosts.len());
@@ -113,14 +113,14 @@ impl ListClients {
             }
             _ => self.send(host, steps, world),
         };
-        self.closed_loop.note_sent(client, request, ());
-        let give_up_after_us = match request {
-            None => 10_000,
+        if request.is_some() && world.setup.is_calm() {
             // Impatient clients may send more transactions than a hot key can serve.
-            Some(_) if world.setup.is_calm() => u64::from(TIMEOUT_MS) * 1_000,
-            Some(_) => self.rng.between(200_000, 2_000_000),
-        };
-        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
+            self.closed_loop.note_sent(client, request, ());
+            self.closed_loop
+                .wake_on_tick(client, u64::from(TIMEOUT_MS) * 1_000, world);
+        } else {
+            self.closed_loop.await_answer(client, request, &mut self.rng, world);
+        }
     }
 
     /// Sends a transaction; `None` if nobody listens at that host.
@@ -169,7 +169,7 @@ impl ListClients {
             Outcome::Replies(replies, _) => match answers_in(replies) {
                 Ok(answers) if answers.is_empty() => (CallFate::Nil, true),
                 Ok(answers) => (CallFate::Ran(0, answers), true),
-                Err(error) => (CallFate::NotApplied, is_explained(&error, world)),
+                Err(error) => (CallFate::NotApplied, is_explained(&error, call.began_us, world)),
             },
             Outcome::Failed(failure) if failure.certainty == Certainty::NotApplied => {
                 (CallFate::NotApplied, !must_serve)
@@ -190,9 +190,8 @@ impl ListClients {
         }
         bounds::check_time(call.host, call.began_us, TIMEOUT_MS.into(), world)?;
         if let Some(client) = self.closed_loop.client_of(request) {
-            self.clients[client].learn(call, &self.jobs[call.number].steps)?;
-            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.closed_loop.wake_on_tick(client, think_us, world);
+            self.clients[client].learn(call, &self.jobs[call.number].steps, world)?;
+            self.closed_loop.think(client, &mut self.rng, world);
         }
         Ok(())
     }
@@ -259,7 +258,7 @@ impl ListClients {
 }
 
 impl Client {
-    fn learn(&mut self, call: &Call, steps: &[Step]) -> Result<(), Violation> {
+    fn learn(&mut self, call: &Call, steps: &[Step], world: &World) -> Result<(), Violation> {
         let CallFate::Ran(_, answers) = &call.fate else {
             return Ok(());
         };
@@ -272,7 +271,10 @@ impl Client {
             // counter) may be above that of a transaction which has yet to write the list. So after a stale read the
             // client watches from the list's own revision, as with an `ETag`.
             let revision = match call.shape {
-                Shape::Stale => entries_in(answer).last().map_or(0, |last| last.revision),
+                Shape::Stale => {
+                    world.coverage.excuse(Excuse::WatchAfterStaleRead);
+                    entries_in(answer).last().map_or(0, |last| last.revision)
+                }
                 _ => answer[1] as u64,
             };
             self.watch = Some(LastRead {
@@ -286,20 +288,26 @@ impl Client {
 }
 
 /// True if a fault of this run may end a job with this error.
-fn is_explained(error: &str, world: &World) -> bool {
+fn is_explained(error: &str, began_us: u64, world: &World) -> bool {
     if world.setup.kind.has_rescue() && error == "Damaged" {
         // A rescue founds a group again from a surviving member, which may lack records. If no survivor does, the final
         // calls still report such an error.
         return true;
     }
-    let network = &world.setup.network;
-    if error.starts_with("Stopped") && (network.loss > 0 || network.tail > 0) {
-        // Like a slow peer, lost and late messages make a transaction's reads outlast its time limit.
-        return true;
+    if error.starts_with("Stopped") {
+        // A job's reads wait for other nodes, so a delay during this very call can use up the job's time.
+        let was_held_up = world.held_up_until_us > began_us || world.hosts.iter().any(|host| host.is_paused);
+        let is_excused = was_held_up && world.now_us - began_us >= STOPPED_AFTER_US_MIN;
+        if is_excused {
+            world.coverage.excuse(Excuse::StoppedTransaction);
+        }
+        return is_excused;
     }
-    world.setup.faults.iter().any(|fault| match fault {
-        FaultKind::FailingReads | FaultKind::FailingSync | FaultKind::BitFlip => error == "Unreadable",
-        FaultKind::Pause | FaultKind::SlowPeer => error.starts_with("Stopped"),
-        _ => false,
-    })
+    let fails_reads = |fault: &FaultKind| {
+        matches!(
+            fault,
+            FaultKind::FailingReads | FaultKind::FailingSync | FaultKind::BitFlip
+        )
+    };
+    error == "Unreadable" && world.setup.faults.iter().any(fails_reads)
 }

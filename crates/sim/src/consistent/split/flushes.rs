@@ -48,6 +48,10 @@ impl<'a> Flushes<'a> {
         !self.ran.is_empty()
     }
 
+    pub(super) fn has_found_bucket_empty(&self) -> bool {
+        self.ran.iter().any(|(flush, _)| !self.has_deleted(flush.number))
+    }
+
     /// True if this call is a flush that has found keys. One of an empty bucket changes nothing.
     pub(super) fn has_deleted(&self, number: usize) -> bool {
         (self.ran.iter()).any(|(flush, at)| flush.number == number && *at > self.filled_at)

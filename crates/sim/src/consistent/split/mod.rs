@@ -36,6 +36,7 @@ use crate::consistent::split::history::Versions;
 use crate::consistent::split::queues::{QUEUE_CLIENTS, QUEUES};
 use crate::consistent::split::renames::RENAMER;
 use crate::consistent::split::scans::SCANNER;
+use crate::excuses::Excuse;
 use crate::languages::lists::Step;
 use crate::setup::consistent::GroupPlan;
 use crate::setup::kinds::RunKind;
@@ -109,6 +110,9 @@ impl Workload for ListClients {
         run.clients.scans.check(&versions, calls)?;
         let flushes = Flushes::new(calls, jobs, &versions);
         flushes.check_calls()?;
+        if flushes.has_found_bucket_empty() {
+            run.world.coverage.excuse(Excuse::FlushOfEmptyBucket);
+        }
         let applied = history::applied(calls, jobs, &versions);
         run.clients.tracker.check(calls, &flushes, &versions, &applied)?;
         stale_reads::check(calls, &versions, &applied, &mut run.world)?;

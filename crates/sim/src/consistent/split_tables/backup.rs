@@ -10,6 +10,7 @@ use torc_txn::names::STAMP;
 use crate::checkers::Violation;
 use crate::consistent::run::ConsistentRun;
 use crate::consistent::split_tables::SplitTableClients;
+use crate::excuses::Excuse;
 
 /// A retention of the feed that is longer than any run.
 pub(super) const KEPT_MS: u64 = 3_600_000;
@@ -45,9 +46,13 @@ impl ConsistentRun<SplitTableClients> {
         restored.retain(|name, record| is_of_table(name) && record.is_some());
         self.await_disks()?;
         // A group may have split since the checks began, and still hold old copies of its child's records.
-        self.check_groups(hosts)?;
+        self.check_groups(hosts)
+            .inspect_err(|_| self.world.coverage.excuse(Excuse::SplitDuringBackupCheck))?;
         let groups = self.records_at_rest()?;
         let all = groups.iter().flat_map(|(_, records)| records);
+        if all.clone().any(|(name, _)| name[..] == STAMP[..]) {
+            self.world.coverage.excuse(Excuse::StampOutsideBackup);
+        }
         // Every group has a copy of each table's settings, so the set removes duplicates.
         for (name, record) in BTreeSet::from_iter(all.filter(|(name, _)| is_of_table(name))) {
             if restored.remove(name).flatten().as_ref() != Some(record) {

@@ -17,6 +17,7 @@ use crate::consistent::split_tables::Items;
 use crate::consistent::split_tables::backup::KEPT_MS;
 use crate::consistent::split_tables::requests::{EXPIRED_FROM, FILLED, Request, answer_in, job_of, key_of, number_in};
 use crate::coverage::SplitEvent;
+use crate::excuses::Excuse;
 use crate::rng::Rng;
 use crate::setup::consistent::GroupPlan;
 use crate::world::World;
@@ -197,7 +198,9 @@ impl SplitTableClients {
             Request::DropOther if is_done => world.split_meets(SplitEvent::DroppedTable),
             // A paused node may answer only after a rescue, which founds groups again from their surviving members and
             // may have lost the older items. So the answer is not checked.
-            Request::Query if world.setup.kind.has_rescue() && world.has_lost_disk => {}
+            Request::Query if world.setup.kind.has_rescue() && world.has_lost_disk => {
+                world.coverage.excuse(Excuse::QueryAfterRescue);
+            }
             Request::Query if is_done && answer.get("LastEvaluatedKey").is_none() => {
                 let found = BTreeSet::from_iter(answer["Items"].as_array().into_iter().flatten().map(key_of));
                 if let Some(key) = older.difference(&found).next() {

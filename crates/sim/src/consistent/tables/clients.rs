@@ -20,7 +20,6 @@ use crate::setup::FaultKind;
 use crate::setup::consistent::GroupPlan;
 use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::Alarm;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 50;
@@ -78,8 +77,7 @@ impl TableClients {
     pub(super) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
         let mut rng = Rng::new(world.setup.seed, STREAM);
-        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
-        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
+        let closed_loop = ClosedLoop::calling_from(plan.first_call_us, world);
         Self {
             calls: Vec::new(),
             attempts: Vec::new(),
@@ -98,8 +96,7 @@ impl TableClients {
 
     /// A client makes its next attempt. The answer to its last one is still judged if it comes.
     pub(super) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
-        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
-        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_call_due(client, wait, world) {
             return;
         }
         if !self.late.is_empty() && self.rng.percent(10) {
@@ -116,9 +113,7 @@ impl TableClients {
         } else {
             self.send(host, attempt, world)
         };
-        self.closed_loop.note_sent(client, request, ());
-        let give_up_after_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
+        self.closed_loop.await_answer(client, request, &mut self.rng, world);
     }
 
     fn next_attempt(&mut self, client: usize, host: usize) -> Attempt {
@@ -216,8 +211,7 @@ impl TableClients {
                 self.clients[client].attempt = None;
                 self.clients[client].sequel = self.draw.sequel(&self.invocations[*invocation].request, answer);
             }
-            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.closed_loop.wake_on_tick(client, think_us, world);
+            self.closed_loop.think(client, &mut self.rng, world);
         }
         Ok(number)
     }

@@ -18,7 +18,6 @@ use crate::setup::FaultKind;
 use crate::setup::consistent::{BUCKET, GroupPlan};
 use crate::workloads::closed_loop::ClosedLoop;
 use crate::world::World;
-use crate::world::events::Alarm;
 
 /// The number of this module's random stream, which keeps its draws independent of all others.
 const STREAM: u64 = 41;
@@ -54,8 +53,7 @@ pub(crate) struct WholeBucketClients {
 impl WholeBucketClients {
     pub(crate) fn new(plan: &GroupPlan, world: &mut World) -> Self {
         let count = world.setup.load.clients;
-        let mut closed_loop = ClosedLoop::new(count, Alarm::Client);
-        (0..count).for_each(|client| closed_loop.wake_at(client, plan.first_call_us, world));
+        let closed_loop = ClosedLoop::calling_from(plan.first_call_us, world);
         Self {
             calls: Vec::new(),
             open: BTreeMap::new(),
@@ -73,8 +71,7 @@ impl WholeBucketClients {
 
     /// A client makes its next call. The answer to its last one is still judged if it comes.
     pub(crate) fn send_next(&mut self, client: usize, wait: u64, world: &mut World) {
-        // `hostile_us` ends the first phase of the run, in which clients work and faults strike.
-        if !self.closed_loop.is_current(client, wait) || world.now_us >= world.setup.hostile_us {
+        if !self.closed_loop.is_call_due(client, wait, world) {
             return;
         }
         if let Some(request) = self.closed_loop.request_of(client)
@@ -87,9 +84,7 @@ impl WholeBucketClients {
         let host = self.rng.index(world.hosts.len());
         let (shape, commands) = self.draw(client, host, world);
         let request = self.send(host, shape, commands, world);
-        self.closed_loop.note_sent(client, request, ());
-        let give_up_after_us = request.map_or(10_000, |_| self.rng.between(200_000, 2_000_000));
-        self.closed_loop.wake_on_tick(client, give_up_after_us, world);
+        self.closed_loop.await_answer(client, request, &mut self.rng, world);
     }
 
     /// Sends a call; `None` if nobody listens at that host.
@@ -142,8 +137,7 @@ impl WholeBucketClients {
         )?;
         if let Some(client) = self.closed_loop.client_of(request) {
             self.clients[client].learn(call);
-            let think_us = self.rng.log_between(10, world.setup.load.think_us_max);
-            self.closed_loop.wake_on_tick(client, think_us, world);
+            self.closed_loop.think(client, &mut self.rng, world);
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use torc_core::model::causality::{LwwRecord, Payload, Record, Timestamp};
 use torc_core::model::key::RecordKey;
 use torc_core::model::keyspace::KeyKind;
 
+use crate::excuses::Excuse;
 use crate::history::History;
 use crate::history::keys::KeyHistory;
 use crate::history::merging::stores::numbers_of;
@@ -107,6 +108,13 @@ impl MergedKey {
                 resets[resets.len() - needed(resets.len())]
             };
             let kept = sets.iter().filter(|replicas| !replicas.is_empty()).map(kept_by).min();
+            if sets[0] != sets[1]
+                && sets
+                    .iter()
+                    .any(|replicas| !replicas.is_empty() && Some(kept_by(replicas)) > kept)
+            {
+                world.coverage.excuse(Excuse::ResetDuringMove);
+            }
             self.cells[cell].bury_below(kept.unwrap_or(Timestamp::ZERO));
         }
     }

@@ -73,6 +73,8 @@ pub(crate) struct ReadRound {
     long_answers: LongAnswers,
     /// The read fails if a replica has more to send. Its client then asks for less.
     pub bytes_max: usize,
+    /// The caller may wait for more than a quorum, so a long answer is fetched even after the quorum is reached.
+    pub needs_late_answers: bool,
     write_back: Option<Box<WriteBack>>,
     /// Slow replicas that have not been asked yet.
     held_back: Option<Box<HeldBack>>,
@@ -142,6 +144,7 @@ impl ReadRound {
             other_ring: OtherRing::default(),
             long_answers,
             bytes_max: usize::MAX,
+            needs_late_answers: false,
             write_back: None,
             held_back: None,
             charge: None,
@@ -402,7 +405,7 @@ impl ReadRound {
         if answer.withheld_bytes > 0 {
             // The replica has withheld its records as too long. Do without them if the client can be answered already,
             // or if they fit the limit: then that replica will never send them.
-            if self.is_ready() || answer.withheld_bytes <= self.want.bytes_max() {
+            if (self.is_ready() && !self.needs_late_answers) || answer.withheld_bytes <= self.want.bytes_max() {
                 return self.tally.fail(from);
             }
             if answer.withheld_bytes > self.bytes_max {

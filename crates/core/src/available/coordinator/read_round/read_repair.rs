@@ -32,8 +32,14 @@ impl ReadRound {
             let lacking: Records = merged
                 .records
                 .iter()
-                .filter(|record| !self.holds(answer, record))
-                .filter(|record| !answer.damaged.contains(&record.0) || self.may_repair(&record.0, site))
+                .filter(|record| {
+                    // A replica still knows its last flush when the record of it is damaged, and so seems to hold that.
+                    if answer.damaged.contains(&record.0) && !active(Mutant::DamagedClearStays) {
+                        self.may_repair(&record.0, site)
+                    } else {
+                        !self.holds(answer, record)
+                    }
+                })
                 .cloned()
                 .chain(empty)
                 .chain(clears.iter().filter(|clear| !self.holds(answer, clear)).cloned())

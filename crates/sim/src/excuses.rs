@@ -1,0 +1,86 @@
+//! Excuses: cases in which a checker asks for less than usual, or in which a fault or a client is held back. A sweep
+//! counts the runs that used each excuse, which shows one that has become common, or that no run reaches any more.
+
+use crate::setup::kinds::RunKind;
+
+/// Why a run was not held to the usual rule.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Excuse {
+    /// The cluster states differ after a restored disk, and the features of 0.3.0 can't repair that.
+    DivergedBeforeUpgrade,
+    /// Fallbacks alone acknowledged a put, by a ring in which the key had fewer replicas.
+    FallbacksOnOldRing,
+    /// A key got more replicas between the end of a put and the answer to its batch.
+    BatchOutlastsGrowth,
+    /// By the answer to a batch, a key has fewer replicas than its put needed.
+    BatchOutlastsShrinking,
+    /// A fallback for a removed replica counts for a put although it has delivered its hint.
+    HintHandedOver,
+    /// A removed node that still runs counts as a fallback.
+    RemovedFallback,
+    /// One ring ends a move and removes a replica, whose copy still counts for the move.
+    RemovedWithSwitch,
+    /// A node collects a record while its own record of the last `FLUSHDB` is damaged.
+    DamagedClear,
+    /// A reset of a counter or set is at a quorum on only one side of a move, so it need not last.
+    ResetDuringMove,
+    /// Faults destroyed every record that knew what a `SET` or `DEL` had replaced.
+    ReplacementForgotten,
+    /// A `SET` reads during a move, so it may replace what only the leaving replica holds.
+    ReadFirstDuringMove,
+    /// The target of a move deletes its partial copy, which is no tombstone GC.
+    TargetCopiesAgain,
+    /// A value expired between the last read of its key and the listing, so both are repeated.
+    ExpiryBeforeListing,
+    /// The hot-key workload waits until the nodes of a new cluster have met.
+    NodesHaveNotMet,
+    /// A clock does not jump, because the members with right clocks would be no majority.
+    NoClockMajority,
+    /// A disk is not replaced by an old copy, because no other running node knows the newest ring.
+    LastDiskWithRing,
+    /// A wiped node is not started, because no running node knows the newest ring.
+    WipedNodeWaits,
+    /// The only node that knows of a rescue is not lost.
+    RescuerSpared,
+    /// The operator refuses a second rescue at a node that has not heard of the first.
+    RescueNotRepeated,
+    /// A query of an index is answered after nodes were lost, and may lack their items.
+    QueryAfterRescue,
+    /// The child of a reassigned split was never founded, and has no records.
+    ReplacedChild,
+    /// A group split while a backup of tables was read, so the comparison is repeated.
+    SplitDuringBackupCheck,
+    /// A backup of tables need not have the bucket's record `STAMP`.
+    StampOutsideBackup,
+    /// A flush found no key, so tracking need not invalidate all keys.
+    FlushOfEmptyBucket,
+    /// After a stale read a client watches from its key's revision, and not from the follower's.
+    WatchAfterStaleRead,
+    /// A transaction reached its time limit while messages were lost or late, or a node was paused.
+    StoppedTransaction,
+    /// An etcd bucket was compacted unasked, after at least half of its voters had a full disk.
+    CompactedForSpace,
+    /// A change feed lost records early, after at least half of its voters had a full disk.
+    FeedDroppedForSpace,
+}
+
+impl Excuse {
+    /// The excuses that a long sweep of this kind must use, so that the code behind them stays tested. The others are
+    /// too rare to be required.
+    #[must_use]
+    pub fn due_in(kind: RunKind) -> &'static [Self] {
+        match kind {
+            RunKind::Available => &[Self::NodesHaveNotMet, Self::ReplacementForgotten],
+            RunKind::Moves => &[
+                Self::BatchOutlastsGrowth,
+                Self::ReadFirstDuringMove,
+                Self::NoClockMajority,
+                Self::LastDiskWithRing,
+            ],
+            RunKind::Merging => &[Self::ResetDuringMove],
+            RunKind::Etcd => &[Self::CompactedForSpace],
+            RunKind::Flushes => &[Self::ReplacedChild, Self::FlushOfEmptyBucket, Self::WatchAfterStaleRead],
+            _ => &[],
+        }
+    }
+}
