@@ -22,6 +22,8 @@ pub enum Excuse {
     RemovedWithSwitch,
     /// A node collects a record while its own record of the last `FLUSHDB` is damaged.
     DamagedClear,
+    /// A tombstone is collected while the restored disk of a former replica has the deleted value.
+    FormerReplicaRestored,
     /// A reset of a counter or set is at a quorum on only one side of a move, so it need not last.
     ResetDuringMove,
     /// Faults destroyed every record that knew what a `SET` or `DEL` had replaced.
@@ -80,6 +82,12 @@ impl Excuse {
             RunKind::Merging => &[Self::ResetDuringMove],
             RunKind::Etcd => &[Self::CompactedForSpace],
             RunKind::Flushes => &[Self::ReplacedChild, Self::FlushOfEmptyBucket, Self::WatchAfterStaleRead],
+            RunKind::SplitTables => &[
+                Self::ReplacedChild,
+                Self::SplitDuringBackupCheck,
+                Self::StampOutsideBackup,
+            ],
+            RunKind::SplitTablesRescue => &[Self::QueryAfterRescue],
             _ => &[],
         }
     }

@@ -517,6 +517,8 @@ torc_txn::planted_bugs! {
 
     // Real bugs that a search has found, planted again.
     [REGRESSIONS]
+    /// Damage starts no scrub while the last pass lies in the future of a clock that was set back.
+    FutureScrubIsRecent: Scenario("damage::the_clock_is_set_back_after_a_scrub"),
     /// A damaged record of `FLUSHDB` is not repaired while its node still knows the flush.
     DamagedClearStays: Scenario("damage::the_only_record_of_a_flush_is_damaged"),
     /// The lookup of a retry does without a replica's long record, once a fallback has completed the quorum.

@@ -182,7 +182,9 @@ impl Scrub {
     /// Damage was found outside the scrub. More records may be damaged, so a pass begins soon.
     pub(crate) fn on_damage(&mut self, site: &Site) {
         let last = self.progress.begun.unwrap_or(Wall(0)).0;
-        let is_recent = site.now.wall.0.saturating_sub(last) < CALLED_PERIOD_MS;
+        // After the clock was set back, the last pass may seem to lie hours ahead. The damage must not wait for that.
+        let is_recent = site.now.wall.0.abs_diff(last) < CALLED_PERIOD_MS
+            || (active(Mutant::FutureScrubIsRecent) && last > site.now.wall.0);
         // The store reports a damaged file only once, and only in its reply to a part of a pass.
         if self.memory.position.is_none() && (!is_recent || site.health.is_damaged) {
             self.due = self.due.min(site.now.time.plus_ms(PART_MS));

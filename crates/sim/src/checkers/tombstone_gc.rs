@@ -57,6 +57,10 @@ pub(crate) fn check_removed(
             && !world.hosts[replica].disk.is_damaged(name)
             && would_revive(held, record)
         {
+            if is_restored_at_former_replica(replica, name, held, world) {
+                world.coverage.excuse(Excuse::FormerReplicaRestored);
+                continue;
+            }
             return Violation::new(
                 "reaping",
                 format!("host {host} forgets {name:?}, of which host {replica} still holds {held:?}"),
@@ -72,6 +76,16 @@ pub(crate) fn check_removed(
         }
     }
     Ok(())
+}
+
+/// True if a host that has left the partition holds this record only because its old disk was restored. No peer can
+/// know of that copy. The host must remove it, which the checkers of resurrection and convergence demand.
+fn is_restored_at_former_replica(host: usize, name: &RecordKey, held: &Arc<Record>, world: &World) -> bool {
+    let this = &world.hosts[host];
+    let restored = this.copy.as_ref().and_then(|copy| copy.records.get(name));
+    let part = world.ring.part(world.ring.partitions().place_of(name));
+    let has_left = part.is_some_and(|part| !part.former.contains(&this.id)) && !world.takes_writes(host, name);
+    this.has_old_disk && restored == Some(held) && has_left
 }
 
 /// True for a field or a member whose key was deleted or has expired, by the head at some host.

@@ -72,3 +72,20 @@ pub(crate) fn a_damaged_file_ends_with_the_record(seed: u64) {
     fixture.pass_ms(5_000);
     assert!(fixture.holds(A), "the record is not rebuilt");
 }
+
+/// The last pass of the scrub seems to lie an hour ahead. Damage that a read finds must still start another pass.
+pub(crate) fn the_clock_is_set_back_after_a_scrub(seed: u64) {
+    let mut fixture = Fixture::new(seed, &[A, B]);
+    fixture.put(A, "v", All, &[]);
+    fixture.world.hosts[A].clock.offset_ms = 3_600_000;
+    fixture.world.scrub(A);
+    fixture.until(|fixture| fixture.node(A).stats().scrubs == 1);
+    fixture.world.hosts[A].clock.offset_ms = 0;
+    fixture.pass_ms(60_000);
+    let name = fixture.name();
+    let disk = &mut fixture.world.hosts[A].disk;
+    disk.sync_in_background();
+    assert!(disk.flip_bit(&name));
+    fixture.ask(A, fixture.to_read(All), &[]);
+    fixture.until(|fixture| fixture.node(A).stats().scrubs == 2);
+}

@@ -115,7 +115,6 @@ pub(crate) fn a_leader_moves_away_among_wide_locks(seed: u64) {
 pub(crate) fn a_scan_meets_a_flush(seed: u64) {
     let (mut fixture, coordinator, _) = two_groups(seed);
     fixture.run_line(coordinator, "MSET b 0 d 0");
-    let whole_page = fixture.run_line(coordinator, "SCAN 0");
     for (scanner, _) in fixture.leaders() {
         // The flush reaches the scanner's own group last, and a scan reaches that group first.
         fixture.world.network.slow_down(scanner, 5_000);
@@ -140,8 +139,30 @@ pub(crate) fn a_scan_meets_a_flush(seed: u64) {
         assert!(fixture.reply_to(flush).is_some(), "the flush has failed");
         fixture.until(|fixture| scans.iter().all(|scan| fixture.outcomes.contains_key(scan)));
         for scan in scans {
-            assert_eq!(fixture.reply_to(scan).as_ref(), Some(&whole_page));
+            let first_page = fixture.reply_to(scan).expect("the groups serve");
+            assert_eq!(
+                finish_scan(&mut fixture, scanner, first_page),
+                ["b", "d"].map(Reply::bulk)
+            );
         }
         fixture.world.network.slow_down(scanner, 0);
+    }
+}
+
+/// Follows the cursor of a page to the end of the scan, and returns the keys of all pages.
+fn finish_scan(fixture: &mut Fixture, host: usize, mut page: Reply) -> Vec<Reply> {
+    let mut found = Vec::new();
+    loop {
+        let Reply::Array(parts) = page else {
+            panic!("a scan gave {page:?}")
+        };
+        let [Reply::Bulk(cursor), Reply::Array(keys)] = &parts[..] else {
+            panic!("a scan gave {parts:?}")
+        };
+        found.extend_from_slice(keys);
+        if cursor[..] == *b"0" {
+            return found;
+        }
+        page = fixture.run_line(host, &format!("SCAN {}", cursor.escape_ascii()));
     }
 }

@@ -83,6 +83,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     counters::two_replicas_start_a_counter_again,
     damage::a_damaged_file_ends_with_the_record,
     damage::a_hint_meets_the_only_copy,
+    damage::the_clock_is_set_back_after_a_scrub,
     damage::the_only_record_of_a_flush_is_damaged,
     fences::a_former_replica_starts_on_a_restored_disk,
     fences::a_late_reader_asks_a_removed_source,

@@ -14,12 +14,14 @@ use torc_core::model::keyspace::{ExpireIf, Update};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize::{All, One};
 use torc_core::node::Node;
+use torc_core::protocol::effect::Notice;
 use torc_core::protocol::work::Work;
 
 use crate::scenarios::fixture::{A, B, BUCKET, Fixture, SOURCE, TARGET, goal, id};
 use crate::world::clock::EPOCH_MS;
 use crate::world::disk::SyncMode;
 use crate::world::lifecycle::Death;
+use crate::world::observations::Observation;
 
 /// Just less than the wait of 185 s, in seconds.
 const TOO_SOON_S: u64 = 180;
@@ -135,9 +137,12 @@ pub(crate) fn a_greeting_outlasts_a_collection(seed: u64) {
     collect_for(&mut fixture, THEN_S + 10);
     assert!(!fixture.holds(A), "not collected");
     let until_us = fixture.world.now_us + 2_000_000;
-    while fixture.world.advance(until_us).is_some() {
-        assert!(!fixture.node(B).is_settling(), "its disk is taken for an old one");
-    }
+    while fixture.world.advance(until_us).is_some() {}
+    let is_regression = |seen: &Observation| matches!(seen, Observation::Noticed(_, Notice::Regressed));
+    assert!(
+        !fixture.world.observations.iter().any(is_regression),
+        "a disk is taken for an old one"
+    );
 }
 
 /// The copying of the partition to a new replica is paused. The partial copy may hold the deleted value, and tombstone
