@@ -57,7 +57,7 @@ pub(crate) fn check_removed(
             && !world.hosts[replica].disk.is_damaged(name)
             && would_revive(held, record)
         {
-            if is_restored_at_former_replica(replica, name, held, world) {
+            if is_restored_at_former_replica(replica, name, world) {
                 world.coverage.excuse(Excuse::FormerReplicaRestored);
                 continue;
             }
@@ -78,14 +78,14 @@ pub(crate) fn check_removed(
     Ok(())
 }
 
-/// True if a host that has left the partition holds this record only because its old disk was restored. No peer can
-/// know of that copy. The host must remove it, which the checkers of resurrection and convergence demand.
-fn is_restored_at_former_replica(host: usize, name: &RecordKey, held: &Arc<Record>, world: &World) -> bool {
+/// True if a host that has left the partition holds this record only because its old disk was restored, and has yet
+/// to settle. No peer can know of that copy. The checkers of resurrection and convergence demand its removal.
+fn is_restored_at_former_replica(host: usize, name: &RecordKey, world: &World) -> bool {
     let this = &world.hosts[host];
-    let restored = this.copy.as_ref().and_then(|copy| copy.records.get(name));
+    let is_starting = this.node.as_ref().is_none_or(|node| node.is_settling());
     let part = world.ring.part(world.ring.partitions().place_of(name));
     let has_left = part.is_some_and(|part| !part.former.contains(&this.id)) && !world.takes_writes(host, name);
-    this.has_old_disk && restored == Some(held) && has_left
+    has_left && is_starting && this.revived.contains(name)
 }
 
 /// True for a field or a member whose key was deleted or has expired, by the head at some host.

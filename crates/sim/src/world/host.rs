@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use torc_core::base::id::{NodeId, RequestId};
 use torc_core::cluster::Command;
+use torc_core::model::key::RecordKey;
 use torc_core::node::Node;
 use torc_core::orders::Verdict;
 use torc_core::protocol::effect::Input;
@@ -52,6 +53,8 @@ pub(crate) struct Host {
     pub undisturbed_since_us: u64,
     /// Its disk was replaced by an older copy, or lied.
     pub has_old_disk: bool,
+    /// The records that the last restore of its disk brought back, after the host had removed them.
+    pub revived: Vec<RecordKey>,
     /// An old copy of its disk, which a fault may restore.
     pub copy: Option<Image>,
     /// The version that the ring (the cluster's members and replicas) had when its disk was replaced. No client is let
@@ -92,6 +95,7 @@ impl Host {
             hears_late_us: 0,
             undisturbed_since_us: 0,
             has_old_disk: false,
+            revived: Vec::new(),
             copy: None,
             ring_awaited: 0,
             inbox: VecDeque::new(),

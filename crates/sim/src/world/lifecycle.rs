@@ -177,7 +177,12 @@ impl World {
             Death::Machine => this.disk.crash(true, &mut self.rng),
             Death::Wipe => this.disk.wipe(),
             Death::Restore => match this.copy.clone() {
-                Some(copy) => this.disk.restore(copy),
+                Some(copy) => {
+                    let present = this.disk.copy().records;
+                    this.revived = copy.records.keys().cloned().collect();
+                    this.revived.retain(|name| !present.contains_key(name));
+                    this.disk.restore(copy);
+                }
                 None => this.disk.crash(true, &mut self.rng),
             },
         }
