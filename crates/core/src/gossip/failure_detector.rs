@@ -69,7 +69,7 @@ pub enum Reason {
     },
     /// Two members failed to reach it.
     Witnessed(Witnesses),
-    /// There is nobody else to ask, and it is silent for three suspicion times or for half a minute.
+    /// There is nobody else to ask, and it has been silent for three suspicion times, or suspect for half a minute.
     Alone {
         /// The time since the member was last heard.
         silence_ms: u64,
