@@ -12,7 +12,7 @@ use torc_core::access::{Identity, Rights};
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Catalog};
-use torc_core::model::command::{Batch, Command, Options};
+use torc_core::model::command::{Command, CommandBatch, Options};
 use torc_core::model::keyspace::{KeyView, UpdateReply};
 use torc_core::model::outcome::{Answered, Cause, Failure, Found, Outcome};
 use torc_core::model::seal::Seals;
@@ -39,7 +39,7 @@ impl Host for Node {
     fn send(&mut self, ticket: Ticket, _: HostRequest) {
         assert_eq!(self.identity.rights, Rights::Open);
         self.waiting
-            .push_back((ticket, Command::Batch(Batch { commands: Vec::new() })));
+            .push_back((ticket, Command::Batch(CommandBatch { commands: Vec::new() })));
     }
 
     fn answer_now(&mut self, command: &Command) -> Option<Outcome> {

@@ -18,7 +18,7 @@ use torc_core::model::storage::{
 };
 
 use crate::base::checksum::without_sum;
-use crate::wal::format::Batch;
+use crate::wal::format::WalBatch;
 
 /// The version of the facts' encoding.
 const VERSION: u8 = 1;
@@ -84,7 +84,7 @@ impl StoredFact {
     }
 
     /// Adds it to a batch of the log.
-    pub(crate) fn write(&self, batch: &mut Batch) {
+    pub(crate) fn write(&self, batch: &mut WalBatch) {
         batch.store(&self.name, |stored| stored.extend_from_slice(&self.value));
     }
 }

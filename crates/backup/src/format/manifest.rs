@@ -13,7 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use torc_core::access::{Access, User};
 use torc_core::base::features;
-use torc_txn::feed::Mark;
+use torc_txn::feed::BackupPoint;
 
 use crate::error::{Error, Result};
 
@@ -86,7 +86,7 @@ pub struct SavedGroup {
     pub tables: Vec<String>,
 }
 
-/// A mark as it is stored: every write that was acknowledged before it has a revision up to `revision`.
+/// A backup point as it is stored: every write that was acknowledged before it has a revision up to `revision`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct SavedMark {
     pub revision: u64,
@@ -298,8 +298,8 @@ pub(crate) fn sum(numbers: impl IntoIterator<Item = u64>) -> u64 {
     numbers.into_iter().fold(0, u64::saturating_add)
 }
 
-impl From<Mark> for SavedMark {
-    fn from(mark: Mark) -> Self {
+impl From<BackupPoint> for SavedMark {
+    fn from(mark: BackupPoint) -> Self {
         Self {
             revision: mark.revision,
             time_ms: mark.time_ms,
@@ -311,7 +311,7 @@ impl From<Mark> for SavedMark {
     }
 }
 
-impl From<&SavedMark> for Mark {
+impl From<&SavedMark> for BackupPoint {
     fn from(mark: &SavedMark) -> Self {
         Self {
             revision: mark.revision,

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures_util::{TryStreamExt, stream};
-use torc_txn::feed::{Loader, Mark, Record};
+use torc_txn::feed::{BackupPoint, Loader, Record};
 
 use crate::error::Result;
 use crate::format::manifest::SavedMark;
@@ -21,7 +21,7 @@ use crate::task::worker::{Worker, refused};
 const PAGES_AT_ONCE: usize = 32;
 
 /// The writes of one call that loads records.
-pub(super) struct Batch {
+pub(super) struct LoadBatch {
     /// The number that [`Loader`] has given the batch. The bucket ignores a batch once it has applied one of a later
     /// stage, so a late duplicate can't overwrite newer records.
     pub stage: u64,
@@ -34,7 +34,7 @@ pub(super) struct Batches<'a> {
     worker: &'a Worker,
     feed: SavedFeed<'a>,
     /// The point of the feed at which the backup ends. It is passed to the loader once the saved feed has been read.
-    last: Option<Mark>,
+    last: Option<BackupPoint>,
     live: Option<LiveFeed>,
     cut: Option<Cut>,
     /// Records of the feed that have been read and dated, but are not yet in a batch.
@@ -67,7 +67,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The next batch of pages. These may be written in any order.
-    pub(super) async fn next_page(&mut self) -> Result<Option<Batch>> {
+    pub(super) async fn next_page(&mut self) -> Result<Option<LoadBatch>> {
         let mut records = 0;
         while !self.loader.is_full()
             && let Some((name, value)) = self.pages.next().await?
@@ -79,7 +79,7 @@ impl<'a> Batches<'a> {
     }
 
     /// The next batch of the feed. These must be written after all pages, one at a time.
-    pub(super) async fn next_feed(&mut self) -> Result<Option<Batch>> {
+    pub(super) async fn next_feed(&mut self) -> Result<Option<LoadBatch>> {
         let mut records = 0;
         while !self.loader.is_full() && !self.loader.is_past_until() {
             if let Some(record) = self.waiting.pop_front() {
@@ -109,10 +109,10 @@ impl<'a> Batches<'a> {
     }
 
     /// Takes the loader's batch, and charges its `records` to the rate limit.
-    async fn take(&mut self, records: usize) -> Option<Batch> {
+    async fn take(&mut self, records: usize) -> Option<LoadBatch> {
         let (stage, writes) = self.loader.take()?;
         self.worker.count(records, writes.len()).await;
-        Some(Batch { stage, writes })
+        Some(LoadBatch { stage, writes })
     }
 
     /// Writes all batches with `load`.
@@ -123,8 +123,8 @@ impl<'a> Batches<'a> {
         let pages = stream::try_unfold(&mut *self, async |batches| {
             Ok(batches.next_page().await?.map(|batch| (batch, batches)))
         });
-        (pages.try_for_each_concurrent(PAGES_AT_ONCE, |Batch { stage, writes }| load(stage, writes))).await?;
-        while let Some(Batch { stage, writes }) = self.next_feed().await? {
+        (pages.try_for_each_concurrent(PAGES_AT_ONCE, |LoadBatch { stage, writes }| load(stage, writes))).await?;
+        while let Some(LoadBatch { stage, writes }) = self.next_feed().await? {
             load(stage, writes).await?;
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use torc_core::base::id::GroupId;
 use torc_core::cluster::Cluster;
 use torc_core::model::bucket::{Bucket, Mode};
-use torc_txn::feed::{Call, Mark, RESTORE_STEP};
+use torc_txn::feed::{BackupPoint, Call, RESTORE_STEP};
 
 use crate::error::Result;
 use crate::restore::batches::Batches;
@@ -30,7 +30,7 @@ pub(super) async fn load(worker: &Worker, point: RestorePoint<'_>, bucket: &Buck
         Some((old, descriptor)) => {
             let asked = worker.call_feed(old, Call::Mark { kept_ms: 0 }.job());
             let replies = tokio::time::timeout(OLD_ANSWER_TIME_MAX, asked).await;
-            let mark = replies.ok().and_then(|replies| Mark::of(&replies.ok()?).ok());
+            let mark = replies.ok().and_then(|replies| BackupPoint::of(&replies.ok()?).ok());
             // If the old bucket does not answer, the base revision is above its last one. A plan of release 0.4.0 has
             // none, so skip as many revisions as a rescue does (the refounding of a group that has lost its majority).
             let beyond = match bucket.base_revision() {

@@ -5,7 +5,7 @@
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_dynamodb::Schemas;
-use torc_txn::feed::{Call, Copied, Copier, Loader, Mark, Record, writes_in};
+use torc_txn::feed::{BackupPoint, Call, Copied, Copier, Loader, Record, writes_in};
 
 use crate::error::{Error, Result};
 use crate::format::manifest::SavedGroup;
@@ -81,7 +81,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
 
 /// Applies the writes in one record of the feed to the tables' schemas.
 fn follow(schemas: &mut Schemas, record: &Record) -> Result<()> {
-    let mut loader = Loader::new(Mark::default(), None);
+    let mut loader = Loader::new(BackupPoint::default(), None);
     loader.push_feed(record).map_err(refused)?;
     let writes = loader.take().and_then(|(_, writes)| writes_in(&writes));
     (writes.iter().flatten()).for_each(|(name, value)| schemas.on_write(name, value.as_deref()));

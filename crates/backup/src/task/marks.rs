@@ -2,7 +2,7 @@
 //! bucket's log of writes. The mark's date is checked against this node's clock.
 
 use torc_core::base::id::BucketId;
-use torc_txn::feed::Mark;
+use torc_txn::feed::BackupPoint;
 use torc_txn::{Job, Replies};
 
 use crate::error::Result;
@@ -21,10 +21,10 @@ pub(crate) async fn take(worker: &Worker, bucket: BucketId, job: Job) -> Result<
     let asked_ms = worker.clock.now_ms();
     let replies = worker.call_feed(bucket, job).await?;
     let clock_ms = asked_ms.max(worker.clock.now_ms().saturating_sub(CALL_MS_MAX));
-    let mark = Mark::of(&replies).map_err(refused)?;
+    let mark = BackupPoint::of(&replies).map_err(refused)?;
     let saved = SavedMark {
         clock_ms: (mark.wall_ms > clock_ms + SKEW_MS_MAX).then_some(clock_ms),
-        group_times: Mark::group_times_of(&replies).map_err(refused)?,
+        group_times: BackupPoint::group_times_of(&replies).map_err(refused)?,
         ..mark.into()
     };
     Ok((saved, replies))

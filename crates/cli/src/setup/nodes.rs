@@ -38,7 +38,7 @@ pub fn further(first: &mut Settings, wanted: Option<u16>, layout: &Layout) -> an
          disable its service and delete its configuration"
     );
     let is_shared_anew = count > present || (count > 1 && first.file == ConfigFile::New);
-    let share = is_shared_anew.then(|| Share::of(count)).transpose()?;
+    let share = is_shared_anew.then(|| MachineShare::of(count)).transpose()?;
     if let Some(share) = share {
         first.rewrite(share.limit(first)?, layout)?;
     }
@@ -55,7 +55,7 @@ pub fn further(first: &mut Settings, wanted: Option<u16>, layout: &Layout) -> an
 }
 
 /// The settings of a further node that is there already, with the first one's backups and its share of the machine.
-fn keep(first: &Settings, share: Option<Share>, layout: &Layout) -> anyhow::Result<Settings> {
+fn keep(first: &Settings, share: Option<MachineShare>, layout: &Layout) -> anyhow::Result<Settings> {
     let path = layout.config();
     let held = std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
     let mut settings = Settings::further(held, ConfigFile::Kept, layout)?;
@@ -137,13 +137,13 @@ fn directory_beside(first: &Path, layout: &Layout) -> anyhow::Result<PathBuf> {
 
 /// What each node may take of the machine.
 #[derive(Clone, Copy, Debug)]
-struct Share {
+struct MachineShare {
     /// `None` where the system does not tell its memory.
     memory: Option<ByteSize>,
     shards: u16,
 }
 
-impl Share {
+impl MachineShare {
     fn of(nodes: usize) -> anyhow::Result<Self> {
         let bytes = memory::cgroup_limit_bytes().or_else(memory::machine_bytes);
         Self::of_machine(
@@ -207,7 +207,7 @@ mod tests {
         let lowered = |memory_max: u64| {
             let mut config = Config::default();
             config.memory_max = ByteSize(memory_max);
-            let share = Share::of_machine(Some(64 << 30), 24, 3).expect("they fit");
+            let share = MachineShare::of_machine(Some(64 << 30), 24, 3).expect("they fit");
             let lower = share
                 .lower_than(&config)
                 .into_iter()
@@ -220,9 +220,12 @@ mod tests {
 
     #[test]
     fn a_machine_takes_no_more_nodes_than_it_has_memory_for() {
-        assert!(Share::of_machine(Some(1 << 30), 8, 4).is_ok());
-        let refusal = Share::of_machine(Some(1 << 30), 8, 5).expect_err("too many");
+        assert!(MachineShare::of_machine(Some(1 << 30), 8, 4).is_ok());
+        let refusal = MachineShare::of_machine(Some(1 << 30), 8, 5).expect_err("too many");
         assert_eq!(refusal.to_string(), "this machine has memory for 4 nodes at most");
-        assert_eq!(Share::of_machine(None, 8, 5).expect("nothing is known").memory, None);
+        assert_eq!(
+            MachineShare::of_machine(None, 8, 5).expect("nothing is known").memory,
+            None
+        );
     }
 }

@@ -13,7 +13,7 @@ use crate::base::time::Hlc;
 use crate::model::bucket::StorageClass;
 use crate::model::causality::codec::{self, record_hash};
 use crate::model::causality::{
-    ActorEpochs, Context, Dot, Earlier, Expiry, LwwRecord, Payload, Record, RequestMark, SiblingsRecord, Timestamp,
+    ActorEpochs, Context, Dot, Earlier, Expiry, LwwRecord, Payload, Record, RequestRecord, SiblingsRecord, Timestamp,
     Version, token,
 };
 use crate::model::key::RecordKey;
@@ -308,7 +308,7 @@ fn put_sibling(
     );
     if let Some(request) = put.request {
         let order = record.marks.next_order(site.now.wall);
-        record.mark(RequestMark::new(order, site.now.wall, request, dot));
+        record.mark(RequestRecord::new(order, site.now.wall, request, dot));
     }
     let entries = record.seen.entries();
     if let Some((before, replaced)) = before {
@@ -430,7 +430,7 @@ fn put_lww(
         };
     }
     if let Some(request) = put.request {
-        record.mark(RequestMark::new(timestamp.hlc, site.now.wall, request, timestamp.dot));
+        record.mark(RequestRecord::new(timestamp.hlc, site.now.wall, request, timestamp.dot));
     }
     Changed::New {
         record: Arc::new(Record::Lww(record)),

@@ -53,11 +53,11 @@ pub(crate) const CONTEXT_ENTRIES_FOLDED_FROM: usize = 10;
 /// Longest context token, in characters.
 pub const CONTEXT_TOKEN_CHARS_MAX: usize = 4_096;
 /// Client requests that a record remembers in full, besides those whose writes are still current: about 60 bytes each.
-pub(crate) const REQUEST_MARKS_MAX: usize = 16;
+pub(crate) const REQUEST_RECORDS_MAX: usize = 16;
 /// Older requests, of which a record remembers only that they were overwritten: about 10 bytes each.
 pub(crate) const REPLACED_REQUESTS_MAX: usize = 128;
 /// How long a repeated client request id answers the first result, in milliseconds.
-pub(crate) const REQUEST_MARK_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
+pub(crate) const REQUEST_RECORD_AGE_MS_MAX: u64 = 10 * 60 * 1_000;
 /// Deadline of a request that names none, in milliseconds.
 pub(crate) const TIMEOUT_MS_DEFAULT: u32 = 5_000;
 /// Deadline of a Redis command, in milliseconds. redis-py and go-redis give up after 5 s and send the command again, so

@@ -72,7 +72,7 @@ pub enum Command {
     /// Forget everything in a bucket up to now (`lww` buckets).
     Clear(Clear),
     /// Several commands; per-item results, no atomicity. Items on one key run in order.
-    Batch(Batch),
+    Batch(CommandBatch),
     /// What each replica holds for a key.
     Inspect(Inspect),
     /// Merge a whole record from elsewhere.
@@ -297,10 +297,14 @@ pub struct Clear {
 
 /// Several commands (no batches inside).
 #[derive(Clone, PartialEq, Debug)]
-pub struct Batch {
+pub struct CommandBatch {
     /// At most `BATCH_ITEMS_MAX`.
     pub commands: Vec<Command>,
 }
+
+#[doc(hidden)]
+#[deprecated = "use `CommandBatch`"]
+pub use self::CommandBatch as Batch;
 
 /// What each replica holds for a key.
 #[derive(Clone, PartialEq, Debug)]

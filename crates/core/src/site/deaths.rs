@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use crate::base::id::Place;
-use crate::base::limits::REQUEST_MARK_AGE_MS_MAX;
+use crate::base::limits::REQUEST_RECORD_AGE_MS_MAX;
 use crate::base::map::FastMap;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Time, Wall};
@@ -58,7 +58,7 @@ pub(crate) fn dies_at(record: &Record, head: Option<&LwwRecord>) -> Option<Wall>
         },
     };
     let requests = record.marks().as_slice().iter();
-    let retried_until = requests.map(|mark| Wall(mark.at().0.saturating_add(REQUEST_MARK_AGE_MS_MAX)));
+    let retried_until = requests.map(|mark| Wall(mark.at().0.saturating_add(REQUEST_RECORD_AGE_MS_MAX)));
     Some(retried_until.fold(hidden_at, Wall::max))
 }
 

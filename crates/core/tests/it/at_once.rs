@@ -4,7 +4,7 @@ use bytes::Bytes;
 use torc_core::base::id::{BucketId, ClientRequestId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{ClientContext, Value};
-use torc_core::model::command::{Batch, Command, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
+use torc_core::model::command::{Command, CommandBatch, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey};
 use torc_core::model::keyspace::{Update, Want};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::quorum::QuorumSize;
@@ -183,7 +183,7 @@ fn a_batch_writes_with_the_cached_records_what_it_writes_once_they_are_read() {
         let node = slow.names[0];
         // On one key, so that both stamp in one order.
         let commands = puts(bucket)[..4].to_vec();
-        let batch = Command::Batch(Batch { commands });
+        let batch = Command::Batch(CommandBatch { commands });
         let slowly = slow.ask(node, batch.clone());
         assert_eq!(quick.ask_within_turn(node, batch), Some(slowly));
         assert_eq!(quick.disks[&node].records, slow.disks[&node].records);

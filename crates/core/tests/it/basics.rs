@@ -5,7 +5,8 @@ use torc_core::base::id::{ActorEpoch, ActorId, ClientRequestId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{ClientContext, Context, Dot, Value};
 use torc_core::model::command::{
-    Batch, Clear, Command, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Ttl, UpdateKey, ViewKey,
+    Clear, Command, CommandBatch, KeysStart, KeysWant, List, Options, Put, PutAction, PutContext, Ttl, UpdateKey,
+    ViewKey,
 };
 use torc_core::model::keyspace::{KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Found, Outcome};
@@ -413,7 +414,7 @@ fn listings_page_through_every_key_and_sort_key_once() {
         sorted.target.sort = Bytes::from(format!("s{i:03}"));
         batch.push(Command::Put(sorted));
     }
-    let Outcome::Batch(outcomes) = cluster.ask(names[0], Command::Batch(Batch { commands: batch })) else {
+    let Outcome::Batch(outcomes) = cluster.ask(names[0], Command::Batch(CommandBatch { commands: batch })) else {
         panic!()
     };
     assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Written(_))));

@@ -5,7 +5,7 @@ use torc_core::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId};
 use torc_core::base::limits::{CLOCK_AHEAD_MS_MAX, CONTEXT_TOKEN_CHARS_MAX};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::Bucket;
-use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, RequestMark, token};
+use torc_core::model::causality::{ClientContext, Context, Dot, Payload, Record, RequestRecord, token};
 use torc_core::model::command::{Command, Import, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Failure, Outcome};
@@ -245,7 +245,7 @@ fn an_import_is_held_to_all_limits_of_a_put() {
     let mut many_marks = valid;
     for order in 0..400 {
         let request = (ClientRequestId::parse("id").expect("short"), 1);
-        many_marks.mark(RequestMark::new(Hlc(order), Wall(0), request, dot));
+        many_marks.mark(RequestRecord::new(Hlc(order), Wall(0), request, dot));
     }
     for forged in [long_token, long_type, many_marks] {
         let cause = refusal(import(&mut cluster, DEFAULT, Record::Siblings(forged)));

@@ -7,7 +7,7 @@ use torc_core::base::id::RequestId;
 use torc_core::base::limits::{BATCH_ITEMS_MAX, STEP_RECORDS_MAX};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::causality::{LwwRecord, Record, Timestamp};
-use torc_core::model::command::{Batch, Clear, Command, KeysStart, KeysWant, Options, UpdateKey, ViewKey};
+use torc_core::model::command::{Clear, Command, CommandBatch, KeysStart, KeysWant, Options, UpdateKey, ViewKey};
 use torc_core::model::keyspace::{ExpireIf, KeyView, Position, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::protocol::effect::Input;
@@ -23,14 +23,14 @@ const PAGE_MESSAGES_MAX: usize = 200;
 
 fn puts(count: usize) -> Command {
     let commands = (0..count).map(|at| put(REDIS, &format!("k{at}"), "v", None, Options::default()));
-    Command::Batch(Batch {
+    Command::Batch(CommandBatch {
         commands: commands.collect(),
     })
 }
 
 fn gets(count: usize) -> Command {
     let commands = (0..count).map(|at| get(REDIS, &format!("k{at}"), Options::default()));
-    Command::Batch(Batch {
+    Command::Batch(CommandBatch {
         commands: commands.collect(),
     })
 }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use torc_core::base::id::{NodeId, RequestId};
 use torc_core::base::limits::{GATHER_BYTES_MAX, SHORT_ANSWER_BYTES_MAX};
-use torc_core::model::command::{Batch, Command, Options, UpdateKey, ViewKey};
+use torc_core::model::command::{Command, CommandBatch, Options, UpdateKey, ViewKey};
 use torc_core::model::keyspace::{KeyView, Position, Update, Want};
 use torc_core::model::outcome::{Cause, Outcome};
 use torc_core::protocol::message::Message;
@@ -98,7 +98,7 @@ fn of_many_batches_that_need_memory_the_first_are_done_first() {
     let begin = |_| {
         let commands = keys.iter().map(|key| get(REDIS, key, Options::default()));
         let commands = commands.collect();
-        cluster.begin(node, Command::Batch(Batch { commands }))
+        cluster.begin(node, Command::Batch(CommandBatch { commands }))
     };
     let ids: Vec<RequestId> = (0..4).map(begin).collect();
     cluster.run_in_steps(1, 700);
@@ -140,7 +140,7 @@ fn what_a_batch_finds_has_a_limit_and_beyond_it_nothing_is_read() {
     }
     let commands = keys.iter().map(|key| get(REDIS, key, Options::default()));
     let commands = commands.collect();
-    let Outcome::Batch(outcomes) = cluster.ask(node, Command::Batch(Batch { commands })) else {
+    let Outcome::Batch(outcomes) = cluster.ask(node, Command::Batch(CommandBatch { commands })) else {
         panic!("a batch")
     };
     let found = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Found(_)));

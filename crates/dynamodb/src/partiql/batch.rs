@@ -23,7 +23,7 @@ use crate::storage::schema::Table;
 use crate::value::StoredItem;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Batch {
+pub(crate) struct StatementBatch {
     /// Each statement, or the message that says why it could not be parsed.
     statements: Vec<std::result::Result<Statement, String>>,
     detail: ReturnCapacity,
@@ -43,7 +43,7 @@ enum ItemOperation {
     Write(Write),
 }
 
-pub(super) fn compile(request: &Json<'_>) -> Result<Batch> {
+pub(super) fn compile(request: &Json<'_>) -> Result<StatementBatch> {
     let mut statements = Vec::new();
     for member in request.list("Statements").unwrap_or_default() {
         statements.push(match grammar::read(member) {
@@ -54,10 +54,10 @@ pub(super) fn compile(request: &Json<'_>) -> Result<Batch> {
         });
     }
     let detail = ReturnCapacity::of(request);
-    Ok(Batch { statements, detail })
+    Ok(StatementBatch { statements, detail })
 }
 
-impl Command for Batch {
+impl Command for StatementBatch {
     fn needs(&self) -> Vec<Need> {
         self.statements.iter().flatten().map(Statement::need).collect()
     }
@@ -92,7 +92,7 @@ impl Command for Batch {
     }
 }
 
-impl Batch {
+impl StatementBatch {
     /// Translates all statements before anything is written. It fails as a whole for faults of the batch, such as
     /// duplicate keys, or a mix of reads and writes.
     async fn members(&self, bucket: &Bucket) -> Result<Vec<Result<BatchMember<'_>>>> {

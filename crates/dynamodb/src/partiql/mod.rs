@@ -39,7 +39,7 @@ pub(crate) const OPERATIONS: &[(&str, Compile<Request>)] = &[
 commands! {
     Request {
         Single(single::Single),
-        Batch(batch::Batch),
+        Batch(batch::StatementBatch),
         Transaction(transaction::Transaction),
     }
 }

@@ -31,7 +31,7 @@ pub(crate) enum PiecePosition {
 }
 
 /// The elements of one piece.
-pub(crate) struct Batch {
+pub(crate) struct ElementBatch {
     pub elements: Vec<Element>,
     /// Where the next piece begins; `None` after the last one.
     pub next: Option<PiecePosition>,
@@ -77,12 +77,12 @@ async fn by_score(set: &mut Collection<'_>) -> Result<Vec<Element>> {
 }
 
 /// Reads the elements of the piece that begins at `from`.
-pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePosition) -> Result<Batch> {
+pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePosition) -> Result<ElementBatch> {
     if head.kind == Kind::String {
         let content_type = head.content_type.clone();
         let value = head.body.clone();
         let elements = vec![Element::String { content_type, value }];
-        return Ok(Batch { elements, next: None });
+        return Ok(ElementBatch { elements, next: None });
     }
     let all = &mut Collection::open_as_stored(tx, key, &[head.kind]).await?;
     let from = match from {
@@ -118,7 +118,7 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
     }
     if rest.is_some() || all.kind != Kind::Stream {
         let next = rest.map(PiecePosition::Element);
-        return Ok(Batch { elements, next });
+        return Ok(ElementBatch { elements, next });
     }
     elements.push(Element::LastId(StreamId(all.serial)));
     // The history (entries ever added, highest deleted id) needs the extended encoding of pieces, which a node of an
@@ -129,9 +129,9 @@ pub(crate) async fn read_batch(tx: &Tx, key: &Bytes, head: &Head, from: PiecePos
             deleted_max: StreamId(all.history.deleted_max),
         });
     }
-    let Batch { elements: rows, next } = rows(all, RowList::GROUPS, &Bytes::new()).await?;
+    let ElementBatch { elements: rows, next } = rows(all, RowList::GROUPS, &Bytes::new()).await?;
     elements.extend(rows);
-    Ok(Batch { elements, next })
+    Ok(ElementBatch { elements, next })
 }
 
 /// The entries of one piece, and the position of the next. Members with equal hashes stay in one piece, because no
@@ -174,7 +174,7 @@ async fn entries(all: &mut Collection<'_>, from: u128) -> Result<(Vec<Entry>, Op
 }
 
 /// A stream's groups, and then the consumers and the pending entries of each, from a row on.
-async fn rows(stream: &mut Collection<'_>, first: RowList, from: &Bytes) -> Result<Batch> {
+async fn rows(stream: &mut Collection<'_>, first: RowList, from: &Bytes) -> Result<ElementBatch> {
     let mut lists: Vec<(RowList, Option<Group>)> = Vec::new();
     if stream.kind == Kind::Stream {
         lists.push((RowList::GROUPS, None));
@@ -191,13 +191,13 @@ async fn rows(stream: &mut Collection<'_>, first: RowList, from: &Bytes) -> Resu
             let (name, element) = row(stream, list, group.as_ref(), rank).await?;
             if elements.len() >= SCATTERED_MAX {
                 let next = Some(PiecePosition::Row(list, name));
-                return Ok(Batch { elements, next });
+                return Ok(ElementBatch { elements, next });
             }
             stream.tx.hold(element.bytes())?;
             elements.push(element);
         }
     }
-    Ok(Batch { elements, next: None })
+    Ok(ElementBatch { elements, next: None })
 }
 
 /// Reads one row, and returns its key within its list together with its element.

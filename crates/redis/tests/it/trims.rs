@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use torc_redis::{Memory, Reply};
-use torc_txn::feed::{Call, Mark, Watcher};
+use torc_txn::feed::{BackupPoint, Call, Watcher};
 use torc_txn::{Ending, Eviction, Job, Replies, Size};
 
 use crate::lines::{ask, pipeline, records_in, tell, transaction};
@@ -258,7 +258,7 @@ fn answer(memory: &mut Memory, job: &Job) -> Replies {
 fn nobody_who_watches_the_key_hears_of_the_sweep() {
     let mut memory = sorted_set(3_000);
     let mark = answer(&mut memory, &Call::Mark { kept_ms: 60_000 }.job());
-    let mut watcher = Watcher::after(Mark::of(&mark).unwrap().revision);
+    let mut watcher = Watcher::after(BackupPoint::of(&mark).unwrap().revision);
     ask(&mut memory, "ZREMRANGEBYRANK k 0 1999");
     let head_of = |memory: &Memory| {
         memory

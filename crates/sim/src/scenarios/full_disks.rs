@@ -7,7 +7,7 @@ use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::model::storage::DiskSpace;
 use torc_redis::RedisJob;
-use torc_txn::feed::{self, Mark, Refusal, Watcher};
+use torc_txn::feed::{self, BackupPoint, Refusal, Watcher};
 use torc_txn::{Job, Replies};
 
 use crate::scenarios::fixture::Fixture;
@@ -18,7 +18,8 @@ const STRONG: BucketId = BucketId(1);
 /// It is dropped when all disks are full, and its reader is told.
 pub(crate) fn disks_fill_in_turn_and_then_together(seed: u64) {
     let mut fixture = Fixture::with_bucket(seed, 3, Bucket::consistent(STRONG, "strong"));
-    let mark = Mark::of(&call(&mut fixture, 0, feed::Call::Mark { kept_ms: 3_600_000 }.job())).expect("the feed is on");
+    let mark =
+        BackupPoint::of(&call(&mut fixture, 0, feed::Call::Mark { kept_ms: 3_600_000 }.job())).expect("the feed is on");
     call(&mut fixture, 0, Job::of(&[b"INCR".as_slice(), b"n"]));
     let commits = |fixture: &mut Fixture, host| {
         let mut watcher = Watcher::after(mark.revision);

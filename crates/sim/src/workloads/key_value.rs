@@ -10,7 +10,7 @@ use torc_core::base::id::{ClientRequestId, RequestId};
 use torc_core::cluster::ring::Ring;
 use torc_core::model::causality::{ClientContext, Value};
 use torc_core::model::command::{
-    self, Batch, Command, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
+    self, Command, CommandBatch, Get, Keys, KeysStart, KeysWant, List, Options, PutAction, PutContext, Ttl,
 };
 use torc_core::model::outcome::{Failure, Found, Listed, Outcome};
 use torc_core::model::quorum::QuorumSize;
@@ -343,7 +343,7 @@ impl KeyValueClients {
             let (commands, parts) = (0..count)
                 .map(|_| self.draw(client, host, timeout_ms, history, world))
                 .unzip();
-            (Command::Batch(Batch { commands }), parts)
+            (Command::Batch(CommandBatch { commands }), parts)
         } else {
             let (command, part) = self.draw(client, host, timeout_ms, history, world);
             (command, vec![part])

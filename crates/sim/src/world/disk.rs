@@ -58,7 +58,7 @@ pub(crate) struct Changed {
 
 /// What applying a batch did.
 #[derive(Debug, Default)]
-pub(crate) struct Batch {
+pub(crate) struct AppliedBatch {
     /// The records that were written, in order.
     pub changed: Vec<Changed>,
     /// Records that were removed, as they were.
@@ -230,8 +230,8 @@ impl Disk {
     }
 
     /// Applies all queued commits.
-    pub(crate) fn apply_batch(&mut self) -> Batch {
-        let mut batch = Batch::default();
+    pub(crate) fn apply_batch(&mut self) -> AppliedBatch {
+        let mut batch = AppliedBatch::default();
         self.asked_bytes = 0;
         for asked in std::mem::take(&mut self.asked) {
             if self.is_out_of_service {
@@ -502,7 +502,7 @@ impl Disk {
         }
     }
 
-    fn apply(&mut self, entry: &Entry, batch: &mut Batch) {
+    fn apply(&mut self, entry: &Entry, batch: &mut AppliedBatch) {
         match entry {
             Entry::Writes(writes) => self.apply_writes(writes, batch),
             Entry::Meta(Meta::Hint(hint)) => {
@@ -535,7 +535,7 @@ impl Disk {
         }
     }
 
-    fn apply_writes(&mut self, writes: &[Write], batch: &mut Batch) {
+    fn apply_writes(&mut self, writes: &[Write], batch: &mut AppliedBatch) {
         for write in writes {
             let records = match write.class {
                 StorageClass::Disk => &mut self.applied,

@@ -9,7 +9,7 @@ use torc_core::consistent::records::{self, Change};
 use torc_core::model::causality::codec;
 use torc_core::model::storage::Apply;
 
-use crate::wal::format::{Batch, Position};
+use crate::wal::format::{Position, WalBatch};
 use crate::wal::markers::add_marker;
 
 /// What precedes the data of an entry: its term and its kind.
@@ -53,7 +53,7 @@ impl RecentEntries {
     }
 
     /// Adds to the batch what applies the entries: markers if `may_mark` and where they can be used, else records.
-    pub(crate) fn apply(&mut self, apply: &Apply, may_mark: bool, batch: &mut Batch) {
+    pub(crate) fn apply(&mut self, apply: &Apply, may_mark: bool, batch: &mut WalBatch) {
         for (index, data) in &apply.entries {
             let recent = self.entries.remove(&(apply.group, *index));
             let is_usable = |recent: &Recent| recent.at.segment() == batch.at.segment() && recent.holds(data);
@@ -71,7 +71,7 @@ impl Recent {
     }
 }
 
-fn add_records(batch: &mut Batch, apply: &Apply, data: &Bytes) {
+fn add_records(batch: &mut WalBatch, apply: &Apply, data: &Bytes) {
     for Change { name, value } in records::changes_in(data) {
         let key = records::key_of(apply.bucket, name);
         match value {

@@ -19,7 +19,7 @@ use crate::base::checksum::without_sum;
 use crate::commit::applying::RecentEntries;
 use crate::disk::page_cache::Wait;
 use crate::shared::state::Shared;
-use crate::wal::format::{Batch, Extent};
+use crate::wal::format::{Extent, WalBatch};
 use crate::wal::memtable::Name;
 use crate::wal::raft_items::{ENTRY, HEAD, ItemId, RaftItems, SNAPSHOT, name_of, note_durable, parse_name};
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
@@ -66,7 +66,7 @@ pub(crate) struct RaftLogs {
 }
 
 /// Adds an item to a batch, with its checksum.
-fn store(batch: &mut Batch, name: Name, parts: &[&[u8]]) -> (Name, Extent) {
+fn store(batch: &mut WalBatch, name: Name, parts: &[&[u8]]) -> (Name, Extent) {
     let extent = batch.store(&name, |stored| {
         let begin = stored.len();
         parts.iter().for_each(|part| stored.extend_from_slice(part));
@@ -129,7 +129,7 @@ impl RaftLogs {
         (shared.queue).push(token, false, |batch| self.recent.apply(apply, may_mark, batch));
     }
 
-    fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut Batch) -> Vec<(Name, Extent)>) {
+    fn commit(&mut self, token: Token, shared: &Shared, encode: impl FnOnce(&mut WalBatch) -> Vec<(Name, Extent)>) {
         let _held = shared.log.newest();
         let written = shared.queue.push(token, true, encode);
         self.in_flight.push_back(Commit { token, written, _held });

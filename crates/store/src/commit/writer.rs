@@ -17,7 +17,7 @@ use crate::commit::stalls;
 use crate::disk::errors::{is_absent, is_out_of_resources};
 use crate::disk::files::has_room;
 use crate::shared::state::Shared;
-use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Item, Position, read_items};
+use crate::wal::format::{BATCH_HEAD_BYTES, Item, Position, WalBatch, read_items};
 use crate::wal::markers::{Marker, is_marker};
 use crate::wal::memtable::Memtable;
 use crate::wal::raft_items::is_raft_item;
@@ -102,9 +102,9 @@ impl Writer {
 
     /// Writes one commit durably on the calling thread, before [`Self::run`] begins or after it has ended. If that
     /// fails, the store is out of service.
-    pub(crate) fn write_now<T>(&mut self, encode: impl FnOnce(&mut Batch) -> T) -> io::Result<()> {
+    pub(crate) fn write_now<T>(&mut self, encode: impl FnOnce(&mut WalBatch) -> T) -> io::Result<()> {
         self.shared.queue.push(Token(0), true, encode);
-        let mut batch = Batch::default();
+        let mut batch = WalBatch::default();
         self.shared.queue.take(&mut batch, Duration::ZERO);
         self.try_to(|writer| writer.write(&mut batch))
     }
@@ -112,7 +112,7 @@ impl Writer {
     /// Writes until the queue is closed and empty.
     pub(crate) fn run(mut self) -> Self {
         self.may_wait = true;
-        let mut batch = Batch::default();
+        let mut batch = WalBatch::default();
         while self.shared.queue.take(&mut batch, self.idle_timeout()) {
             self.commit(&mut batch);
         }
@@ -132,7 +132,7 @@ impl Writer {
     }
 
     /// Writes a batch, durably if one of its commits asks for it, and answers them.
-    fn commit(&mut self, batch: &mut Batch) {
+    fn commit(&mut self, batch: &mut WalBatch) {
         // For the health watchdog a stall counts as part of the batch, since nothing becomes durable meanwhile.
         *lock(&self.shared.batch_since) = Some(Instant::now());
         if batch.end() > self.unstalled_until {
@@ -194,7 +194,7 @@ impl Writer {
         })
     }
 
-    fn write(&mut self, batch: &mut Batch) -> io::Result<()> {
+    fn write(&mut self, batch: &mut WalBatch) -> io::Result<()> {
         let begun = Instant::now();
         let has_commits = !batch.answers.is_empty();
         // A batch without commits is a mark. It says that all before it is durable, so that is synced first.
@@ -225,7 +225,7 @@ impl Writer {
 
     /// Adds the batch's storage keys to the memtable, and those of the entries that its markers name, so that reads see
     /// them. Raft items are left out: they have their own index.
-    fn note_names(&self, batch: &mut Batch) {
+    fn note_names(&self, batch: &mut WalBatch) {
         let mut unflushed = lock(&self.shared.unflushed);
         let mut memtable = unflushed.newest().inserter();
         let mut marked = std::mem::take(&mut batch.marked).into_iter();

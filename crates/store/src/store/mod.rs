@@ -2,7 +2,7 @@
 //! operation is answered at once if nothing blocks. Otherwise, as when a commit must become durable first, the answer
 //! comes through [`Completions`], under the token that the caller gave the operation.
 
-mod at_hand;
+mod cached_records;
 mod files;
 
 use std::io;

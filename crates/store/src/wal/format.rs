@@ -109,7 +109,7 @@ fn kind_of(stored_bytes: u32) -> u8 {
 
 /// Commits that are written and synced together.
 #[derive(Debug, Default)]
-pub(crate) struct Batch {
+pub(crate) struct WalBatch {
     /// The batch's position in the log.
     pub at: Position,
     pub bytes: Vec<u8>,
@@ -123,7 +123,7 @@ pub(crate) struct Batch {
     pub ends_segment: bool,
 }
 
-impl Batch {
+impl WalBatch {
     /// Starts an empty batch that reuses this one's buffers.
     pub(super) fn begin(mut self, at: Position) -> Self {
         self.bytes.clear();
@@ -251,13 +251,13 @@ mod tests {
 
     #[test]
     fn the_log_has_these_bytes_for_ever() {
-        let hex = |mut batch: Batch| {
+        let hex = |mut batch: WalBatch| {
             let bytes = batch.seal(Position::new(6, 96), 0x5a17 << 48);
             format!("{:02x}", bytes.iter().format(""))
         };
-        let mark = Batch::default().begin(Position::new(7, 0));
+        let mark = WalBatch::default().begin(Position::new(7, 0));
         assert_eq!(hex(mark), "8c36c83b18000000000000000700175a6000000006000000");
-        let mut batch = Batch::default().begin(Position::first_of(7));
+        let mut batch = WalBatch::default().begin(Position::first_of(7));
         batch.store(b"ab", |bytes| bytes.push(0xcd));
         batch.remove(b"c");
         assert_eq!(

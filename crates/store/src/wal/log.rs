@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use crate::base::lock::lock;
 use crate::disk::files::{is_shared, open};
 use crate::disk::replace::{move_aside, unshare};
-use crate::wal::format::{Batch, Position, Salt};
+use crate::wal::format::{Position, Salt, WalBatch};
 use crate::wal::segment::Segment;
 
 /// The files of the log.
@@ -63,7 +63,7 @@ impl Log {
     /// where the previous segment ended, or 0 if that one has been released. At a segment's end it says that the next
     /// one has begun.
     fn mark(&self, at: Position, durable: Position) -> Vec<u8> {
-        Batch::default().begin(at).seal(durable, self.salt).to_vec()
+        WalBatch::default().begin(at).seal(durable, self.salt).to_vec()
     }
 
     pub(super) fn directory(&self) -> Arc<File> {

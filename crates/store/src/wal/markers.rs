@@ -10,13 +10,13 @@ use bytes::{Buf, BufMut, Bytes};
 use torc_core::base::id::BucketId;
 use torc_core::consistent::records::{self, Change};
 
-use crate::wal::format::{Batch, Extent, Position, ValueSum};
+use crate::wal::format::{Extent, Position, ValueSum, WalBatch};
 use crate::wal::memtable::Inserter;
 
 const PREFIX: [u8; 5] = *b"\xff\xff\xff\xffa";
 
 /// Adds a marker for an entry's `data`, which lie at `at` in the batch's segment, before the marker.
-pub(crate) fn add_marker(batch: &mut Batch, bucket: BucketId, at: Position, data: &Bytes) {
+pub(crate) fn add_marker(batch: &mut WalBatch, bucket: BucketId, at: Position, data: &Bytes) {
     assert_eq!(at.segment(), batch.at.segment(), "each segment is self-contained");
     let mut name = [0; PREFIX.len() + 4];
     name[..PREFIX.len()].copy_from_slice(&PREFIX);
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_marker_has_these_bytes_for_ever() {
-        let mut batch = Batch::default().begin(Position::new(7, 0x400));
+        let mut batch = WalBatch::default().begin(Position::new(7, 0x400));
         add_marker(&mut batch, BucketId(3), Position::new(7, 0x102), &"12345".into());
         assert_eq!(
             batch.bytes[BATCH_HEAD_BYTES..],

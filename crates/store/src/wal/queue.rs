@@ -9,7 +9,7 @@ use torc_core::base::id::Token;
 use torc_core::model::storage::StoreReply;
 
 use crate::base::lock::lock;
-use crate::wal::format::{Batch, Position};
+use crate::wal::format::{Position, WalBatch};
 use crate::wal::segment::SEGMENT_BYTES;
 
 /// A batch is closed once it has this size, so that one huge import does not hold up everybody's sync.
@@ -18,8 +18,8 @@ const BATCH_BYTES_MAX: usize = 4 << 20;
 #[derive(Debug, Default)]
 struct State {
     /// The batches that were closed at `BATCH_BYTES_MAX`, the oldest first.
-    full: VecDeque<Batch>,
-    open: Batch,
+    full: VecDeque<WalBatch>,
+    open: WalBatch,
     is_closed: bool,
     /// The writer has been asked to take the waiting commits.
     is_due: bool,
@@ -27,7 +27,7 @@ struct State {
 
 impl State {
     /// Closes the open batch and puts `next` in its place.
-    fn close_batch(&mut self, next: Batch) -> Batch {
+    fn close_batch(&mut self, next: WalBatch) -> WalBatch {
         let mut batch = std::mem::take(&mut self.open);
         batch.ends_segment |= batch.end().offset() >= SEGMENT_BYTES;
         let next_segment = Position::first_of(batch.at.segment() + 1);
@@ -52,17 +52,17 @@ pub(crate) struct Queue {
 impl Queue {
     /// Sets the position of the first batch.
     pub(crate) fn begin(&self, at: Position) {
-        lock(&self.state).open = Batch::default().begin(at);
+        lock(&self.state).open = WalBatch::default().begin(at);
     }
 
     /// Adds a commit, which `encode` writes into the batch. Does not wake the writer.
-    pub(crate) fn push<T>(&self, token: Token, must_sync: bool, encode: impl FnOnce(&mut Batch) -> T) -> T {
+    pub(crate) fn push<T>(&self, token: Token, must_sync: bool, encode: impl FnOnce(&mut WalBatch) -> T) -> T {
         let mut state = lock(&self.state);
         let encoded = encode(&mut state.open);
         state.open.answers.push((token, StoreReply::Done));
         state.open.must_sync |= must_sync;
         if state.open.bytes.len() >= BATCH_BYTES_MAX {
-            let batch = state.close_batch(Batch::default());
+            let batch = state.close_batch(WalBatch::default());
             state.full.push_back(batch);
         }
         encoded
@@ -104,7 +104,7 @@ impl Queue {
 
     /// Sleeps until commits are due, but no longer than `timeout`. Then swaps the next batch into `batch`, whose
     /// buffers are used again. False if the queue is closed and empty.
-    pub(crate) fn take(&self, batch: &mut Batch, timeout: Duration) -> bool {
+    pub(crate) fn take(&self, batch: &mut WalBatch, timeout: Duration) -> bool {
         let is_idle = |state: &mut State| !state.is_due && !state.is_closed;
         let waited = self.arrived.wait_timeout_while(lock(&self.state), timeout, is_idle);
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn commits_gather_until_they_are_written_out_or_the_queue_is_closed() {
         let queue = Queue::default();
-        let mut batch = Batch::default();
+        let mut batch = WalBatch::default();
         let push = |token| queue.push(Token(token), true, |batch| batch.remove(b"name"));
         let mut take = || queue.take(&mut batch, Duration::MAX).then_some(batch.answers.len());
         std::thread::scope(|scope| {

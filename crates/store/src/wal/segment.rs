@@ -14,7 +14,7 @@ use crate::disk::errors::is_media_error;
 use crate::disk::files::{is_displaced, is_shared};
 use crate::disk::page_cache::{self, Wait};
 use crate::disk::replace::{copy_to, move_aside};
-use crate::wal::format::{BATCH_HEAD_BYTES, Batch, Extent, Position, Salt, read_batch};
+use crate::wal::format::{BATCH_HEAD_BYTES, Extent, Position, Salt, WalBatch, read_batch};
 
 /// A segment ends with the batch that reaches this size. Smaller segments would make more tables to merge, and larger
 /// ones would make a start take longer.
@@ -129,7 +129,7 @@ impl Segment {
         let file = self.file();
         let durable = Position::new(self.number, self.durable_bytes.load(Ordering::Acquire) as usize);
         if file.metadata()?.len() < durable.offset() {
-            file.write_all_at(Batch::default().begin(durable).seal(durable, salt), durable.offset())?;
+            file.write_all_at(WalBatch::default().begin(durable).seal(durable, salt), durable.offset())?;
             file.sync_data()?;
         }
         Ok(())

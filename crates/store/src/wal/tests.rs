@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::api::error::OpenError;
 use crate::base::lock::lock;
 use crate::base::testing::{SALT, directory};
-use crate::wal::format::{Batch, Position};
+use crate::wal::format::{Position, WalBatch};
 use crate::wal::recovery::{Recovered, recover};
 use crate::wal::segment::Segment;
 use crate::wal::unflushed::IndexedSegment;
@@ -20,7 +20,7 @@ struct Written {
 
 /// Each batch says that all earlier ones were on the disk. No batch says so of the last `unsynced` ones.
 fn write(number: u32, end_before: Position, count: u8, unsynced: usize) -> Written {
-    let batch_at = |offset| Batch::default().begin(Position::new(number, offset));
+    let batch_at = |offset| WalBatch::default().begin(Position::new(number, offset));
     let mut bytes = batch_at(0).seal(end_before, SALT).to_vec();
     let mut begins: Vec<usize> = Vec::new();
     for name in 0..count {

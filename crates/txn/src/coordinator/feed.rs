@@ -16,7 +16,7 @@ use crate::coordinator::routing::map::Map;
 use crate::coordinator::task::{CoordinatorTask, Link, Report, TIMEOUT_MS};
 use crate::model::codec::put_number;
 use crate::model::context::JobContext;
-use crate::model::feed::calls::{Call, Mark, Opening, Refusal, encode_page};
+use crate::model::feed::calls::{BackupPoint, Call, Opening, Refusal, encode_page};
 use crate::model::feed::entries::{continued, writes_in};
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
@@ -125,7 +125,7 @@ async fn mark(coordinator: &mut Coordinator, kept_ms: u64) -> Attempt {
     let root = locks.root(0);
     let wall_ms = locks.wall_ms;
     let lowest = locks.grants.iter().map(|granted| granted.grant.revision).min();
-    let mark = Mark {
+    let mark = BackupPoint {
         revision: match lowest {
             Some(lowest) if active(Mutant::MarkWithoutLocks) => lowest,
             _ => root.revision,
@@ -288,7 +288,7 @@ async fn load(link: &Link, stage: u64, writes: &Bytes) -> Attempt {
     all_done(link.call_all(map.ranges().filter_map(share)).await)
 }
 
-async fn finish(link: &Link, stage: u64, mark: &Mark, revision: u64) -> Attempt {
+async fn finish(link: &Link, stage: u64, mark: &BackupPoint, revision: u64) -> Attempt {
     let root = Root::decode(&mark.root).ok_or(Refusal::Malformed)?;
     let request = Request::Finish {
         stage,

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 
-use crate::model::feed::calls::{Call, Mark, Refusal, page_of};
+use crate::model::feed::calls::{BackupPoint, Call, Refusal, page_of};
 use crate::model::feed::records::{Position, Record, Records};
 use crate::model::job::{Job, Replies};
 use crate::model::names::Name;
@@ -25,9 +25,9 @@ pub struct Copier {
 enum Stage {
     Opening,
     /// Reading pages: where the next one begins, and the first mark.
-    Pages(Name, Mark),
+    Pages(Name, BackupPoint),
     Closing,
-    Feed(Mark),
+    Feed(BackupPoint),
 }
 
 /// The result of one call of a [`Copier`]. All pages come before the feed.
@@ -35,7 +35,7 @@ enum Stage {
 pub enum Copied {
     Page(Vec<(Name, Bytes)>),
     /// Feed records. The last ones come with the closing mark.
-    Feed(Vec<Record>, Option<Mark>),
+    Feed(Vec<Record>, Option<BackupPoint>),
 }
 
 impl Copier {
@@ -79,7 +79,7 @@ impl Copier {
         let mut page = Vec::new();
         self.stage = match &self.stage {
             Stage::Opening => {
-                let mark = Mark::of(replies)?;
+                let mark = BackupPoint::of(replies)?;
                 self.next = Position::after(mark.revision);
                 Stage::Pages(Name::new(), mark)
             }
@@ -92,7 +92,7 @@ impl Copier {
                     None => Stage::Closing,
                 }
             }
-            Stage::Closing => Stage::Feed(Mark::of(replies)?),
+            Stage::Closing => Stage::Feed(BackupPoint::of(replies)?),
             Stage::Feed(mark) => {
                 let Records { mut records, next, .. } = Records::of(replies)?;
                 records.retain(|record| record.position.revision <= mark.revision);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::language::Language;
 use crate::model::error::{Error, Result};
-use crate::model::feed::calls::{Call, Mark, Refusal, encode_page};
+use crate::model::feed::calls::{BackupPoint, Call, Refusal, encode_page};
 use crate::model::feed::entries::writes_in;
 use crate::model::feed::records::{FEED_SIGNAL, PAGE_BYTES, Position, Topic};
 use crate::model::job::{FEED_LANGUAGE, Job, LanguageId};
@@ -61,12 +61,12 @@ impl Language for FeedLanguage {
     }
 }
 
-async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<Mark, Refusal> {
+async fn mark(tx: &Tx, kept_ms: u64) -> std::result::Result<BackupPoint, Refusal> {
     let context = tx.context();
     tx.keep_feed(kept_ms, tx.last_revision()).await?;
     let root = &mut tx.state().root;
     let is_dated = context.may_split && root.feed.is_on();
-    Ok(Mark {
+    Ok(BackupPoint {
         revision: root.revision,
         time_ms: context.time_ms,
         wall_ms: if is_dated {
@@ -137,7 +137,7 @@ fn load(tx: &Tx, stage: u64, writes: &Bytes) -> std::result::Result<(), Refusal>
     Ok(())
 }
 
-fn finish(state: &mut State, stage: u64, mark: &Mark, revision: u64) -> std::result::Result<(), Refusal> {
+fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> std::result::Result<(), Refusal> {
     let root = Root::decode(&mark.root).ok_or(Refusal::Malformed)?;
     if state.root.restored.stage == Restored::FINISHED {
         return Ok(());

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 
-use crate::model::feed::calls::{Call, Mark, Refusal};
+use crate::model::feed::calls::{BackupPoint, Call, Refusal};
 use crate::model::feed::entries::{Payload, put_write};
 use crate::model::feed::records::Record;
 use crate::model::limits::ITEM_BYTES;
@@ -22,7 +22,7 @@ pub struct Loader {
     /// The feed up to this revision makes the pages consistent, so it is loaded whatever `until_ms` says.
     first: u64,
     until_ms: u64,
-    mark: Mark,
+    mark: BackupPoint,
     stage: u64,
     is_past_until: bool,
     /// The records come from several groups, so their wall-clock times are not in order. Only those of marks are.
@@ -33,7 +33,7 @@ pub struct Loader {
 
 impl Loader {
     /// `first` is the mark that closed the pages. Jobs after the wall-clock time `until_ms` are left out.
-    pub fn new(first: Mark, until_ms: Option<u64>) -> Self {
+    pub fn new(first: BackupPoint, until_ms: Option<u64>) -> Self {
         Self {
             first: first.revision,
             until_ms: until_ms.unwrap_or(u64::MAX),
@@ -66,7 +66,7 @@ impl Loader {
         }
         self.stage += 1;
         if revision > self.first && !root.is_empty() {
-            self.mark = Mark {
+            self.mark = BackupPoint {
                 revision,
                 time_ms: record.time_ms,
                 wall_ms: record.wall_ms,
@@ -77,7 +77,7 @@ impl Loader {
     }
 
     /// Reports that all feed records up to this mark have been pushed.
-    pub fn pass(&mut self, mark: &Mark) {
+    pub fn pass(&mut self, mark: &BackupPoint) {
         self.is_past_until |= mark.wall_ms > self.until_ms;
         if !self.is_past_until {
             self.mark = mark.clone();
@@ -100,7 +100,7 @@ impl Loader {
     }
 
     /// The state of the bucket once all batches so far are loaded.
-    pub fn mark(&self) -> &Mark {
+    pub fn mark(&self) -> &BackupPoint {
         &self.mark
     }
 

@@ -13,7 +13,7 @@ pub(crate) mod topics;
 pub(crate) mod trimming;
 pub(crate) mod watcher;
 
-pub use crate::model::feed::calls::{Call, Checkpoint, Mark, Opening, Refusal};
+pub use crate::model::feed::calls::{BackupPoint, Call, Checkpoint, Opening, Refusal};
 pub use crate::model::feed::entries::{Written, put_write, take_write, writes_in};
 pub use crate::model::feed::records::{Position, Record, Records, TOPIC_KEPT_MS, Topic, TopicState};
 pub use crate::model::job::FEED_LANGUAGE;
@@ -22,3 +22,7 @@ pub use copier::{Copied, Copier};
 pub use language::RESTORE_STEP;
 pub use loader::Loader;
 pub use watcher::{Change, Commit, Watcher};
+
+#[doc(hidden)]
+#[deprecated = "use `BackupPoint`"]
+pub use crate::model::feed::calls::BackupPoint as Mark;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::model::context::JobContext;
 use crate::model::root::Root;
-use crate::state::background::backlog::Backlog;
+use crate::state::background::backlog::SweepCounts;
 use crate::state::background::counts::{ExpiringKeys, SizeCount};
 use crate::state::background::failures::SweepFailures;
 use crate::state::background::key_uses::KeyUses;
@@ -34,7 +34,7 @@ pub(crate) struct State {
     /// What the leader remembers of trims: removals from collections whose records the sweep deletes later.
     pub trims: Trims,
     /// Counts from which the sweep's outstanding work is estimated.
-    pub backlog: Backlog,
+    pub backlog: SweepCounts,
     /// The last count of the keys that have a ttl, if there was one.
     pub expiring: Option<ExpiringKeys>,
     /// The progress of the first count of the bucket's size, while that is under way.

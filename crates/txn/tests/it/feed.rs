@@ -1,6 +1,6 @@
 //! The change feed. The simulator checks it across leaders; these are its edges.
 
-use torc_txn::feed::{Call, Mark, Refusal, Watcher};
+use torc_txn::feed::{BackupPoint, Call, Refusal, Watcher};
 use torc_txn::{Ending, Job, Memory, Replies};
 
 use crate::lines::{ask, memory};
@@ -14,7 +14,7 @@ fn replies(memory: &mut Memory, job: &Job) -> Replies {
 
 fn turn_on(memory: &mut Memory, kept_ms: u64) -> Watcher {
     Watcher::after(
-        Mark::of(&replies(memory, &Call::Mark { kept_ms }.job()))
+        BackupPoint::of(&replies(memory, &Call::Mark { kept_ms }.job()))
             .unwrap()
             .revision,
     )

@@ -4,7 +4,7 @@
 //! feed: a revision with its times. A bucket is *whole* if it is one Raft group, and *split* if it is several.
 
 use torc_core::base::id::BucketId;
-use torc_txn::feed::{Call, Mark, Record};
+use torc_txn::feed::{BackupPoint, Call, Record};
 
 use crate::error::{Error, Result};
 use crate::format::manifest::{SavedGroup, SavedMark};
@@ -93,12 +93,12 @@ impl Cut {
     }
 
     /// A mark with its date corrected in the same way.
-    pub(in crate::restore) fn dated(&self, mark: &SavedMark) -> Mark {
+    pub(in crate::restore) fn dated(&self, mark: &SavedMark) -> BackupPoint {
         let wall_ms = match self {
             Self::Whole(cut) => cut.date_at(mark.revision, mark.time_ms),
             Self::Split(cut) => cut.date_of_mark(mark),
         };
-        Mark { wall_ms, ..mark.into() }
+        BackupPoint { wall_ms, ..mark.into() }
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) struct Target {
     pub keys: Vec<String>,
 }
 
-struct Batch {
+struct ItemBatch {
     target: Target,
     origin: String,
     items: Vec<Item>,
@@ -94,7 +94,7 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
     let mut pool = WorkerPool::start(session, merge)?;
     for source in sources {
         for part in &source.parts {
-            let batch = |items| Batch {
+            let batch = |items| ItemBatch {
                 target: source.target.clone(),
                 origin: part.origin.clone(),
                 items,
@@ -131,11 +131,11 @@ pub fn send(sources: &[Source], session: &mut Session, mut count: impl FnMut(Opt
 /// Writes a batch as one transaction, which is repeated without the items whose keys exist.
 fn merge(
     session: &mut Session,
-    Batch {
+    ItemBatch {
         target,
         origin,
         mut items,
-    }: Batch,
+    }: ItemBatch,
 ) -> Result<Merged, Failure> {
     let failed = |item: &Item, failure: Failure| {
         let advice = "when that is fixed, import all again: what is merged already stays as it is";

@@ -63,7 +63,7 @@ pub(crate) struct Batching {
 
 impl Batching {
     /// Starts the first items.
-    pub(crate) fn start(meta: Meta, command: command::Batch, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::CommandBatch, site: &mut Site) -> Option<Self> {
         if command
             .commands
             .iter()

@@ -16,7 +16,7 @@ use crate::available::coordinator::replicate::{Replication, ReplicationState, St
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::base::limits::{
     CLOCK_AHEAD_MS_MAX, CONTEXT_ENTRIES_MAX, CONTEXT_TOKEN_CHARS_MAX, FIELDS_BYTES_MAX, IMPORT_BYTES_MAX,
-    REQUEST_MARKS_MAX, SHARES_MAX, STEP_RECORDS_MAX,
+    REQUEST_RECORDS_MAX, SHARES_MAX, STEP_RECORDS_MAX,
 };
 use crate::base::time::{Hlc, Wall};
 use crate::model::bucket::{Bucket, Conflict};
@@ -356,7 +356,7 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
     };
     // A record has a mark for each request id that it remembers. A sibling may have two, if two replicas coordinated
     // its request.
-    let most = REQUEST_MARKS_MAX + 2 * bucket.siblings_max as usize;
+    let most = REQUEST_RECORDS_MAX + 2 * bucket.siblings_max as usize;
     let marks = merged.marks().as_slice().len();
     if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {
         return too_much(format!("remember {marks} requests, and can remember {most}"));

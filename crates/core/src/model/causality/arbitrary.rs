@@ -8,10 +8,10 @@ use smallvec::SmallVec;
 
 use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::request_marks::ReplacedRequest;
+use crate::model::causality::request_records::ReplacedRequest;
 use crate::model::causality::{
-    ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMark, RequestMarks, Share, Shares,
-    SiblingsRecord, Timestamp, Value, Version,
+    ClientContext, Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestRecord, RequestRecords, Share,
+    Shares, SiblingsRecord, Timestamp, Value, Version,
 };
 use crate::model::key::RecordKey;
 
@@ -89,10 +89,10 @@ pub(crate) fn request_id() -> impl Strategy<Value = ClientRequestId> {
 }
 
 /// Up to `count` marks, and sometimes as many requests without one.
-pub(crate) fn marks(count: usize) -> impl Strategy<Value = RequestMarks> {
+pub(crate) fn marks(count: usize) -> impl Strategy<Value = RequestRecords> {
     let ahead_ms = prop_oneof![Just(0), 0_u64..4, any::<u64>()];
     let mark = (hlc(), ahead_ms, request_id(), any::<u64>(), dot());
-    let mark = mark.prop_map(|(order, ahead_ms, id, body, dot)| RequestMark {
+    let mark = mark.prop_map(|(order, ahead_ms, id, body, dot)| RequestRecord {
         order,
         ahead_ms,
         id,
@@ -104,7 +104,7 @@ pub(crate) fn marks(count: usize) -> impl Strategy<Value = RequestMarks> {
     let replaced = prop_oneof![Just(BTreeSet::new()), prop::collection::btree_set(replaced, 0..=count)];
     let lists = (prop::collection::btree_set(mark, 0..=count), replaced);
     lists.prop_map(|(marks, replaced)| {
-        RequestMarks::from_sorted(marks.into_iter().collect(), replaced.into_iter().collect()).expect("sorted")
+        RequestRecords::from_sorted(marks.into_iter().collect(), replaced.into_iter().collect()).expect("sorted")
     })
 }
 

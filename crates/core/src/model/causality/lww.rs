@@ -9,7 +9,7 @@
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Dot, Payload, RequestMark, RequestMarks, Shares};
+use crate::model::causality::{Dot, Payload, RequestRecord, RequestRecords, Shares};
 
 /// What orders writes: (hybrid logical clock, actor, counter).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -74,7 +74,7 @@ pub struct LwwRecord {
     /// The expiry register.
     pub expiry: Expiry,
     /// Answered client request ids.
-    pub marks: RequestMarks,
+    pub marks: RequestRecords,
     /// The increments since `timestamp`.
     pub shares: Shares,
 }
@@ -86,7 +86,7 @@ impl Default for LwwRecord {
             payload: Payload::Tombstone,
             cleared_at: Hlc::ZERO,
             expiry: Expiry::default(),
-            marks: RequestMarks::new(),
+            marks: RequestRecords::new(),
             shares: Shares::default(),
         }
     }
@@ -195,7 +195,7 @@ impl LwwRecord {
     }
 
     /// Remembers an answered request.
-    pub fn mark(&mut self, mark: RequestMark) {
+    pub fn mark(&mut self, mark: RequestRecord) {
         self.marks.insert(mark);
         self.trim_marks();
     }
@@ -284,7 +284,7 @@ mod tests {
                 ..LwwRecord::default()
             };
             let request = (ClientRequestId::parse("pay-42").expect("legal"), 7);
-            record.mark(RequestMark::new(timestamp.hlc, Wall(ms), request, timestamp.dot));
+            record.mark(RequestRecord::new(timestamp.hlc, Wall(ms), request, timestamp.dot));
             record
         };
         let value = Payload::Value(Value::plain("once".into()));

@@ -14,7 +14,7 @@ pub(crate) mod growth;
 pub(crate) mod lww;
 pub(crate) mod pruning;
 pub(crate) mod record;
-pub(crate) mod request_marks;
+pub(crate) mod request_records;
 mod shares;
 pub(crate) mod siblings;
 #[cfg(test)]
@@ -31,9 +31,13 @@ pub use lww::{LwwRecord, Timestamp};
 pub(crate) use pruning::ActorEpochs;
 pub use pruning::ContextLimits;
 pub use record::Record;
-pub use request_marks::{Earlier, RequestMark, RequestMarks};
+pub use request_records::{Earlier, RequestRecord, RequestRecords};
 pub use shares::{Share, ShareLimits, Shares};
 pub use siblings::SiblingsRecord;
 pub use siblings::Version;
 pub use token::ClientContext;
 pub use value::{Payload, Value};
+
+#[doc(hidden)]
+#[deprecated = "use `RequestRecord` and `RequestRecords`"]
+pub use request_records::{RequestRecord as RequestMark, RequestRecords as RequestMarks};

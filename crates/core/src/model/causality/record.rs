@@ -4,8 +4,8 @@
 use bytes::Bytes;
 
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::request_marks::ReplacedRequest;
-use crate::model::causality::{Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord, Value};
+use crate::model::causality::request_records::ReplacedRequest;
+use crate::model::causality::{Expiry, LwwRecord, Payload, RequestRecord, RequestRecords, SiblingsRecord, Value};
 
 /// A whole record. Replication always sends all of it: a version alone would not say what it had replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -80,7 +80,7 @@ impl Record {
                 .map(|mark| mark.order.wall())
                 .chain(replaced)
                 .fold(record.highest().wall(), Wall::max),
-            Self::Siblings(_) => stamped.map(RequestMark::at).chain(replaced).max().unwrap_or_default(),
+            Self::Siblings(_) => stamped.map(RequestRecord::at).chain(replaced).max().unwrap_or_default(),
         }
     }
 
@@ -91,7 +91,7 @@ impl Record {
         let is_later = self.latest() > wall;
         let ceiling = Hlc::at(wall);
         match &mut self {
-            Self::Siblings(record) if is_later => record.marks = RequestMarks::new(),
+            Self::Siblings(record) if is_later => record.marks = RequestRecords::new(),
             Self::Siblings(_) => {}
             Self::Lww(record) => {
                 if is_later {
@@ -107,7 +107,7 @@ impl Record {
                     record.timestamp.hlc = record.timestamp.hlc.min(ceiling);
                     let timestamp = record.timestamp;
                     record.expiry = Expiry { timestamp, at };
-                    record.marks = RequestMarks::new();
+                    record.marks = RequestRecords::new();
                 }
             }
         }
@@ -152,7 +152,7 @@ impl Record {
 
     /// The client requests that it remembers.
     #[must_use]
-    pub fn marks(&self) -> &RequestMarks {
+    pub fn marks(&self) -> &RequestRecords {
         match self {
             Self::Siblings(record) => &record.marks,
             Self::Lww(record) => &record.marks,

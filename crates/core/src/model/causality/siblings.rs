@@ -9,8 +9,8 @@ use smallvec::SmallVec;
 
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::request_marks::Dots;
-use crate::model::causality::{Context, Dot, Growth, Payload, RequestMark, RequestMarks};
+use crate::model::causality::request_records::Dots;
+use crate::model::causality::{Context, Dot, Growth, Payload, RequestRecord, RequestRecords};
 
 /// One sibling's content.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,7 +40,7 @@ pub struct SiblingsRecord {
     /// The versions that nothing seen has replaced, by dot.
     pub siblings: SmallVec<[(Dot, Version); 1]>,
     /// Answered client request ids.
-    pub marks: RequestMarks,
+    pub marks: RequestRecords,
     /// When the entries of `seen` last grew. It is recorded only for long contexts.
     pub growth: Growth,
 }
@@ -136,7 +136,7 @@ impl SiblingsRecord {
     }
 
     /// Remembers an answered request.
-    pub fn mark(&mut self, mark: RequestMark) {
+    pub fn mark(&mut self, mark: RequestRecord) {
         self.marks.insert(mark);
         self.trim_marks();
     }
@@ -181,7 +181,7 @@ mod tests {
 
     use super::*;
     use crate::base::id::{ActorEpoch, ActorId, ClientRequestId, NodeId};
-    use crate::base::limits::REQUEST_MARK_AGE_MS_MAX;
+    use crate::base::limits::REQUEST_RECORD_AGE_MS_MAX;
     use crate::model::causality::{Earlier, Record, Value, codec};
 
     const SX: u32 = 1;
@@ -220,10 +220,10 @@ mod tests {
         record.siblings.iter().map(|sibling| sibling.0).collect()
     }
 
-    fn mark(at_ms: u64, id: &str, body: u64, dot: Dot) -> RequestMark {
+    fn mark(at_ms: u64, id: &str, body: u64, dot: Dot) -> RequestRecord {
         let id = ClientRequestId::parse(id).expect("legal");
         let wall = Wall(at_ms);
-        RequestMark::new(Hlc::at(wall), wall, (id, body), dot)
+        RequestRecord::new(Hlc::at(wall), wall, (id, body), dot)
     }
 
     /// The worked example of the Dynamo paper (section 4.4, figure 3).
@@ -335,7 +335,7 @@ mod tests {
             let seen = record.context().clone();
             let order = record.marks.next_order(wall);
             record.put(&seen, dot(SX, number), version("v"));
-            record.mark(RequestMark::new(order, wall, (id(number), 7), dot(SX, number)));
+            record.mark(RequestRecord::new(order, wall, (id(number), 7), dot(SX, number)));
         }
         let seen = record.context().clone();
         record.put(&seen, dot(SX, 18), version("without an id"));
@@ -344,7 +344,7 @@ mod tests {
         assert_eq!(find(1), Some(Earlier::Replaced));
         assert_eq!(record.marks.find(&id(17), 8, Wall(1_001)), Some(Earlier::OtherRequest));
         assert_eq!(
-            record.marks.find(&id(17), 7, Wall(1_001 + REQUEST_MARK_AGE_MS_MAX)),
+            record.marks.find(&id(17), 7, Wall(1_001 + REQUEST_RECORD_AGE_MS_MAX)),
             None
         );
     }
@@ -355,7 +355,7 @@ mod tests {
         let order = record.marks.next_order(wall);
         record.put(&seen, dot, version("v"));
         let id = ClientRequestId::parse(id).expect("legal");
-        record.mark(RequestMark::new(order, wall, (id, 7), dot));
+        record.mark(RequestRecord::new(order, wall, (id, 7), dot));
     }
 
     /// Replaced requests must not be ordered by the clocks that stamped them.
@@ -396,7 +396,7 @@ mod tests {
     #[test]
     fn a_write_with_countless_names_is_read_in_a_moment() {
         let id = ClientRequestId::parse("a").expect("legal");
-        let mark = |n| RequestMark {
+        let mark = |n| RequestRecord {
             order: Hlc(0),
             ahead_ms: 0,
             id: id.clone(),
@@ -405,7 +405,7 @@ mod tests {
         };
         let mut record = SiblingsRecord::default();
         record.put(&vector(&[(SX, 199_999)]), dot(SX, 200_000), version("v"));
-        record.marks = RequestMarks::from_sorted((1..=200_000).map(mark).collect(), vec![]).expect("sorted");
+        record.marks = RequestRecords::from_sorted((1..=200_000).map(mark).collect(), vec![]).expect("sorted");
         let bytes = Bytes::from(codec::encode(&Record::Siblings(record)));
         codec::decode(&bytes).expect("a record");
     }
@@ -442,7 +442,7 @@ mod tests {
         record.mark(mark(1_000, "cron", 7, dot(SX, 1)));
         let seen = record.context().clone();
         record.put(&seen, dot(SX, 2), version("tuesday"));
-        record.mark(mark(1_001 + REQUEST_MARK_AGE_MS_MAX, "cron", 7, dot(SX, 2)));
+        record.mark(mark(1_001 + REQUEST_RECORD_AGE_MS_MAX, "cron", 7, dot(SX, 2)));
         let copy = record.clone();
         record.merge(&copy);
         assert_eq!(dots(&record), [dot(SX, 2)]);

@@ -14,7 +14,7 @@ use torc_core::base::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX, TTL_SECONDS_MAX}
 use torc_core::base::mutants::{Mutant, active};
 use torc_core::model::bucket::{Bucket, Mode};
 use torc_core::model::causality::Value;
-use torc_core::model::command::{Batch, Command, Get, Options, Put, PutAction, PutContext, Target, Ttl};
+use torc_core::model::command::{Command, CommandBatch, Get, Options, Put, PutAction, PutContext, Target, Ttl};
 use torc_core::model::outcome::{Answered, Found, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::model::seal::Seal;
@@ -134,7 +134,7 @@ pub(crate) fn plan(request: &Request<'_>) -> Result<Planned, Problem> {
         );
     }
     Ok(Planned {
-        command: Command::Batch(Batch { commands }),
+        command: Command::Batch(CommandBatch { commands }),
         rendering: Rendering::new(Kind::Batch(entries), None, request.is_head),
     })
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::Bucket;
 use torc_core::model::causality::{
-    ClientContext, Context, LwwRecord, Payload, Record, RequestMarks, SiblingsRecord, codec, parse_integer, token,
+    ClientContext, Context, LwwRecord, Payload, Record, RequestRecords, SiblingsRecord, codec, parse_integer, token,
 };
 use torc_core::model::outcome::{Inspected, InspectedState};
 use torc_core::model::seal::Seal;
@@ -202,7 +202,7 @@ fn context_parts(context: &Context, nodes: &impl NodeNames) -> Map<String, Value
 }
 
 /// Shows the request ids that a record remembers in order to recognise retries.
-fn requests(marks: &RequestMarks, nodes: &impl NodeNames) -> Value {
+fn requests(marks: &RequestRecords, nodes: &impl NodeNames) -> Value {
     let marks = marks.as_slice().iter().map(|mark| {
         json!({
             "id": mark.id.as_str(),

@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use torc_core::model::command::{Batch, Command, Keys, KeysStart, KeysWant};
+use torc_core::model::command::{Command, CommandBatch, Keys, KeysStart, KeysWant};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Outcome};
 
@@ -122,7 +122,7 @@ impl Count {
         };
         match &self.slices[..] {
             [only] => page(only),
-            slices => Command::Batch(Batch {
+            slices => Command::Batch(CommandBatch {
                 commands: slices.iter().map(page).collect(),
             }),
         }

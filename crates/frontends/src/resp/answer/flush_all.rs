@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use torc_core::model::bucket::{Bucket, Mode};
-use torc_core::model::command::{Batch, Call, Clear, Command, Options};
+use torc_core::model::command::{Call, Clear, Command, CommandBatch, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::{Job, RedisJob, RedisReplies as _, Reply};
 
@@ -98,7 +98,7 @@ impl FlushAll {
                 },
             })
         };
-        Command::Batch(Batch {
+        Command::Batch(CommandBatch {
             commands: self.current.iter().map(flush).collect(),
         })
     }

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use torc_core::base::limits::{BATCH_ITEMS_MAX, PAGE_BYTES_MAX, STEP_RECORDS_MAX};
-use torc_core::model::command::{Batch, Command, Ttl};
+use torc_core::model::command::{Command, CommandBatch, Ttl};
 use torc_core::model::keyspace::{KeyKind, KeyView, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
@@ -154,7 +154,7 @@ impl Gather {
         let words = || self.part.clone();
         let pairs = || words().step_by(2).map(|index| (word(index), word(index + 1)));
         let scope = &self.scope;
-        let batch = |commands| Command::Batch(Batch { commands });
+        let batch = |commands| Command::Batch(CommandBatch { commands });
         match self.what {
             Gathering::Get => batch(words().map(|index| scope.get(word(index))).collect()),
             Gathering::Set => {
@@ -215,7 +215,7 @@ impl Gather {
         }
         let next = if !self.follow_ups.is_empty() {
             let commands = std::mem::take(&mut self.follow_ups);
-            Command::Batch(Batch { commands })
+            Command::Batch(CommandBatch { commands })
         } else if self.part.end < self.words.args().len() {
             self.ask_next()
         } else {

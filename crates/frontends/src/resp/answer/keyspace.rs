@@ -12,7 +12,7 @@ use torc_core::base::id::BucketId;
 use torc_core::base::limits::{PAGE_ITEMS_MAX, TIMEOUT_MS_REDIS};
 use torc_core::base::time::Wall;
 use torc_core::model::bucket::{Bucket, Mode};
-use torc_core::model::command::{Batch, Call, Command, Keys, KeysStart, KeysWant, Options};
+use torc_core::model::command::{Call, Command, CommandBatch, Keys, KeysStart, KeysWant, Options};
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{KeysPage, Outcome};
 use torc_redis::RedisReplies as _;
@@ -117,7 +117,7 @@ impl Keyspace {
             ..Options::default()
         };
         let commands: Vec<Command> = self.databases.iter().filter_map(|one| one.command(options)).collect();
-        (left_ms > 0 && !commands.is_empty()).then_some(Command::Batch(Batch { commands }))
+        (left_ms > 0 && !commands.is_empty()).then_some(Command::Batch(CommandBatch { commands }))
     }
 
     /// Handles the outcome of [`Self::command`].

@@ -7,7 +7,7 @@ use torc_txn::limits::{ITEM_BYTES, KEY_BYTES_MAX};
 use torc_txn::{Head, Heads};
 
 use crate::backup::piece::{LIBRARY, Piece};
-use crate::backup::reading::{Batch, PiecePosition, date_of, read_batch};
+use crate::backup::reading::{ElementBatch, PiecePosition, date_of, read_batch};
 use crate::collection::groups::RowList;
 use crate::collection::stream_id::StreamId;
 use crate::commands::kv::values::page_size;
@@ -169,7 +169,7 @@ fn page(next: Option<Cursor>, found: Vec<(Bytes, Piece)>) -> Reply {
 
 /// The piece at a cursor, and the position of the next one.
 async fn piece(tx: &Tx, at: &Cursor, head: Head) -> Result<(Piece, Option<PiecePosition>)> {
-    let Batch { elements, next: rest } = read_batch(tx, &at.key, &head, at.position.clone()).await?;
+    let ElementBatch { elements, next: rest } = read_batch(tx, &at.key, &head, at.position.clone()).await?;
     let expires_ms = head.expiry.map(|expiry| date_of(tx, expiry));
     let mut piece = Piece::of(head.kind, &elements, rest.is_none()).placed(at.number, at.stamp, expires_ms);
     piece.has_changed = head.revision != at.stamp;

@@ -16,7 +16,7 @@ use torc_core::base::id::BucketId;
 use torc_frontends::http::watch::{self, Audience, Filter, events};
 use torc_frontends::http::{Code, Problem};
 use torc_frontends::resp::Ticket;
-use torc_txn::feed::{Call, Commit, Mark, Opening, Refusal, Watcher};
+use torc_txn::feed::{BackupPoint, Call, Commit, Opening, Refusal, Watcher};
 use torc_txn::{Job, Replies};
 
 use crate::shell::clients::Client;
@@ -272,7 +272,7 @@ impl Calls {
         };
         let read = |replies: &Replies| match self.is_split {
             true => Opening::of(replies),
-            false => Mark::of(replies).map(|mark| Opening::at(mark.revision)),
+            false => BackupPoint::of(replies).map(|mark| Opening::at(mark.revision)),
         };
         self.once(self.opening_job(kept_ms), 0, read).await
     }

@@ -11,7 +11,9 @@ use bytes::Bytes;
 use torc_core::base::id::RequestId;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::Outcome;
-use torc_txn::feed::{self, Checkpoint, Copied, Copier, Loader, Mark, Opening, Record, Refusal, Watcher, writes_in};
+use torc_txn::feed::{
+    self, BackupPoint, Checkpoint, Copied, Copier, Loader, Opening, Record, Refusal, Watcher, writes_in,
+};
 use torc_txn::{Head, Name, Replies, names};
 
 use crate::checkers::Violation;
@@ -48,7 +50,7 @@ pub(super) struct Readers {
     copy: BackupCopy,
     backups: Vec<Backup>,
     /// The pages and the feed of the last backup, with its mark.
-    pub last_copy: Option<(BackupCopy, Mark)>,
+    pub last_copy: Option<(BackupCopy, BackupPoint)>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -113,7 +115,7 @@ impl BackupCopy {
         }
     }
 
-    fn restored(&self, mark: Mark) -> Backup {
+    fn restored(&self, mark: BackupPoint) -> Backup {
         let began_us = self.began_us;
         let revision = mark.revision;
         let mut loader = Loader::new(mark, None);
@@ -169,7 +171,7 @@ fn revision_shown_by(call: &Call) -> Option<u64> {
 }
 
 fn dates_in(record: &Record) -> Vec<((Bytes, usize), u64)> {
-    let mut loader = Loader::new(Mark::default(), None);
+    let mut loader = Loader::new(BackupPoint::default(), None);
     loader.push_feed(record).expect("the feed can be read");
     let writes = writes_in(&loader.take().unwrap_or_default().1).expect("it has written them");
     let lists = writes

@@ -8,7 +8,7 @@ use torc_core::model::bucket::Bucket;
 use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::protocol::effect::Input;
-use torc_txn::feed::{self, Loader, Mark, Refusal};
+use torc_txn::feed::{self, BackupPoint, Loader, Refusal};
 use torc_txn::{Job, Replies};
 
 use crate::checkers::Violation;
@@ -60,7 +60,13 @@ impl ConsistentRun<ListClients> {
         Violation::new("restore", "its bucket is not created".into())
     }
 
-    fn load(&mut self, copy: &BackupCopy, mark: &Mark, bucket: BucketId, hosts: &[usize]) -> Result<(), Violation> {
+    fn load(
+        &mut self,
+        copy: &BackupCopy,
+        mark: &BackupPoint,
+        bucket: BucketId,
+        hosts: &[usize],
+    ) -> Result<(), Violation> {
         let mut loader = Loader::new(mark.clone(), None);
         let mut batches = Vec::new();
         loader.is_split = true;

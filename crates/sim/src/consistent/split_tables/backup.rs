@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use torc_txn::feed::{Copied, Copier, Loader, Mark, Refusal, writes_in};
+use torc_txn::feed::{BackupPoint, Copied, Copier, Loader, Refusal, writes_in};
 use torc_txn::names::STAMP;
 
 use crate::checkers::Violation;
@@ -21,7 +21,7 @@ impl ConsistentRun<SplitTableClients> {
             return Ok(());
         };
         let mut copier = Copier::after(first, KEPT_MS);
-        let mut loader = Loader::new(Mark::default(), None);
+        let mut loader = Loader::new(BackupPoint::default(), None);
         loop {
             let copied = copier.on_replies(&self.call(hosts[0], copier.job(), "feed".into())?);
             // After a rescue (the re-founding of groups that lost their majority), a group that was refilled may have

@@ -8,7 +8,7 @@ use torc_core::base::id::RequestId;
 use torc_core::model::bucket::TABLES_BUCKET_ID;
 use torc_core::model::command::{self, Command, Options};
 use torc_core::model::outcome::Outcome;
-use torc_txn::feed::{self, Mark};
+use torc_txn::feed::{self, BackupPoint};
 use torc_txn::{Job, Replies};
 
 use crate::checkers::Violation;
@@ -155,7 +155,7 @@ impl SplitTableClients {
         };
         self.rest(client, world);
         if !self.current.contains_key(&client) {
-            let mark = replies.and_then(|replies| Mark::of(replies).ok());
+            let mark = replies.and_then(|replies| BackupPoint::of(replies).ok());
             self.first_mark = self.first_mark.or(mark.map(|mark| mark.revision));
             return Ok(());
         }

@@ -11,7 +11,7 @@ use torc_core::model::command::{Call, Command, Options};
 use torc_core::model::outcome::Outcome;
 use torc_core::raft::Content;
 use torc_txn::codec::Reader;
-use torc_txn::feed::{self, Commit, Copied, Copier, Loader, Mark, Record, Refusal, Watcher, Write};
+use torc_txn::feed::{self, BackupPoint, Commit, Copied, Copier, Loader, Record, Refusal, Watcher, Write};
 use torc_txn::{Head, Job, Languages, Memory, Name, Replies, names};
 
 use crate::checkers::Violation;
@@ -51,7 +51,7 @@ struct Backup {
     pages: Vec<(Name, Bytes)>,
     feed: Vec<Record>,
     /// The mark at which the full backup ended. Later parts are incremental.
-    first: Option<Mark>,
+    first: Option<BackupPoint>,
 }
 
 impl Backup {
@@ -145,14 +145,16 @@ impl Readers {
 
     fn follow(&mut self, replies: &Replies, raft: &RaftChecker) -> Result<Option<Refusal>, Violation> {
         let Some(watch) = &mut self.watch else {
-            let begin = |mark: Mark| Watch {
+            let begin = |mark: BackupPoint| Watch {
                 watcher: Watcher::after(mark.revision),
                 from: mark.revision,
                 seen: Vec::new(),
                 checked_entries: 0,
                 checked_revision: 0,
             };
-            return Ok(Mark::of(replies).map(|mark| self.watch = Some(begin(mark))).err());
+            return Ok(BackupPoint::of(replies)
+                .map(|mark| self.watch = Some(begin(mark)))
+                .err());
         };
         match watch.watcher.on_replies(replies) {
             Ok(commits) => watch.check(commits, raft).map(|()| None),
@@ -243,7 +245,7 @@ impl Watch {
 impl Backup {
     /// Restores the backup, and returns its revision and its records. Each batch may arrive once more, at any later
     /// time.
-    fn restored(&self, mut loader: Loader, last: &Mark, rng: &mut Rng) -> (u64, BTreeMap<Name, Bytes>) {
+    fn restored(&self, mut loader: Loader, last: &BackupPoint, rng: &mut Rng) -> (u64, BTreeMap<Name, Bytes>) {
         (self.pages.iter()).for_each(|(name, value)| loader.push(name, Some(value)));
         let mut batches = Vec::from_iter(loader.take());
         for record in &self.feed {

@@ -16,7 +16,7 @@ use crate::model::root::Root;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Call {
     /// Turns the bucket's topic (the change feed of all its writes) on, or renews it: for `kept_ms` it stays on, and
-    /// retains each record. With 0 the topic stays as it is. Answers a [`Mark`].
+    /// retains each record. With 0 the topic stays as it is. Answers a [`BackupPoint`].
     Mark { kept_ms: u64 },
     /// Answers [`Records`] of the bucket's topic. The call may wait until there are some.
     Read(Position),
@@ -26,7 +26,11 @@ pub enum Call {
     /// [`put_write`].
     Load { stage: u64, writes: Bytes },
     /// Ends the restore. The bucket continues from `mark`, with revisions above both the mark's and `revision`.
-    Finish { stage: u64, mark: Mark, revision: u64 },
+    Finish {
+        stage: u64,
+        mark: BackupPoint,
+        revision: u64,
+    },
     /// Only for a split bucket: turns the feed on or renews it as `Mark` does, but takes no locks. Answers an
     /// [`Opening`].
     Open { kept_ms: u64 },
@@ -55,10 +59,10 @@ pub struct Opening {
     pub checkpoint: Checkpoint,
 }
 
-/// A backup point: a point in a bucket's history. Every write that was acknowledged before it has a revision up to the
-/// mark's.
+/// A point in a bucket's history, taken by [`Call::Mark`]. Every write that was acknowledged before it has a revision
+/// up to `revision`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Mark {
+pub struct BackupPoint {
     pub revision: u64,
     /// The group's time.
     pub time_ms: u64,
@@ -129,7 +133,7 @@ impl Call {
             5 => Self::Finish {
                 stage: body.counter()?,
                 revision: body.counter()?,
-                mark: Mark::decode(&mut body)?,
+                mark: BackupPoint::decode(&mut body)?,
             },
             6 => Self::Open {
                 kept_ms: body.counter()?,
@@ -203,7 +207,7 @@ impl From<Error> for Refusal {
     }
 }
 
-impl Mark {
+impl BackupPoint {
     /// Reads the replies to [`Call::Mark`].
     pub fn of(replies: &Replies) -> Result<Self, Refusal> {
         answer(replies, Self::decode)

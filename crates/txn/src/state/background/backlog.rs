@@ -69,7 +69,7 @@ impl Behind {
 /// The counts from which the backlog is estimated. An abort does not roll them back. Each count starts over when the
 /// sweep has caught up.
 #[derive(Default)]
-pub(crate) struct Backlog {
+pub(crate) struct SweepCounts {
     /// When the last step began.
     pub now_ms: u64,
     /// How many cleanup tasks (stored reminders to delete unused records) wait in a split bucket. Its cleanup tasks are
@@ -85,7 +85,7 @@ pub(crate) struct Backlog {
     pub credit: usize,
 }
 
-impl Backlog {
+impl SweepCounts {
     /// Records whether cleanup tasks or flushed generations are left after a step of the sweep.
     pub(crate) fn on_orphans(&mut self, has_cleanups: bool, has_flushes: bool) {
         if !has_cleanups {

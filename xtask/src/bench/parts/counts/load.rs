@@ -109,7 +109,7 @@ pub enum Protocol {
 
 /// Requests that are sent together.
 #[derive(Default)]
-pub struct Batch {
+pub struct RequestBatch {
     bytes: Vec<u8>,
     requests: usize,
     /// Each reply has to bring a value.
@@ -142,7 +142,7 @@ impl Load {
     }
 
     /// Batches that write each key once, in a random order.
-    pub fn fill(mut self) -> Vec<Batch> {
+    pub fn fill(mut self) -> Vec<RequestBatch> {
         let mut numbers = Vec::from_iter(0..self.keys);
         for at in 1..numbers.len() {
             numbers.swap(at, self.draw.below(at as u64 + 1) as usize);
@@ -150,7 +150,7 @@ impl Load {
         let is_table = self.protocol == Protocol::Dynamodb;
         let mut batches = Vec::new();
         for numbers in numbers.chunks(if is_table { FILL_ITEMS } else { FILL_KEYS }) {
-            let mut batch = Batch::default();
+            let mut batch = RequestBatch::default();
             if is_table || self.data.is_filled_key_by_key() {
                 numbers.iter().for_each(|&number| self.write(number, &mut batch));
             } else {
@@ -162,10 +162,10 @@ impl Load {
     }
 
     /// What one connection sends in a round.
-    pub fn pipeline(&mut self, case: Case) -> Batch {
-        let mut batch = Batch {
+    pub fn pipeline(&mut self, case: Case) -> RequestBatch {
+        let mut batch = RequestBatch {
             only_reads: !case.writes(),
-            ..Batch::default()
+            ..RequestBatch::default()
         };
         for _ in 0..self.data.pipeline() {
             let number = self.draw.below(self.keys);
@@ -180,7 +180,7 @@ impl Load {
         batch
     }
 
-    fn write(&mut self, number: u64, batch: &mut Batch) {
+    fn write(&mut self, number: u64, batch: &mut RequestBatch) {
         let name = self.name(number);
         match self.data {
             Data::Items if self.protocol == Protocol::Dynamodb => {
@@ -196,7 +196,7 @@ impl Load {
     }
 
     /// One command that writes all of these.
-    fn write_many(&mut self, numbers: &[u64], batch: &mut Batch) {
+    fn write_many(&mut self, numbers: &[u64], batch: &mut RequestBatch) {
         let start: &[&str] = match self.data {
             Data::OneHash => &["HSET", "myhash"],
             Data::OneSortedSet => &["ZADD", "myzset"],
@@ -233,7 +233,7 @@ impl Load {
     }
 }
 
-impl Batch {
+impl RequestBatch {
     fn add(&mut self, request: &str) {
         self.bytes.extend_from_slice(request.as_bytes());
         self.requests += 1;
@@ -263,7 +263,7 @@ impl Caller {
         Ok(Self::Resp(client))
     }
 
-    pub fn send(&mut self, batch: &Batch) -> anyhow::Result<()> {
+    pub fn send(&mut self, batch: &RequestBatch) -> anyhow::Result<()> {
         match self {
             Self::Resp(client) => Ok(client.send_raw(&batch.bytes)?),
             Self::Dynamodb(http) => Ok(http.write(&batch.bytes)?),
@@ -271,7 +271,7 @@ impl Caller {
     }
 
     /// Fails at a refusal or a missing key, which would be counted as a cheap operation.
-    pub fn receive(&mut self, batch: &Batch) -> anyhow::Result<()> {
+    pub fn receive(&mut self, batch: &RequestBatch) -> anyhow::Result<()> {
         for _ in 0..batch.requests {
             match self {
                 Self::Resp(client) => {

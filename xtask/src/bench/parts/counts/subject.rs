@@ -15,7 +15,7 @@ use super::callgrind::{Callgrind, WAIT_TIME_MAX};
 use super::clock::Clock;
 use super::figures::Figures;
 use super::items;
-use super::load::{Batch, Caller, Data, Load, Protocol, Setup};
+use super::load::{Caller, Data, Load, Protocol, RequestBatch, Setup};
 use super::logs::{Format, LogEnd};
 use crate::base::retry::retry_for;
 use crate::bench::context::Bench;
@@ -251,14 +251,14 @@ impl<'a> Subject<'a> {
     }
 
     /// Begins a round, and leaves the nodes stopped.
-    fn send(&mut self, callers: &mut [Caller], batches: &[Batch]) -> anyhow::Result<()> {
+    fn send(&mut self, callers: &mut [Caller], batches: &[RequestBatch]) -> anyhow::Result<()> {
         self.stop_and_step(ROUND_TIME)?;
         let mut pairs = callers.iter_mut().zip(batches);
         pairs.try_for_each(|(caller, batch)| caller.send(batch))
     }
 
     /// Lets the stopped nodes run until all replies have come and nothing is left to do.
-    fn serve(&self, callers: &mut [Caller], batches: &[Batch]) -> anyhow::Result<()> {
+    fn serve(&self, callers: &mut [Caller], batches: &[RequestBatch]) -> anyhow::Result<()> {
         std::thread::scope(|scope| {
             let mut pairs = callers.iter_mut().zip(batches);
             let replies = scope.spawn(move || pairs.try_for_each(|(caller, batch)| caller.receive(batch)));

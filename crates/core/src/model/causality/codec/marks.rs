@@ -1,4 +1,4 @@
-//! The encoding of [`RequestMarks`], by which a record remembers clients' request ids. The `plain` form has no room for
+//! The encoding of [`RequestRecords`], by which a record remembers request ids. The `plain` form has no room for
 //! `ahead_ms` or replaced requests; marks with either take the `whole` form. `v` is a LEB128 number.
 //! ```text
 //! plain: | count v, (order u64, length u8, id, body u64, actor or its index v, counter v)* |
@@ -10,7 +10,7 @@ use crate::base::cursor::{Cursor, Malformed, push_varint};
 use crate::base::id::{ActorId, ClientRequestId};
 use crate::base::time::Hlc;
 use crate::model::causality::Dot;
-use crate::model::causality::request_marks::{ReplacedRequest, RequestMark, RequestMarks};
+use crate::model::causality::request_records::{ReplacedRequest, RequestRecord, RequestRecords};
 
 const MARK_BYTES_MIN: usize = 20;
 const REPLACED_BYTES_MIN: usize = 10;
@@ -23,12 +23,12 @@ pub(super) enum Form {
 }
 
 /// The canonical form of these marks.
-pub(super) fn form_of(marks: &RequestMarks) -> Form {
+pub(super) fn form_of(marks: &RequestRecords) -> Form {
     let is_plain = marks.replaced().is_empty() && marks.as_slice().iter().all(|mark| mark.ahead_ms == 0);
     if is_plain { Form::Plain } else { Form::Whole }
 }
 
-pub(super) fn push(marks: &RequestMarks, form: Form, out: &mut Vec<u8>, push_actor: impl Fn(ActorId, &mut Vec<u8>)) {
+pub(super) fn push(marks: &RequestRecords, form: Form, out: &mut Vec<u8>, push_actor: impl Fn(ActorId, &mut Vec<u8>)) {
     push_varint(out, marks.as_slice().len() as u64);
     for mark in marks.as_slice() {
         out.extend_from_slice(&mark.order.0.to_le_bytes());
@@ -62,9 +62,9 @@ pub(super) fn read(
     cursor: &mut Cursor<'_>,
     form: Form,
     read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
-) -> Result<RequestMarks, Malformed> {
+) -> Result<RequestRecords, Malformed> {
     match (cursor.count(MARK_BYTES_MIN)?, form) {
-        (0, Form::Plain) => Ok(RequestMarks::new()),
+        (0, Form::Plain) => Ok(RequestRecords::new()),
         (count, _) => read_marks(cursor, count, form, read_actor),
     }
 }
@@ -74,7 +74,7 @@ fn read_marks(
     count: usize,
     form: Form,
     mut read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
-) -> Result<RequestMarks, Malformed> {
+) -> Result<RequestRecords, Malformed> {
     let mut marks = Vec::with_capacity(count);
     for _ in 0..count {
         let order = Hlc(cursor.u64()?);
@@ -90,7 +90,7 @@ fn read_marks(
         let body = cursor.u64()?;
         let actor = read_actor(cursor)?;
         let counter = cursor.varint()?;
-        marks.push(RequestMark {
+        marks.push(RequestRecord {
             order,
             ahead_ms,
             id,
@@ -102,7 +102,7 @@ fn read_marks(
         Form::Plain => Vec::new(),
         Form::Whole => read_replaced(cursor)?,
     };
-    let marks = RequestMarks::from_sorted(marks, replaced).ok_or(Malformed)?;
+    let marks = RequestRecords::from_sorted(marks, replaced).ok_or(Malformed)?;
     if form_of(&marks) == form {
         Ok(marks)
     } else {

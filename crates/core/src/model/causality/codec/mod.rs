@@ -27,7 +27,7 @@ mod v4;
 pub const VERSION: u8 = 1;
 /// The version of a record with growth times.
 pub(crate) const VERSION_TIMED: u8 = 2;
-/// The version of a record that remembers many requests, or has a request mark with a nonzero `ahead_ms`.
+/// The version of a record that remembers many requests, or has a request record with a nonzero `ahead_ms`.
 pub(crate) const VERSION_MARKED: u8 = 3;
 /// The version of a record that only a merging bucket can hold.
 pub(crate) const VERSION_MERGING: u8 = 4;
@@ -271,9 +271,10 @@ mod tests {
     use crate::base::id::{ActorEpoch, ActorId, BucketId, ClientRequestId, NodeId};
     use crate::base::time::{Hlc, Wall};
     use crate::model::causality::arbitrary::{record, record_key};
-    use crate::model::causality::request_marks::ReplacedRequest;
+    use crate::model::causality::request_records::ReplacedRequest;
     use crate::model::causality::{
-        Context, Dot, Expiry, LwwRecord, Payload, RequestMark, RequestMarks, SiblingsRecord, Timestamp, Value, Version,
+        Context, Dot, Expiry, LwwRecord, Payload, RequestRecord, RequestRecords, SiblingsRecord, Timestamp, Value,
+        Version,
     };
 
     fn actor(node: u32) -> ActorId {
@@ -284,9 +285,9 @@ mod tests {
         }
     }
 
-    fn mark(node: u32) -> RequestMark {
+    fn mark(node: u32) -> RequestRecord {
         let id = ClientRequestId::parse("req-1").expect("legal");
-        RequestMark {
+        RequestRecord {
             order: Hlc(0x10),
             ahead_ms: 0,
             id,
@@ -409,7 +410,7 @@ mod tests {
 
     #[test]
     fn a_record_that_remembers_many_requests_has_these_bytes_for_ever() {
-        let ahead = RequestMark {
+        let ahead = RequestRecord {
             ahead_ms: 300,
             ..mark(1)
         };
@@ -418,7 +419,7 @@ mod tests {
             ahead_ms: 7,
             hash: 0x3132_3334_3536_3738,
         });
-        let marks = RequestMarks::from_sorted(vec![ahead], replaced.to_vec()).expect("sorted");
+        let marks = RequestRecords::from_sorted(vec![ahead], replaced.to_vec()).expect("sorted");
         let mut siblings = timed_siblings();
         siblings.marks = marks.clone();
         let lww = LwwRecord { marks, ..lww(b"hello") };

@@ -9,11 +9,11 @@ use smallvec::SmallVec;
 
 use crate::base::cursor::{Cursor, Malformed, Sink, push_bytes, push_varint};
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
-use crate::base::limits::REQUEST_MARKS_MAX;
+use crate::base::limits::REQUEST_RECORDS_MAX;
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::codec::marks::{self, Form};
 use crate::model::causality::{
-    Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestMarks, Shares, SiblingsRecord, Timestamp, Value,
+    Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestRecords, Shares, SiblingsRecord, Timestamp, Value,
     Version,
 };
 
@@ -61,7 +61,7 @@ pub(super) type Actors = SmallVec<[ActorId; 4]>;
 
 /// A little more than the stored form takes.
 pub(super) fn bytes_expected(record: &Record) -> usize {
-    let marks = |marks: &RequestMarks| marks.as_slice().len() * 128 + marks.replaced().len() * 16;
+    let marks = |marks: &RequestRecords| marks.as_slice().len() * 128 + marks.replaced().len() * 16;
     match record {
         Record::Lww(record) => 72 + record.payload.bytes() + marks(&record.marks) + 40 * record.shares.as_slice().len(),
         Record::Siblings(record) => {
@@ -210,7 +210,7 @@ pub(super) fn read_lww_up_to_value(
         return Err(Malformed);
     }
     let marks = marks::read(cursor, marks_form, read_actor)?;
-    if marks.as_slice().len() > REQUEST_MARKS_MAX {
+    if marks.as_slice().len() > REQUEST_RECORDS_MAX {
         return Err(Malformed);
     }
     let has_type = form & LWW_CONTENT_TYPE != 0;

@@ -1,4 +1,4 @@
-//! Version 3 of the record encoding: a record whose request marks (the request ids that it remembers) need the `whole`
+//! Version 3 of the record encoding: a record whose request records (the ids that it remembers) need the `whole`
 //! form of `marks.rs`. The format is frozen.
 //!
 //! ```text

@@ -10,7 +10,7 @@ use proptest::sample::Index;
 
 use crate::base::id::{ActorEpoch, ActorId, ClientRequestId, NodeId};
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::{Context, Dot, Payload, RequestMark, SiblingsRecord, Value, Version};
+use crate::model::causality::{Context, Dot, Payload, RequestRecord, SiblingsRecord, Value, Version};
 
 const REPLICAS: usize = 3;
 /// By how much the clock of each replica is ahead of the one before, in milliseconds.
@@ -165,7 +165,7 @@ impl History {
             replica.record_growth(&before, wall);
         }
         if let Some(id) = request {
-            replica.mark(RequestMark::new(replica.marks.next_order(wall), wall, (id, 0), dot));
+            replica.mark(RequestRecord::new(replica.marks.next_order(wall), wall, (id, 0), dot));
         }
         for other in &mut self.asked {
             other.is_replaced |= other.names.iter().any(|name| context.covers(*name));

@@ -38,7 +38,7 @@ proptest! {
 
     #[test]
     #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
-    fn request_marks_merge_lawfully(a in marks(16), b in marks(16), c in marks(16)) {
+    fn request_records_merge_lawfully(a in marks(16), b in marks(16), c in marks(16)) {
         laws(&a, &b, &c, |into, from| {
             into.merge(from);
             into.trim(|_| false);

@@ -8,13 +8,13 @@ use smallvec::{SmallVec, smallvec};
 use twox_hash::XxHash3_64;
 
 use crate::base::id::ClientRequestId;
-use crate::base::limits::{REPLACED_REQUESTS_MAX, REQUEST_MARK_AGE_MS_MAX, REQUEST_MARKS_MAX};
+use crate::base::limits::{REPLACED_REQUESTS_MAX, REQUEST_RECORD_AGE_MS_MAX, REQUEST_RECORDS_MAX};
 use crate::base::time::{Hlc, Wall};
 use crate::model::causality::Dot;
 
 /// One answered request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct RequestMark {
+pub struct RequestRecord {
     /// The mark's rank: above all marks that the record had, whatever clocks say, so the last one answered is forgotten
     /// last. It is the first field so that marks sort by it. In an lww record it is the clock of the write's timestamp,
     /// with which a retry is answered.
@@ -29,7 +29,7 @@ pub struct RequestMark {
     pub dot: Dot,
 }
 
-impl RequestMark {
+impl RequestRecord {
     /// A mark that is made when the wall clock says `wall`. That time is kept too, since one fast clock can drag
     /// `order` ahead by more than a request id stays valid.
     #[must_use]
@@ -73,7 +73,7 @@ impl ReplacedRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Earlier<'a> {
     /// The request was answered. If several replicas stamped it, this is the last mark.
-    Answered(&'a RequestMark),
+    Answered(&'a RequestRecord),
     /// The request was answered, and what it wrote was replaced long ago.
     Replaced,
     /// Another request had its id.
@@ -91,19 +91,19 @@ pub(crate) struct Stampings {
     pub is_replaced: bool,
 }
 
-/// The last `REQUEST_MARKS_MAX` marks and those of live writes; older ones shrink to a `ReplacedRequest`. Most
+/// The last `REQUEST_RECORDS_MAX` marks and those of live writes; older ones shrink to a `ReplacedRequest`. Most
 /// records have none and pay one machine word, since the lists are allocated only when not empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct RequestMarks(Option<Box<Lists>>);
+pub struct RequestRecords(Option<Box<Lists>>);
 
 /// The marks and the replaced requests, both oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Lists {
-    marks: Vec<RequestMark>,
+    marks: Vec<RequestRecord>,
     replaced: Vec<ReplacedRequest>,
 }
 
-impl RequestMarks {
+impl RequestRecords {
     /// No marks.
     #[must_use]
     pub const fn new() -> Self {
@@ -113,7 +113,7 @@ impl RequestMarks {
     /// Marks and replaced requests that are already sorted and unique, the latter within their bound; `None` if they
     /// are not.
     #[must_use]
-    pub(crate) fn from_sorted(marks: Vec<RequestMark>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
+    pub(crate) fn from_sorted(marks: Vec<RequestRecord>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
         let fits = replaced.len() <= REPLACED_REQUESTS_MAX;
         if !fits || !marks.is_sorted_by(|a, b| a < b) || !replaced.is_sorted_by(|a, b| a < b) {
             return None;
@@ -124,7 +124,7 @@ impl RequestMarks {
 
     /// All marks, oldest first.
     #[must_use]
-    pub fn as_slice(&self) -> &[RequestMark] {
+    pub fn as_slice(&self) -> &[RequestRecord] {
         self.0.as_ref().map_or(&[], |lists| &lists.marks)
     }
 
@@ -138,7 +138,7 @@ impl RequestMarks {
     #[must_use]
     pub fn weight(&self) -> usize {
         let id_bytes = ClientRequestId::LENGTH_MAX;
-        let marks = self.as_slice().len() * (size_of::<RequestMark>() + id_bytes);
+        let marks = self.as_slice().len() * (size_of::<RequestRecord>() + id_bytes);
         marks + size_of_val(self.replaced())
     }
 
@@ -210,7 +210,7 @@ impl RequestMarks {
         if is_possible { self } else { Self::new() }
     }
 
-    pub fn insert(&mut self, mark: RequestMark) {
+    pub fn insert(&mut self, mark: RequestRecord) {
         insert_sorted(&mut self.0.get_or_insert_default().marks, mark);
     }
 
@@ -229,14 +229,14 @@ impl RequestMarks {
     /// True if there are no more marks than a record keeps, whichever writes are live.
     #[must_use]
     pub(crate) fn fit(&self) -> bool {
-        self.as_slice().len() <= REQUEST_MARKS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX
+        self.as_slice().len() <= REQUEST_RECORDS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX
     }
 
     /// True if [`Self::trim`] would forget something.
     #[must_use]
     pub(crate) fn has_surplus(&self, stands: impl Fn(Dot) -> bool) -> bool {
         let marks = self.as_slice();
-        let old = &marks[..marks.len().saturating_sub(REQUEST_MARKS_MAX)];
+        let old = &marks[..marks.len().saturating_sub(REQUEST_RECORDS_MAX)];
         self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))
     }
 
@@ -245,7 +245,7 @@ impl RequestMarks {
     /// union would drop too, so merging stays associative.
     pub fn trim(&mut self, stands: impl Fn(Dot) -> bool) {
         let Some(lists) = &mut self.0 else { return };
-        let mut surplus = lists.marks.len().saturating_sub(REQUEST_MARKS_MAX);
+        let mut surplus = lists.marks.len().saturating_sub(REQUEST_RECORDS_MAX);
         let Lists { marks, replaced } = &mut **lists;
         marks.retain(|mark| {
             let is_old = surplus > 0;
@@ -272,7 +272,7 @@ fn stamped_at(order: Hlc, ahead_ms: u64) -> Wall {
 
 /// True if a request that was stamped at `at` may be repeated at `later`.
 fn counts(at: Wall, later: Wall) -> bool {
-    at.0.saturating_add(REQUEST_MARK_AGE_MS_MAX) >= later.0
+    at.0.saturating_add(REQUEST_RECORD_AGE_MS_MAX) >= later.0
 }
 
 /// XXH3-64 of `body u64 LE ‖ id`: stored, so the same for ever.
