@@ -6,6 +6,7 @@
 //! SYSTEM | 'Y' | prefix 0 | number (2) | kind (1)      the task's id and the ranges of slots that are done, as JSON
 //! ```
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use torc_txn::groups::AccessPlan;
 use torc_txn::slots::{SLOTS, SlotRange};
@@ -17,6 +18,7 @@ use crate::protocol::error::Result;
 use crate::protocol::reply::Reply;
 use crate::storage::bucket::Bucket;
 use crate::storage::names;
+use crate::storage::sweeping::peek;
 use crate::sweep::tasks::{BackgroundTask, TaskProgress};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,6 +50,28 @@ impl Completion {
     }
 }
 
+impl CompletionReport {
+    /// True if this group stores the reports, and has none for these slots. Any other group can't tell.
+    pub(super) async fn is_missed(&self, bucket: &Bucket) -> bool {
+        let name = self.task.name_in(names::COMPLETIONS);
+        if !bucket.tx.may_clean(&name) {
+            return false;
+        }
+        let completion = self.completion_in(peek(bucket, &name).await);
+        let covers = |done: &SlotRange| done.first <= self.slots.first && self.slots.end <= done.end;
+        !completion.done.iter().any(covers)
+    }
+
+    /// What a stored record says of this run of the task.
+    fn completion_in(&self, record: Option<Bytes>) -> Completion {
+        let stored = record.and_then(|record| serde_json::from_slice::<Completion>(&record).ok());
+        stored.filter(|stored| stored.id == self.id).unwrap_or(Completion {
+            id: self.id,
+            done: Vec::new(),
+        })
+    }
+}
+
 impl Command for CompletionReport {
     /// Only the leader's background work (the sweep) sends this, so it needs no grants.
     fn needs(&self) -> Vec<Need> {
@@ -70,12 +94,7 @@ impl Command for CompletionReport {
             return Ok(Reply::new());
         }
         let name = self.task.name_in(names::COMPLETIONS);
-        let completion =
-            (bucket.tx.get(&name).await).and_then(|record| serde_json::from_slice::<Completion>(&record).ok());
-        let mut completion = completion
-            .filter(|completion| completion.id == self.id)
-            .unwrap_or_default();
-        completion.id = self.id;
+        let mut completion = self.completion_in(bucket.tx.get(&name).await);
         completion.add(self.slots);
         if completion.done[0].len() == SLOTS || active(Mutant::FirstShareEndsChore) {
             self.task.end(bucket).await?;

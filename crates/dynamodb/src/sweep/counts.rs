@@ -4,7 +4,7 @@
 //! the bucket is split in time.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use torc_txn::{Name, SweepProgress, SweepResult};
@@ -14,7 +14,7 @@ use crate::protocol::job_errors::damaged;
 use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
-use crate::storage::sweeping::{SLICE_ITEMS, peek, table_of};
+use crate::storage::sweeping::{RETRY_MS, SLICE_ITEMS, peek, table_of};
 
 /// The most written records to remember between two slices. Further ones are ignored.
 const WRITTEN_MAX: usize = 1 << 16;
@@ -26,6 +26,20 @@ struct Written {
     /// The bytes that each record counted when a slice last saw it. `sum` is their total, modulo 2^64.
     bytes: BTreeMap<Name, u64>,
     sum: u64,
+    /// The records that could not be merged, and when they are tried again.
+    failed: BTreeSet<Name>,
+    retry_ms: u64,
+}
+
+impl Written {
+    /// Queues the failed records again if that is due. It waits for an empty queue, so that they delay no others.
+    fn retry_failed(&mut self, now_ms: u64) {
+        if self.records.is_empty() && now_ms >= self.retry_ms {
+            self.retry_ms = now_ms + RETRY_MS;
+            let failed = std::mem::take(&mut self.failed);
+            self.records.extend(failed.into_iter().map(|name| (name, None)));
+        }
+    }
 }
 
 pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
@@ -52,7 +66,9 @@ pub(super) fn on_record(bucket: &Bucket, name: &Name, record: Option<&Bytes>) {
 pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
     let written = bucket.tx.memo::<RefCell<Written>>();
     if !bucket.tx.is_split() {
-        let Written { records, bytes, sum } = &mut *written.borrow_mut();
+        let Written {
+            records, bytes, sum, ..
+        } = &mut *written.borrow_mut();
         for (name, record) in std::mem::take(records) {
             let counts = record.and_then(|record| Counts::decode(&record));
             let new = counts.map(|counts| {
@@ -70,12 +86,19 @@ pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
         bucket.tx.estimate_size(sum.cast_signed().max(0).cast_unsigned());
         return Ok(SweepProgress::Done);
     }
+    let now_ms = bucket.tx.context().time_ms;
+    written.borrow_mut().retry_failed(now_ms);
     for _ in 0..SLICE_ITEMS {
-        let Some((name, _)) = written.borrow_mut().records.pop_first() else {
+        let Some(name) = written.borrow().records.keys().next().cloned() else {
             return Ok(SweepProgress::Done);
         };
-        // A record that can't be merged still counts where it is, so it is retried only when it is written again.
-        drop(bucket.tx.sweep_item(&name, gather(bucket, &name)).await);
+        let result = bucket.tx.sweep_item(&name, gather(bucket, &name)).await;
+        bucket.tx.settle();
+        let written = &mut *written.borrow_mut();
+        written.records.remove(&name);
+        if result.is_err() && written.failed.len() < WRITTEN_MAX {
+            written.failed.insert(name);
+        }
     }
     Ok(SweepProgress::More)
 }

@@ -11,7 +11,7 @@ use crate::indexes::queues;
 use crate::mutants::{Mutant, active};
 use crate::storage::bucket::Bucket;
 use crate::storage::names::{self, Bounds};
-use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, page, peek, run_search};
+use crate::storage::sweeping::{REPAIR_MS, RETRY_MS, page, peek, run_search, table_of};
 use crate::sweep::completion::CompletionReport;
 use crate::sweep::tasks::{BackgroundTask, Delay, StepOutcome, TaskKind, TaskProgress, TaskSchedule, is_live};
 use crate::sweep::{backfill, clear, repair};
@@ -32,34 +32,37 @@ pub(super) async fn sweep(bucket: &Bucket, submit: impl Fn(CompletionReport)) ->
     let since_ms = delay.damaged_since_ms.unwrap_or(context.time_ms);
     let working = async {
         match work(bucket, task, context.time_ms >= since_ms + REPAIR_MS, submit).await {
+            StepOutcome::Done => Ok(None),
+            StepOutcome::More(_) => Ok(Some(Delay::default())),
+            StepOutcome::Waits => Ok(Some(Delay {
+                due_ms: context.time_ms + 1,
+                ..delay
+            })),
             StepOutcome::Damaged(_) => Err(SweepError::Damaged),
-            outcome => Ok(outcome),
+            StepOutcome::Reported { is_missed: true } if delay.report_ms == REPORT_MS_MAX => {
+                Err(SweepError::Other("its report of completion is not stored".to_owned()))
+            }
+            StepOutcome::Reported { .. } => {
+                let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
+                Ok(Some(Delay {
+                    due_ms: context.time_ms + report_ms,
+                    report_ms,
+                    ..delay
+                }))
+            }
         }
     };
     let outcome = bucket.tx.sweep_item(&task.name(), working).await;
     bucket.tx.settle();
     let mut schedule = schedule.borrow_mut();
     let next = match outcome {
-        Ok(StepOutcome::Done) => None,
-        Ok(StepOutcome::More(_)) => Some(Delay::default()),
-        Ok(StepOutcome::Waits) => Some(Delay {
-            due_ms: context.time_ms + 1,
-            ..delay
-        }),
-        Ok(StepOutcome::Damaged(_)) | Err(SweepError::Damaged) => Some(Delay {
+        Ok(next) => next,
+        Err(SweepError::Damaged) => Some(Delay {
             due_ms,
             damaged_since_ms: Some(since_ms),
             ..delay
         }),
         Err(_) => Some(Delay { due_ms, ..delay }),
-        Ok(StepOutcome::Reported) => {
-            let report_ms = (2 * delay.report_ms).clamp(RETRY_MS, REPORT_MS_MAX);
-            Some(Delay {
-                due_ms: context.time_ms + report_ms,
-                report_ms,
-                ..delay
-            })
-        }
     };
     schedule.tasks.remove(&task);
     schedule.tasks.extend(next.map(|next| (task, next)));
@@ -108,7 +111,7 @@ async fn work(
     };
     let number = task.number;
     let outcome = match task.kind {
-        _ if progress.is_through => return report(bucket, task, progress.id, submit),
+        _ if progress.is_through => return report(bucket, task, progress.id, submit).await,
         TaskKind::Clear if is_live(bucket, number).await => StepOutcome::Done,
         TaskKind::Clear => clear::page_of(bucket, number, &progress).await,
         TaskKind::Index => backfill::index(bucket, number, &progress.from, skips_damage).await,
@@ -137,7 +140,12 @@ async fn work(
 }
 
 /// Reports that this group has done its part. A backfill is done only once its queued entries have been delivered too.
-fn report(bucket: &Bucket, task: BackgroundTask, id: Option<u64>, submit: impl Fn(CompletionReport)) -> StepOutcome {
+async fn report(
+    bucket: &Bucket,
+    task: BackgroundTask,
+    id: Option<u64>,
+    submit: impl Fn(CompletionReport),
+) -> StepOutcome {
     if task.kind == TaskKind::Index
         && queues::of_backfill(bucket, task.number) != Some(0)
         && !active(Mutant::ActiveBeforeDelivery)
@@ -145,6 +153,13 @@ fn report(bucket: &Bucket, task: BackgroundTask, id: Option<u64>, submit: impl F
         return StepOutcome::Waits;
     }
     let slots = bucket.tx.slots();
-    submit(CompletionReport { task, id, slots });
-    StepOutcome::Reported
+    let report = CompletionReport { task, id, slots };
+    let is_missed = report.is_missed(bucket).await;
+    // The last report ends the task, which changes the table's schema. Nobody sees the error of that job.
+    let is_schema_damaged = task.kind != TaskKind::Clear && table_of(bucket, task.number).await.is_err();
+    submit(report);
+    if is_schema_damaged {
+        return StepOutcome::Damaged(None);
+    }
+    StepOutcome::Reported { is_missed }
 }

@@ -73,7 +73,10 @@ pub(super) enum StepOutcome {
     /// The task waits for a lock, or for the delivery of queued index entries.
     Waits,
     /// This group has reported to the first group that its part is done.
-    Reported,
+    Reported {
+        /// True if no earlier report is stored, as far as this group can see.
+        is_missed: bool,
+    },
 }
 
 /// The background tasks that the leader knows of, and when each is due. It may list a task whose creation was rolled

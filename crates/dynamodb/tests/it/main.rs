@@ -20,3 +20,4 @@ mod tables;
 mod tables_model;
 mod tables_settings;
 mod tables_sweep;
+mod tables_sweep_split;

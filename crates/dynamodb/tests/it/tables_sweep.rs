@@ -43,7 +43,7 @@ fn until(second: impl ToString) -> Value {
 }
 
 /// Creates a table whose items have a date, but does not enable TTL.
-fn fill(db: &mut Db, name: &str, items: usize, second: u64) {
+pub fn fill(db: &mut Db, name: &str, items: usize, second: u64) {
     db.ok("CreateTable", table(name));
     (0..items).for_each(|id| put(db, name, id, until(second)));
 }
@@ -52,13 +52,13 @@ fn count(db: &mut Db, table: &str) -> Value {
     db.ok("Scan", json!({"TableName": table, "Select": "COUNT"}))["Count"].take()
 }
 
-fn add_index(db: &mut Db) {
+pub fn add_index(db: &mut Db) {
     let updates = json!([{"Create": index("by-date", "until")}]);
     let members = json!({"AttributeDefinitions": definitions("until:N"), "GlobalSecondaryIndexUpdates": updates});
     db.ok("UpdateTable", orders(members));
 }
 
-fn shown_index(db: &mut Db) -> (String, u64) {
+pub fn shown_index(db: &mut Db) -> (String, u64) {
     let index = &describe(db)["GlobalSecondaryIndexes"][0];
     (
         index["IndexStatus"].as_str().unwrap().into(),
@@ -67,14 +67,14 @@ fn shown_index(db: &mut Db) -> (String, u64) {
 }
 
 /// Damages a record by emptying it, which is how the sweep sees damage. Returns its name and its old value.
-fn damage(db: &mut Db, prefix: &[u8], position: usize) -> (Bytes, Bytes) {
+pub fn damage(db: &mut Db, prefix: &[u8], position: usize) -> (Bytes, Bytes) {
     let name = names_under(db, prefix).remove(position);
     let record = db.bucket.0.records.insert(name.clone(), Bytes::new());
     (name, record.unwrap())
 }
 
 /// The names of the sweep's tasks that fail.
-fn failing(db: &Db) -> Vec<&'static str> {
+pub fn failing(db: &Db) -> Vec<&'static str> {
     let failures = db.bucket.0.database().sweep_failures();
     failures.iter().map(|failure| failure.task).collect()
 }

@@ -30,6 +30,8 @@ pub struct Memory {
     pub abort_after: Option<usize>,
     /// A get of one of these records aborts its job.
     pub corrupt: BTreeSet<Name>,
+    /// A scan whose range includes one of these names aborts its job.
+    pub(crate) unscannable: BTreeSet<Name>,
     pub(crate) database: Database,
     calls: u64,
 }
@@ -55,6 +57,7 @@ impl Memory {
             pauses: 0,
             abort_after: None,
             corrupt: BTreeSet::new(),
+            unscannable: BTreeSet::new(),
             database: Database::new(languages),
             calls: 0,
         }
@@ -119,6 +122,10 @@ impl Memory {
             given = match self.database.advance(given) {
                 Step::Get(name) if self.corrupt.contains(&name) => {
                     self.database.record_corrupt(name);
+                    self.database.abort(Error::Unreadable);
+                    Given::Nothing
+                }
+                Step::Scan(range) if self.unscannable.range::<Name, _>(range.names()).next().is_some() => {
                     self.database.abort(Error::Unreadable);
                     Given::Nothing
                 }

@@ -43,6 +43,9 @@ impl Sweep {
                 SweepTask::new("cleanup of moved slots", async |tx| {
                     orphaned_ranges::delete_orphaned_range(tx).await
                 }),
+                SweepTask::new("making of checkpoints for watches", async |tx| {
+                    checkpoints::ask_for_checkpoint(tx).await
+                }),
             ],
         }
     }
@@ -63,7 +66,6 @@ impl Sweep {
                 is_more |= run_tasks(&tx, &self.of_languages).await;
             }
             is_more |= run_tasks(&tx, &self.last).await;
-            checkpoints::ask_for_checkpoint(&tx);
         }
         tx.state().sweep_failures.running_task = None;
         is_more |= tx.state().sweep_failures.on_step_end(now_ms);
@@ -73,7 +75,10 @@ impl Sweep {
 
 /// A step begins. It may be aborted before it is first polled.
 pub(crate) fn on_begin(tx: &Tx) {
-    tx.state().sweep_failures.running_task = Some(OPENING);
+    let failures = &mut tx.state().sweep_failures;
+    failures.running_task = Some(OPENING);
+    // A client's job that was aborted while it made room may have left its item.
+    failures.running_item = None;
 }
 
 /// Records that a step was aborted, and returns its ending.

@@ -8,56 +8,50 @@ use crate::model::cleanups::{CleanupTask, Trim, rest_under};
 use crate::model::limits::PAGE_RECORDS_MAX;
 use crate::model::names::{self, Name};
 use crate::model::root::GENERATIONS;
-use crate::model::sweep::{SweepProgress, SweepResult};
+use crate::model::sweep::{SweepError, SweepProgress, SweepResult};
 use crate::state::background::trims::STEP_WORK_MIN;
 use crate::tx::Tx;
 
 /// How many cleanup tasks a step runs. Each costs two reads.
 const CLEANUPS_PER_STEP: usize = 32;
 
+/// What one step may still spend on cleanup tasks.
+struct Budget {
+    records: u32,
+    /// Trims stop when the job's work reaches this.
+    work_max: usize,
+}
+
 /// The sweep's task: deletes some records of deleted keys and of trims.
 pub(crate) async fn clean_up(tx: &Tx) -> SweepResult {
     let trims_work = tx.state().trims.take_work();
-    if !tx.is_split() {
-        run_cleanups(tx, trims_work).await;
-        return Ok(SweepProgress::more_if(has_cleanups(tx)));
-    }
-    // An abort rolls the deletions back, so the cursor is saved only at the end.
-    let mut from = tx.state().sweep.cleanups_from.clone();
-    let is_more = run_slotted_cleanups(tx, &mut from, trims_work).await;
-    tx.state().sweep.cleanups_from = from;
-    Ok(SweepProgress::more_if(is_more))
+    let is_more = run_cleanups(tx, trims_work).await;
+    // The retries come last, because each is likely to abort the step.
+    let has_resumed = resume_readable(tx).await;
+    Ok(SweepProgress::more_if(is_more || has_resumed))
 }
 
 /// Tells the backlog estimate whether orphaned records are left.
 pub(crate) fn update_backlog(tx: &Tx) {
-    let has_cleanups = has_cleanups(tx);
+    let has_cleanups = has_cleanups(tx) || !tx.state().sweep.skipped_cleanups.is_empty();
     let state = &mut *tx.state();
     let has_flushes = state.root.flushes_swept < state.root.flushes;
     state.backlog.on_orphans(has_cleanups, has_flushes);
 }
 
-/// True if records of deleted keys or of trims may be left.
+/// True if records of deleted keys or of trims may be left, other than those of skipped cleanup tasks.
 pub(crate) fn has_cleanups(tx: &Tx) -> bool {
     let state = tx.state();
     if state.root.is_split {
         state.sweep.cleanups_from.is_some()
     } else {
-        state.root.cleanups_swept < state.root.cleanups
+        state.sweep.next_cleanup(state.root.cleanups_swept) < state.root.cleanups
     }
 }
 
 /// Deletes some orphaned records outside the sweep, to make room. False if a lock prevents that.
 pub(crate) async fn run_cleanups_now(tx: &Tx) -> bool {
-    if !tx.is_split() {
-        run_cleanups(tx, STEP_WORK_MIN).await;
-        return true;
-    }
-    let mut from = tx.state().sweep.cleanups_from.clone();
-    let continues = run_slotted_cleanups(tx, &mut from, STEP_WORK_MIN).await || from.is_none();
-    tx.state().sweep.cleanups_from = from;
-    tx.settle();
-    continues
+    run_cleanups(tx, STEP_WORK_MIN).await || !has_cleanups(tx)
 }
 
 /// Deletes some records of a recently deleted key, ahead of earlier cleanup tasks. False if there is no such key.
@@ -81,74 +75,152 @@ pub(crate) async fn run_latest_cleanup(tx: &Tx) -> bool {
     true
 }
 
-/// Runs the next cleanup tasks of an unsplit bucket, in the order of their numbers.
-pub(crate) async fn run_cleanups(tx: &Tx, trims_work: usize) {
-    let mut records_left = PAGE_RECORDS_MAX;
-    let work_max = tx.work_done() + trims_work;
-    for _ in 0..CLEANUPS_PER_STEP {
-        let root = tx.state().root;
-        if root.cleanups_swept >= root.cleanups || records_left == 0 {
-            return;
-        }
-        let name = names::cleanup(root.cleanups_swept);
-        let record = tx.get(&name).await.unwrap_or_default();
-        if let Some(trim) = Trim::decode(&record) {
-            trim.clean_up(tx, work_max).await;
-            if tx.work_done() >= work_max {
-                records_left = 0;
-            }
-        } else if let Some(cleanup) = CleanupTask::decode(&record) {
-            let is_of_flush = cleanup.id.is_none();
-            if run_cleanup(tx, &name, cleanup, &mut records_left).await {
-                return;
-            }
-            tx.state().root.flushes_swept += u64::from(is_of_flush);
-        } else if !record.is_empty() {
-            tx.record_malformed();
-        }
-        tx.delete(name);
-        tx.state().root.cleanups_swept += 1;
+/// Runs the next cleanup tasks; true if more is due. An abort rolls their deletions back, so the position is saved only
+/// once they are settled.
+async fn run_cleanups(tx: &Tx, trims_work: usize) -> bool {
+    let mut budget = Budget {
+        records: PAGE_RECORDS_MAX,
+        work_max: tx.work_done() + trims_work,
+    };
+    if tx.is_split() {
+        let mut from = tx.state().sweep.cleanups_from.clone();
+        let is_more = run_slotted_cleanups(tx, &mut from, &mut budget).await;
+        tx.settle();
+        tx.state().sweep.cleanups_from = from;
+        is_more
+    } else {
+        let next = run_numbered_cleanups(tx, &mut budget).await;
+        tx.settle();
+        tx.state().sweep.cleanups_passed = next;
+        has_cleanups(tx)
     }
+}
+
+/// Runs the next cleanup tasks of an unsplit bucket, in the order of their numbers. Returns the next number.
+async fn run_numbered_cleanups(tx: &Tx, budget: &mut Budget) -> u64 {
+    let root = tx.state().root;
+    let mut number = tx.state().sweep.next_cleanup(root.cleanups_swept);
+    for _ in 0..CLEANUPS_PER_STEP {
+        if number >= tx.state().root.cleanups || budget.records == 0 {
+            break;
+        }
+        let name = names::cleanup(number);
+        let is_unfinished = unless_unreadable(tx, &name, run_numbered_cleanup(tx, number, budget)).await;
+        if is_unfinished == Some(true) {
+            break;
+        }
+        number += 1;
+    }
+    number
+}
+
+/// True if the cleanup task has records left.
+async fn run_numbered_cleanup(tx: &Tx, number: u64, budget: &mut Budget) -> bool {
+    let name = names::cleanup(number);
+    let is_oldest = number == tx.state().root.cleanups_swept;
+    let record = tx.get(&name).await.unwrap_or_default();
+    if let Some(trim) = Trim::decode(&record) {
+        trim.clean_up(tx, budget.work_max).await;
+        if tx.work_done() >= budget.work_max {
+            budget.records = 0;
+        }
+    } else if let Some(cleanup) = CleanupTask::decode(&record) {
+        let is_of_flush = cleanup.id.is_none();
+        if run_cleanup(tx, &name, cleanup, &mut budget.records).await {
+            return true;
+        }
+        // Flushes are counted in order, since a generation that counts as swept is used again. So behind a skipped
+        // cleanup task, that of a flush stays although its generation is empty.
+        if is_of_flush && !is_oldest {
+            return false;
+        }
+        tx.state().root.flushes_swept += u64::from(is_of_flush);
+    } else if !record.is_empty() {
+        tx.record_malformed();
+    }
+    tx.delete(name);
+    tx.state().root.cleanups_swept += u64::from(is_oldest);
+    false
 }
 
 /// Runs the next cleanup tasks of a split bucket; true if more is due. These cleanup tasks move with their slots, so
 /// they have no numbers, and are found by a scan.
-pub(crate) async fn run_slotted_cleanups(tx: &Tx, from: &mut Option<Name>, trims_work: usize) -> bool {
+async fn run_slotted_cleanups(tx: &Tx, from: &mut Option<Name>, budget: &mut Budget) -> bool {
     let Some(start) = from else { return false };
     let cleanups = tx
         .scan(rest_under(names::CLEANUPS, start, CLEANUPS_PER_STEP as u32))
         .await;
-    let mut records_left = PAGE_RECORDS_MAX;
-    let work_max = tx.work_done() + trims_work;
     for (name, record) in cleanups.records {
         *from = Some(name.clone());
         if tx.has_left(&name) {
             continue;
-        } else if records_left == 0 || !tx.may_clean(&name) {
-            return records_left == 0;
+        } else if budget.records == 0 || !tx.may_clean(&name) {
+            return budget.records == 0;
         }
-        if let Some(trim) = Trim::decode(&record) {
-            // Delete the cleanup task first: the cleanup task for the rest of the trim may get the same name.
-            delete_slotted_cleanup(tx, name.clone());
-            if let Some(next) = trim.clean_up(tx, work_max).await {
-                *from = Some(name.min(next));
-                return true;
-            } else if tx.work_done() >= work_max {
-                return true;
-            }
-            continue;
+        let run = run_slotted_cleanup(tx, &name, &record, budget);
+        if let Some(Some(next)) = unless_unreadable(tx, &name, run).await {
+            *from = Some(next);
+            return true;
         }
-        if let Some(cleanup) = CleanupTask::decode(&record) {
-            if run_cleanup(tx, &name, cleanup, &mut records_left).await {
-                return true;
-            }
-        } else {
-            tx.record_malformed();
-        }
-        delete_slotted_cleanup(tx, name);
     }
     *from = cleanups.next;
     from.is_some()
+}
+
+/// If the step must end with this cleanup task, returns the name at which the next step continues.
+async fn run_slotted_cleanup(tx: &Tx, name: &Name, record: &Bytes, budget: &mut Budget) -> Option<Name> {
+    if let Some(trim) = Trim::decode(record) {
+        // Delete the cleanup task first: the cleanup task for the rest of the trim may get the same name.
+        delete_slotted_cleanup(tx, name.clone());
+        return match trim.clean_up(tx, budget.work_max).await {
+            Some(next) => Some(next.min(name.clone())),
+            None => (tx.work_done() >= budget.work_max).then(|| name.clone()),
+        };
+    }
+    if let Some(cleanup) = CleanupTask::decode(record) {
+        if run_cleanup(tx, name, cleanup, &mut budget.records).await {
+            return Some(name.clone());
+        }
+    } else {
+        tx.record_malformed();
+    }
+    delete_slotted_cleanup(tx, name.clone());
+    None
+}
+
+/// Runs a cleanup task, or skips it if it keeps aborting the sweep. The later cleanup tasks then run without it.
+async fn unless_unreadable<T>(tx: &Tx, name: &Name, run: impl Future<Output = T>) -> Option<T> {
+    if tx.state().sweep.skipped_cleanups.contains(name) {
+        return None;
+    }
+    let result = tx.sweep_item(name, async { Ok::<T, SweepError>(run.await) }).await;
+    if result.is_err() {
+        tx.state().sweep.skipped_cleanups.insert(Name::copy_from_slice(name));
+    }
+    result.ok()
+}
+
+/// Puts the skipped cleanup tasks back in line whose records can be read again. True if there was one.
+async fn resume_readable(tx: &Tx) -> bool {
+    let skipped = tx.state().sweep.skipped_cleanups.clone();
+    let mut has_resumed = false;
+    for name in skipped {
+        if tx.has_left(&name) || (tx.may_clean(&name) && tx.sweep_item(&name, read_next_page(tx, &name)).await.is_ok())
+        {
+            tx.state().sweep.resume_cleanup(&name);
+            has_resumed = true;
+        }
+    }
+    has_resumed
+}
+
+/// Reads what a cleanup task would read next. An unreadable record aborts the step.
+async fn read_next_page(tx: &Tx, name: &Name) -> Result<(), SweepError> {
+    let record = tx.get(name).await;
+    if let Some(cleanup) = record.as_ref().and_then(CleanupTask::decode) {
+        tx.scan(cleanup.rest(PAGE_RECORDS_MAX)).await;
+    }
+    Ok(())
 }
 
 /// Deletes a page of the records that a cleanup task points to, and subtracts them from the budget `records_left`. True

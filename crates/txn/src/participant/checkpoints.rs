@@ -8,6 +8,7 @@
 
 use std::cell::Cell;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::codec::{decode, encode};
@@ -16,6 +17,7 @@ use crate::model::feed::calls::{Call, Checkpoint, Refusal};
 use crate::model::feed::records::FEED_SIGNAL;
 use crate::model::limits::NUMBER_MAX;
 use crate::model::names::{self, Name};
+use crate::model::sweep::{SweepError, SweepProgress, SweepResult};
 use crate::mutants::{Mutant, active};
 use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::requests::Reply;
@@ -33,6 +35,8 @@ pub(crate) const BURST: u64 = 8;
 pub(crate) const KEPT_MS_MIN: u64 = 60_000;
 /// Each new checkpoint deletes at most this many old ones.
 const DELETED_MAX: u32 = 4;
+/// The item under which the sweep reports a request for a checkpoint.
+static REQUEST: Bytes = Bytes::from_static(b"request");
 
 /// What a leader remembers about checkpoints. A new leader assumes that its group has just changed.
 #[derive(Default)]
@@ -42,6 +46,7 @@ struct CheckpointState {
     raised: Cell<u64>,
     /// The start of the last checkpoint.
     covered: Cell<u64>,
+    /// When the group asks again for the checkpoint that it awaits; 0 if it awaits none.
     asks_at_ms: Cell<u64>,
     /// The rate limiter's clock. Each permitted checkpoint advances it by `EVERY_MS`, up to a burst ahead of the time.
     permits_until_ms: Cell<u64>,
@@ -215,12 +220,23 @@ pub(crate) fn wants_checkpoint(tx: &Tx) -> bool {
     is_uncovered && context.time_ms >= memo.asks_at_ms.get() && context.has_split_recovery && !context.may_split
 }
 
-/// Has the node start a checkpoint if one is wanted. It runs as a part of the sweep.
-pub(crate) fn ask_for_checkpoint(tx: &Tx) {
-    if wants_checkpoint(tx) {
-        tx.memo::<CheckpointState>()
-            .asks_at_ms
-            .set(tx.context().time_ms + EVERY_MS / 2);
+/// The sweep's task: has the node start a checkpoint if one is wanted. It fails while the group has to ask again.
+pub(crate) async fn ask_for_checkpoint(tx: &Tx) -> SweepResult {
+    if !tx.is_split() {
+        return Ok(SweepProgress::Done);
+    }
+    let memo = tx.memo::<CheckpointState>();
+    let is_awaited = memo.asks_at_ms.get() > 0;
+    let is_wanted = wants_checkpoint(tx);
+    if !is_awaited {
+        tx.report_item(&REQUEST, Ok(()));
+    } else if is_wanted {
+        let cause = "not all groups of the bucket answer, or their disks are full";
+        tx.report_item(&REQUEST, Err(&SweepError::Other(cause.to_owned())));
+    }
+    if is_wanted {
+        memo.asks_at_ms.set(tx.context().time_ms + EVERY_MS / 2);
         tx.run_apart(Call::Checkpoint.job());
     }
+    Ok(SweepProgress::Done)
 }

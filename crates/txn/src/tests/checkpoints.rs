@@ -7,6 +7,7 @@ use crate::model::slots::SlotRange;
 use crate::participant::checkpoints::{BURST, EVERY_MS, KEPT_MS_MIN};
 use crate::protocol::checkpoints::{Alignment, GroupRevisions};
 use crate::protocol::requests::{Reply, Request};
+use crate::tests::sweep::{failing, sweep_for};
 
 fn align(group: &mut Memory, alignment: Alignment) -> GroupRevisions {
     match reply_to(&Request::Align(alignment).job(), group) {
@@ -70,6 +71,32 @@ fn a_group_asks_for_checkpoints_only_while_its_feed_has_changes_that_none_covers
     assert!(!asks(&mut group));
     group.call(&Request::Begin(8_192).job());
     assert!(asks(&mut group));
+}
+
+#[test]
+fn a_checkpoint_that_is_asked_for_in_vain_is_reported_until_one_is_made() {
+    for changes_again in [false, true] {
+        let mut group = group(SlotRange::ALL);
+        group.call(&Request::Begin(8_192).job());
+        let keep = Alignment {
+            kept_ms: 3_600_000,
+            ..Alignment::default()
+        };
+        align(&mut group, keep);
+        // Nobody runs the jobs that the sweep submits.
+        for _ in 0..400 {
+            group.pass(100);
+            group.sweep();
+        }
+        assert_eq!(failing(&group), ["making of checkpoints for watches"]);
+        assert!(group.database().sweep_failures()[0].failing_ms > 30_000);
+        store(&mut group, 2, 1);
+        if changes_again {
+            group.call(&Request::Begin(8_192).job());
+        }
+        sweep_for(&mut group, 1);
+        assert!(failing(&group).is_empty());
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod claims;
+mod cleanups;
 pub(crate) mod groups;
 mod passing_locks;
 mod planted;

@@ -107,14 +107,14 @@ fn copying(items: usize) -> (Memory, Rc<Copier>) {
     (Memory::new(Languages::default().with(copier.clone())), copier)
 }
 
-fn sweep_for(memory: &mut Memory, seconds: u64) {
+pub(super) fn sweep_for(memory: &mut Memory, seconds: u64) {
     for _ in 0..seconds {
         memory.pass(1_000);
         memory.sweep();
     }
 }
 
-fn failing(memory: &Memory) -> Vec<&'static str> {
+pub(super) fn failing(memory: &Memory) -> Vec<&'static str> {
     let failures = memory.database().sweep_failures();
     failures.iter().map(|failure| failure.task).collect()
 }

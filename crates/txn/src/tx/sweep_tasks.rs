@@ -89,15 +89,27 @@ impl Tx {
             Some(error) => Err(error),
             None => {
                 let result = work.await.map_err(Into::into);
-                match &result {
-                    Ok(_) => self.state().sweep_failures.on_success(),
-                    Err(error) => self.on_sweep_error(error),
-                }
+                self.on_item_end(result.as_ref().map(drop));
                 result
             }
         };
         self.state().sweep_failures.running_item = outer_item;
         result
+    }
+
+    /// Reports how an item has ended whose work ran in [a job of its own](Tx::run_apart). The task decides when to
+    /// submit that job again.
+    pub(crate) fn report_item(&self, item: &Bytes, result: Result<(), &SweepError>) {
+        let outer_item = self.state().sweep_failures.running_item.replace(item.clone());
+        self.on_item_end(result);
+        self.state().sweep_failures.running_item = outer_item;
+    }
+
+    fn on_item_end(&self, result: Result<(), &SweepError>) {
+        match result {
+            Ok(()) => self.state().sweep_failures.on_success(),
+            Err(error) => self.on_sweep_error(error),
+        }
     }
 
     fn on_sweep_error(&self, error: &SweepError) {

@@ -25,6 +25,10 @@ pub(crate) struct SweepCursors {
     /// In a split bucket: no cleanup task (a stored reminder to delete unused records) lies below this name, and none
     /// at all if it is `None`.
     pub cleanups_from: Option<Name>,
+    /// The cleanup tasks whose records could not be read. The sweep has continued behind them.
+    pub skipped_cleanups: BTreeSet<Name>,
+    /// In an unsplit bucket: the cleanup tasks below this number are done or skipped.
+    pub cleanups_passed: u64,
     /// In a split bucket: the oldest flushed generation (the keys that one flush has deleted) has nothing below this
     /// name.
     pub flushed_from: Name,
@@ -59,6 +63,22 @@ impl ExpiryCursor {
 impl SweepCursors {
     pub(crate) fn on_cleanup(&mut self, name: &Name) {
         self.cleanups_from = Some(self.cleanups_from.as_ref().map_or(name, |from| from.min(name)).clone());
+    }
+
+    /// The number of the next cleanup task of an unsplit bucket. The stored count `swept` stops at a skipped one.
+    pub(crate) fn next_cleanup(&self, swept: u64) -> u64 {
+        if self.skipped_cleanups.is_empty() {
+            swept
+        } else {
+            swept.max(self.cleanups_passed)
+        }
+    }
+
+    /// Moves the sweep back to a skipped cleanup task.
+    pub(crate) fn resume_cleanup(&mut self, name: &Name) {
+        self.skipped_cleanups.remove(name);
+        self.cleanups_passed = 0;
+        self.on_cleanup(name);
     }
 
     pub(crate) fn on_expiry(&mut self, at_ms: u64) {
