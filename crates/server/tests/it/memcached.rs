@@ -161,6 +161,84 @@ fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
     assert_eq!(showing(&format!("ann {time}")), "CLIENT_ERROR authentication failure|");
 }
 
+/// A node that allows anonymous clients, and the key of its user `ann`.
+fn with_anonymous_clients() -> (Cluster, String) {
+    let mut cluster = Cluster::secured(&Settings {
+        nodes: 1,
+        tables: "[memcached]\nbucket = \"strong\"",
+        ..Settings::default()
+    });
+    let key = cluster.create_user("ann", &["read:strong"]);
+    cluster[0].stop();
+    cluster[0].set("allow", "[\"anonymous\"]");
+    cluster[0].start();
+    cluster[0].await_ready();
+    eventually("items are stored", Duration::from_secs(20), || {
+        first_set(&cluster[0], "v") == "STORED|"
+    });
+    (cluster, key)
+}
+
+fn first_set(node: &Node, value: &str) -> String {
+    talk(node, &format!("set k 0 0 {}|{value}|", value.len())).expect("an answer")
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_key_with_a_typo_is_no_item_but_a_digest_in_its_place_is() {
+    let (cluster, _) = with_anonymous_clients();
+    let key = "0123456789abcdef".repeat(4);
+    cluster[0]
+        .at_socket("POST", "/v1/users/ann/keys", &json!({ "key": key }))
+        .expect(201);
+    let mut typos = vec![
+        key.to_uppercase(),
+        format!("10{}", &key[2..]),
+        format!("{}fe", &key[..62]),
+    ];
+    for at in [0, 30, 63] {
+        typos.extend(["", "7", "x", " "].map(|typed| format!("{}{typed}{}", &key[..at], &key[at + 1..])));
+        typos.push(format!("{}7{}", &key[..at], &key[at..]));
+    }
+    let longest = format!("{}::::::::KEY", "n".repeat(64));
+    let answer = |form: &str, key: &str| first_set(&cluster[0], &form.replace("KEY", key));
+    let failure = "CLIENT_ERROR authentication failure|";
+    for form in ["KEY", "'KEY'", "ann:KEY", "annKEY", "no-such-user KEY"] {
+        for typo in &typos {
+            assert_eq!(answer(form, typo), failure, "{form}: {typo}");
+        }
+        assert_eq!(answer(form, &"5e".repeat(32)), "STORED|", "{form}");
+    }
+    assert_eq!(answer(&longest, &key), failure);
+    for document in [&format!("n{longest}"), "n:::::::::KEY", r#"{"password":"KEY"}"#] {
+        assert_eq!(answer(document, &key), "STORED|", "{document}");
+    }
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn a_first_set_counts_as_one_wrong_key_at_most() {
+    let (cluster, key) = with_anonymous_clients();
+    let digest = "5e".repeat(32);
+    let wrong_keys = || {
+        cluster[0]
+            .get("/metrics")
+            .metric(r#"torc_access_refusals_total{reason="wrong_key"}"#) as u64
+    };
+    for (value, count) in [
+        (format!("ann '{digest}'"), 1),
+        (format!("ann {digest} x"), 1),
+        (format!("ann:{digest}"), 1),
+        (format!("ann:{}", &key[1..]), 1),
+        (format!("ann {key}"), 0),
+        ("ann is here".into(), 0),
+    ] {
+        let before = wrong_keys();
+        first_set(&cluster[0], &value);
+        assert_eq!(wrong_keys() - before, count, "{value}");
+    }
+}
+
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn the_port_opens_by_a_setting_and_serves_users_by_their_grants() {

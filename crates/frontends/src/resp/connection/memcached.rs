@@ -4,7 +4,6 @@
 //! Every answer is written as text. For a binary client, `Connection::answer` and `write_memcached` translate it.
 
 use std::fmt::Write;
-use std::ops::RangeInclusive;
 
 use bytes::{Bytes, BytesMut};
 use torc_core::access::{Need, Rights, allows};
@@ -15,12 +14,13 @@ use torc_redis::memcached::{self, Answer, number, words_of};
 
 use super::Connection;
 use super::backlog::Step;
+use super::memcached_login::{is_login, user_and_key};
 use crate::memcached::binary::responses::Responder;
 use crate::memcached::errors::write_error;
 use crate::memcached::frame::Frame;
 use crate::resp::access;
 use crate::resp::consistent::early_replies::MISFIT;
-use crate::resp::host::{Host, UserFacts};
+use crate::resp::host::Host;
 use crate::resp::session::choice::BucketChoice;
 use crate::resp::statistics::Total;
 use crate::resp::wire::args::OwnedArgs;
@@ -35,8 +35,6 @@ const LOCAL_STEPS: usize = 256;
 const RESET_STEPS: usize = 64 * LOCAL_STEPS;
 /// Such a command counts at least this many bytes towards an unauthenticated client's limit.
 const OWN_ANSWER_BYTES_MIN: usize = 64;
-/// The lengths that a password from `--key-file` or `password_file` may have.
-const PASSWORD_BYTES: RangeInclusive<usize> = 16..=1_024;
 /// This port's counters, in the order of a leader's reply.
 const TOTALS: [Total; 3] = [Total::MemcachedHits, Total::MemcachedMisses, Total::MemcachedSets];
 
@@ -116,7 +114,7 @@ impl Connection {
         // An unauthenticated text client authenticates with a `set` whose value is `USER KEY`. An anonymous one may do
         // so with its first command, and its key must not become an item that everybody may read.
         let may_show_key = is_first && host.identity().rights == Rights::Anonymous;
-        if words.clone().next() == Some(b"set") && (is_unauthenticated || may_show_key && shows_key(&data, host)) {
+        if words.clone().next() == Some(b"set") && (is_unauthenticated || may_show_key && is_login(&data, host)) {
             let (user, key) = user_and_key(&data);
             return self.authenticate_memcached(user, key, host);
         }
@@ -260,71 +258,4 @@ impl Connection {
             None => self.output.extend_from_slice(answer),
         }
     }
-}
-
-/// Splits `USER KEY`. A value without a space is a key alone.
-fn user_and_key(value: &[u8]) -> (Option<&[u8]>, &[u8]) {
-    memchr::memchr(b' ', value).map_or((None, value), |at| (Some(&value[..at]), &value[at + 1..]))
-}
-
-/// True if the value of an anonymous client's `set` is `USER KEY`, and no item.
-///
-/// A user's name and one long word count even if the word is no key, as long as it may be a mistyped or revoked one.
-/// Other text is tried if it may be a key or a password, whoever `USER` is. That is a guess, so a miss is audited like
-/// any wrong key; the client then stays anonymous.
-fn shows_key(value: &[u8], host: &mut dyn Host) -> bool {
-    // A key that the client has read from a file may end with a newline.
-    let (user, key) = user_and_key(value.trim_ascii());
-    let key = key.trim_ascii();
-    let is_name = |user: &[u8]| user.iter().all(is_of_name);
-    let may_be_key = key.len() == 64 && key.iter().all(u8::is_ascii_hexdigit);
-    if !may_be_key && has_key_amid_stray_bytes(value.trim_ascii(), host) {
-        return true;
-    }
-    let may_be_password = PASSWORD_BYTES.contains(&key.len()) && !key.iter().any(u8::is_ascii_control);
-    if !(may_be_key || may_be_password && user.is_some_and(is_name)) {
-        return false;
-    }
-    let is_user = |known: &UserFacts| user == Some(known.name.as_bytes()) && known.rights != Rights::Anonymous;
-    if !key.contains(&b' ')
-        && let Some(known) = host.users().into_iter().find(is_user)
-        && (resembles_drawn_key(key) || !host.has_only_drawn_keys(&known.name))
-    {
-        return true;
-    }
-    is_known_key(key, host)
-}
-
-fn is_of_name(byte: &u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"._-@".contains(byte)
-}
-
-/// True if a user's name is followed by the digits of a real key, as in `ann:KEY` or a key that is wrapped in two.
-fn has_key_amid_stray_bytes(value: &[u8], host: &mut dyn Host) -> bool {
-    const KEY_WITH_STRAY_BYTES_MAX: usize = 96;
-    let name_bytes = value.iter().take_while(|byte| is_of_name(byte)).count();
-    let (name, rest) = value.split_at(name_bytes);
-    if rest.len() > KEY_WITH_STRAY_BYTES_MAX {
-        return false;
-    }
-    let digits = Vec::from_iter(rest.iter().copied().filter(u8::is_ascii_hexdigit));
-    let Some(key) = digits.get(..64) else { return false };
-    host.users().iter().any(|user| user.name.as_bytes() == name) && is_known_key(key, host)
-}
-
-fn is_known_key(key: &[u8], host: &mut dyn Host) -> bool {
-    let is_known = host.authenticate(None, key);
-    host.forget_identity();
-    is_known
-}
-
-/// True if a word may be one of Torc's keys of 64 hex digits that is cut short, quoted or mistyped. The bounds let
-/// timestamps and UUIDs pass as values.
-fn resembles_drawn_key(word: &[u8]) -> bool {
-    const DIGITS_IN_A_ROW_MIN: usize = 16;
-    const DIGITS_AMONG_64_MIN: usize = 40;
-    let digits = |part: &[u8]| part.iter().filter(|byte| byte.is_ascii_hexdigit()).count();
-    let mut rows = word.split(|byte| !byte.is_ascii_hexdigit());
-    let mut windows = word.windows(word.len().clamp(1, 64));
-    rows.any(|row| row.len() >= DIGITS_IN_A_ROW_MIN) || windows.any(|window| digits(window) >= DIGITS_AMONG_64_MIN)
 }

@@ -13,6 +13,7 @@ mod counting;
 mod dispatch;
 mod jobs;
 mod memcached;
+mod memcached_login;
 mod memory;
 mod overflow;
 mod pubsub;

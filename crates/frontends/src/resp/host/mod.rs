@@ -126,6 +126,10 @@ pub trait Host {
     fn has_only_drawn_keys(&self, _user: &str) -> bool {
         false
     }
+    /// True if this is the key of any user. Unlike `authenticate`, it audits nothing and keeps the client's identity.
+    fn is_key(&self, _key: &[u8]) -> bool {
+        false
+    }
     /// The users that this node knows.
     fn users(&self) -> Vec<UserFacts> {
         Vec::new()

@@ -252,6 +252,10 @@ impl Host for RespHost<'_> {
         default.into_iter().chain(named).collect()
     }
 
+    fn is_key(&self, key: &[u8]) -> bool {
+        self.shard.shared.security.owner_of_key(None, key).is_some()
+    }
+
     fn has_only_drawn_keys(&self, user: &str) -> bool {
         let user = self.ring.cluster().access().and_then(|access| access.users().get(user));
         // The clients of a user without keys may still send a revoked password.
