@@ -6,7 +6,7 @@ use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{Task, TaskProgress};
-use torc_core::cluster::{Cluster, RevisionClock};
+use torc_core::cluster::{Cluster, RevisionClock, UPGRADE_MARKER, Upgrade, has_upgrade_marker_form};
 use torc_core::model::bucket::{Bucket, StorageClass, TABLES_BUCKET, TABLES_BUCKET_ID};
 use torc_txn::feed::RESTORE_STEP;
 
@@ -101,6 +101,13 @@ impl Backups<'_> {
         };
         let mut contents = Vec::new();
         for saved in buckets {
+            if request.bucket.is_none() && holds_upgrade(&saved.name, cluster) {
+                planned.notes.push(format!(
+                    "Bucket '{UPGRADE_MARKER}' is left out, since its name is reserved for the hold on the upgrade. If \
+                     it has keys, restore it with --as."
+                ));
+                continue;
+            }
             let (source, content) = source(saved, chosen, cluster, request, self.date)?;
             planned.add(saved, source, content, self, request)?;
             contents.push((saved.id, content));
@@ -129,6 +136,11 @@ impl Backups<'_> {
         let of_original = RevisionClock::extrapolate(last.revision, Wall(last.date_ms()), now);
         of_cluster.max(of_original).saturating_add(RESTORE_STEP)
     }
+}
+
+/// True if any bucket of this name would set or end a hold. An upgrade stays final, so a plan can rely on `false`.
+fn holds_upgrade(name: &str, cluster: &Cluster) -> bool {
+    name == UPGRADE_MARKER && cluster.upgrade(false) != Upgrade::Final
 }
 
 /// Chooses the backup from which a bucket is read: `chosen.later` if that continues the bucket's feed, and otherwise
@@ -246,6 +258,10 @@ impl PlannedRestore {
                 return Err(Error::Refused(
                     "a bucket's new name can have 1 to 64 of a-z, 0-9, _ and -".into(),
                 ));
+            } else if holds_upgrade(name, cluster) || has_upgrade_marker_form(name, bucket.value_bytes_max.into()) {
+                return Err(Error::Refused(format!(
+                    "the name '{name}' is reserved for the hold on the upgrade; give another name with --as"
+                )));
             } else if cluster.bucket_named(name).is_some() && !request.replaces {
                 let advice = "add --replace to drop it once the backup is loaded, or restore it beside that with --as";
                 return Err(Error::Refused(format!("bucket '{name}' exists; {advice}")));

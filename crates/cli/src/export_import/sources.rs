@@ -6,7 +6,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek};
 use std::path::{Path, PathBuf};
 
+use torc_core::cluster::UPGRADE_MARKER;
 use torc_core::model::bucket::{Bucket, TABLES_BUCKET};
+use torc_frontends::http::api::UpgradeState;
 use torc_host::escaping::shell_word;
 
 use super::export::{INCOMPLETE, file_of};
@@ -17,7 +19,7 @@ use super::tables;
 use super::tables::source::Source as TableSource;
 use crate::failure::Failure;
 use crate::input::{gzip, open, unreadable};
-use crate::session::{Session, dynamodb};
+use crate::session::{Session, buckets, dynamodb};
 use crate::terminal::note;
 
 /// All that one import reads.
@@ -159,6 +161,7 @@ pub fn of_file(
     doubts: &mut Doubts,
     session: &mut Session,
 ) -> Result<Source, Failure> {
+    buckets::refuse_upgrade_marker(bucket, session)?;
     let of_unused = || Bucket::database_in(bucket).map(|_| "consistent".to_owned());
     let Some(kind) = Settings::of_cluster(session)?.kind_of(bucket).or_else(of_unused) else {
         let advice = if Path::new(bucket).is_dir() {
@@ -242,6 +245,15 @@ fn checked(
         find_missing(dir, then, &buckets, doubts)?;
         buckets.retain(|bucket| !then.is_upgrade_marker(bucket));
     }
+    // Until the upgrade is final, any bucket of this name holds it, whatever its settings.
+    if buckets.iter().any(|bucket| bucket == UPGRADE_MARKER) && !is_upgrade_final(session)? {
+        buckets.retain(|bucket| bucket != UPGRADE_MARKER);
+        note(&format!(
+            "note: {} is left out, since its name is reserved for the hold on the upgrade; if it has records, import \
+             it into another bucket",
+            file_of(dir, UPGRADE_MARKER).display()
+        ));
+    }
     if buckets.is_empty() {
         let text = format!(
             "{} holds no file of a bucket; `torc export --all` writes them, and `torc import ddb.NAME DIR` reads \
@@ -284,6 +296,12 @@ fn checked(
         buckets: sources,
         tables,
     })
+}
+
+/// False also if the node does not tell: it runs 0.4.0, or the user lacks the grant `monitor`.
+fn is_upgrade_final(session: &mut Session) -> Result<bool, Failure> {
+    let upgrade = session.cluster_if_granted()?.and_then(|cluster| cluster.upgrade);
+    Ok(upgrade.is_some_and(|upgrade| upgrade.state == UpgradeState::Final))
 }
 
 fn find_missing(dir: &Path, then: &Settings, buckets: &[String], doubts: &mut Doubts) -> Result<(), Failure> {

@@ -196,7 +196,10 @@ enum Opened<'a> {
 /// Runs `torc load` for rows, Redis's files, a running Redis or an etcd, as the arguments say.
 pub fn run(args: &LoadArgs, session: &mut Session) -> Result<(), Failure> {
     let (bucket, path) = args.bucket_and_path();
-    bucket.as_deref().map_or(Ok(()), namesakes::refuse_table)?;
+    if let Some(bucket) = &bucket {
+        namesakes::refuse_table(bucket)?;
+        buckets::refuse_upgrade_marker(bucket, session)?;
+    }
     let misused = |why: &str| Failure {
         code: USAGE,
         ..Failure::local("usage", why)

@@ -13,6 +13,7 @@ use crate::health::come;
 
 const SOON: Duration = Duration::from_secs(60);
 const HELD: &str = "partitions = 16\nupgrade_hold = true";
+const RESERVED: &str = "is reserved for the hold";
 
 fn held(nodes: u16) -> Settings<'static> {
     Settings {
@@ -135,6 +136,69 @@ fn the_marker_in_an_old_backup_or_export_is_left_out() {
     cluster[0].get("/v1/kv/strong/k").expect(200);
     run(&cluster, &format!("restore {backup} --all --replace --yes"));
     assert_eq!(cluster[0].json("/v1/cluster")["upgrade"], hold);
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn no_restore_replaces_the_marker() {
+    let target = Target::new();
+    let source = target.cluster(1, "");
+    let cluster = target.cluster(1, HELD);
+    await_recorded_hold(&cluster[0]);
+    let hold = cluster[0].json("/v1/cluster")["upgrade"].take();
+    run(&source, &format!("bucket create {UPGRADE_MARKER} --mode consistent"));
+    // The first backup has a marker, and the second an ordinary bucket of that name.
+    for limit in [1, 100] {
+        run(
+            &source,
+            &format!("bucket set {UPGRADE_MARKER} --value-bytes-max {limit}"),
+        );
+        let restore = format!("restore {} --replace --yes", back_up(&source));
+        for names in [UPGRADE_MARKER.to_owned(), format!("strong --as {UPGRADE_MARKER}")] {
+            assert_has(&refused(&cluster, &format!("{restore} --bucket {names}")), RESERVED);
+        }
+        run(&cluster, &format!("{restore} --bucket {UPGRADE_MARKER} --as other"));
+        run(&cluster, &format!("{restore} --all"));
+        assert_eq!(cluster[0].json("/v1/cluster")["upgrade"], hold);
+    }
+    // Once the upgrade is final, the name is free.
+    run(
+        &source,
+        &format!("restore latest --bucket {UPGRADE_MARKER} --replace --yes"),
+    );
+}
+
+#[test]
+#[ignore = "needs an optimised build: cargo xtask ci tests"]
+fn no_import_or_load_fills_the_marker() {
+    let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let dir = folder.path().to_str().expect("UTF-8");
+    let source = Cluster::start(&Settings { top: "", ..held(1) });
+    run(&source, &format!("bucket create {UPGRADE_MARKER} --mode consistent"));
+    let key = format!("/v1/kv/{UPGRADE_MARKER}/k");
+    source[0].ask("PUT", &key, &[], b"v").expect(204);
+    done(&torc(&source, &["export", "--all", dir]));
+    let rows = format!("{dir}/rows.csv");
+    std::fs::write(&rows, "key,value\nk,v\n").expect("a file");
+
+    let cluster = Cluster::start(&held(1));
+    await_recorded_hold(&cluster[0]);
+    let file = format!("{dir}/{UPGRADE_MARKER}.jsonl");
+    let load = ["load", UPGRADE_MARKER, &rows, "--key", "key", "--value", "value"];
+    for (words, code) in [
+        (&load[..], 1),
+        (&["import", UPGRADE_MARKER, &file], 1),
+        (&["import", "--all", dir], 0),
+    ] {
+        let output = torc(&cluster, words);
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert_has(&String::from_utf8_lossy(&output.stderr), RESERVED);
+    }
+    let answer = cluster[0].ask("PUT", &format!("/v1/records/{UPGRADE_MARKER}/k"), &[], b"");
+    assert_has(&answer.text(), RESERVED);
+    let mapping = format!("cluster set-database 3 {UPGRADE_MARKER}");
+    assert_has(&refused(&cluster, &mapping), "records the hold");
+    cluster[0].get(&key).expect(404);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use torc_core::base::id::{BucketId, GroupId, NodeId};
 use torc_core::base::limits::BUCKETS_MAX;
 use torc_core::cluster::ring::Ring;
-use torc_core::cluster::{ChangeRequest, Cluster, Command, LivenessView, Member};
+use torc_core::cluster::{ChangeRequest, Cluster, Command, LivenessView, Member, UPGRADE_MARKER};
 use torc_core::gossip::member::Usage;
 use torc_core::model::bucket::Bucket;
 use torc_core::raft::MemberId;
@@ -64,6 +64,22 @@ fn no_machine_may_stop_during_an_upgrade() {
     assert_eq!(refusal.status, 409);
     assert_eq!(message(&refusal), MACHINES_UNKNOWN);
     assert_eq!(ClusterView::of("torc", &node).nodes[0].machine, "");
+}
+
+/// This is the request by which `torc import --all` of 0.4.0 creates each bucket.
+#[test]
+fn no_import_creates_the_bucket_of_a_hold_before_the_upgrade_is_final() {
+    use torc_core::base::features::{ALL, PREVIOUS};
+    let target = format!("/v1/buckets/{UPGRADE_MARKER}");
+    let route = Server::new().route(&http::Method::PUT, &target, &[("if-none-match", "*")], b"{}");
+    let Route::Node(NodeRequest::Order(order)) = route else {
+        panic!("{route:?}")
+    };
+    let Order::PutBucket(change) = *order else {
+        panic!("another order")
+    };
+    assert!(change.command(&having(PREVIOUS)).is_err());
+    assert!(change.command(&having(ALL)).is_ok());
 }
 
 #[test]

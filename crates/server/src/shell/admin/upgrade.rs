@@ -72,6 +72,8 @@ pub(super) fn protect_marker(cluster: &Cluster, order: &Order) -> Result<(), Pro
     let is_affected = match order {
         Order::PutBucket(put) => *put.name == *bucket.name,
         Order::DropBucket(id) => *id == bucket.id,
+        // A load into that database would fill the bucket.
+        Order::SetDatabases(databases) => databases.values().any(|name| **name == *bucket.name),
         _ => false,
     };
     if is_affected && cluster.is_upgrade_marker(bucket) {

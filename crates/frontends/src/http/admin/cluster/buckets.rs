@@ -10,7 +10,7 @@ use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::limits::DATABASES_MAX;
 use torc_core::cluster::ring::Wanted;
-use torc_core::cluster::{Cluster, Command, Flaw};
+use torc_core::cluster::{Cluster, Command, Flaw, UPGRADE_MARKER, Upgrade};
 use torc_core::model::bucket::{
     Api, Bucket, Conflict, Databases, Durability, Eviction, Mode, PipelineOrder, Size, StorageClass, TABLES_BUCKET,
 };
@@ -120,6 +120,13 @@ impl BucketChange {
                 "'from' needs release 0.5.0 in force; upgrade all nodes, and end a hold with `torc cluster upgrade \
                  finalize`",
             ));
+        }
+        // An old `torc import --all` would set a hold this way. `torc cluster upgrade hold` sends no precondition.
+        if self.must_be_new && *self.name == *UPGRADE_MARKER && cluster.upgrade(false) != Upgrade::Final {
+            return Err(Problem::bad_request(format!(
+                "the name '{name}' is reserved for the hold on the upgrade, which `torc cluster upgrade hold` sets; \
+                 choose another name, or import with the torc of 0.5.0"
+            )));
         }
         match cluster.bucket_named(name) {
             Some(_) if self.must_be_new => Err(Problem::new(
