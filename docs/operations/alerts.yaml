@@ -10,7 +10,7 @@ groups:
         labels: { severity: page, finding: not_ready }
         annotations:
           summary: "{{ $labels.instance }}: the node is up but not ready{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Wait if it is rebuilding. Otherwise mend what it names: its clock, its store, or the other nodes."
+          action: "Wait if it is rebuilding. Otherwise repair what it names: its clock, its store, or the other nodes."
           manual: "docs/operations/monitoring.md#what-to-look-at-first"
       - alert: TorcCrashLoop
         expr: torc_finding{finding="crash_loop"} > 0
@@ -26,7 +26,7 @@ groups:
         labels: { severity: page, finding: member_down }
         annotations:
           summary: "{{ $labels.instance }}: gossip calls a member suspect or dead{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Start it, or mend the network: it then gets what it has missed. Only if it is lost for good: `torc cluster remove NODE`."
+          action: "Start it, or repair the network: it then gets what it has missed. Only if it is lost permanently: `torc cluster remove NODE`."
           manual: "docs/operations/cluster-changes.md#remove-a-lost-node"
       - alert: TorcPeerUnreachable
         expr: torc_finding{finding="peer_unreachable"} > 0
@@ -74,7 +74,7 @@ groups:
         labels: { severity: ticket, finding: no_majority }
         annotations:
           summary: "{{ $labels.instance }}: the node reaches no majority of the cluster group, so members, buckets and users can't change{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do if they are lost."
+          action: "Start the voters that are down, or repair the network. `torc cluster status` names them, and says what to do if they are lost."
           manual: "docs/operations/recovery.md#rescue-the-cluster-group"
       - alert: TorcSourcesIncomplete
         expr: torc_finding{finding="sources_incomplete"} > 0
@@ -98,7 +98,7 @@ groups:
         labels: { severity: page, finding: bucket_stopped }
         annotations:
           summary: "a consistent bucket has no leader, and serves no requests{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Start the nodes that `torc cluster status` names. Only if most of them are lost for good, rescue the bucket."
+          action: "Start the nodes that `torc cluster status` names. Only if most of them are lost permanently, rescue the bucket."
           manual: "docs/operations/recovery.md#rescue-a-consistent-bucket"
       - alert: TorcBucketDegraded
         expr: max by (job, bucket) (torc_finding{finding="bucket_degraded"} > 0)
@@ -202,7 +202,7 @@ groups:
         labels: { severity: ticket, finding: scaling_fails }
         annotations:
           summary: "{{ $labels.instance }}: the autoscaler's executor fails{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Mend the command, the webhook or the StatefulSet. The order is repeated."
+          action: "Fix the command, the webhook or the StatefulSet. The order is repeated."
           manual: "docs/operations/autoscaling.md#executors"
       - alert: TorcWritesFail
         expr: (sum by (job, instance) (rate(torc_requests_total{outcome=~"failed|unknown"}[5m])) > 0.01 * sum by (job, instance) (rate(torc_requests_total[5m]))) or on (job, instance) (torc_finding{finding="requests_fail"} > 0)
@@ -314,7 +314,7 @@ groups:
         labels: { severity: ticket, finding: disk_errors }
         annotations:
           summary: "{{ $labels.instance }}: the node's disk has returned I/O errors within the last hour, or has corrupted the write-ahead log{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "The node repairs lasting damage from other replicas. Look at the kernel's log, and replace the disk if it recurs."
+          action: "The node repairs lasting corruption from other replicas. Look at the kernel's log, and replace the disk if it recurs."
           manual: "docs/operations/recovery.md#io-errors"
       - alert: TorcDamage
         expr: torc_finding{finding="damage_found"} > 0
@@ -418,7 +418,7 @@ groups:
         labels: { severity: page, finding: backup_overdue }
         annotations:
           summary: "a scheduled backup is overdue{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "`torc backup status` says why. Mend that, and run `torc backup now`."
+          action: "`torc backup status` says why. Fix that, and run `torc backup now`."
           manual: "docs/operations/backup.md#when-it-fails"
       - alert: TorcBackupFails
         expr: max by (job, bucket) (torc_finding{finding="backup_failed"} > 0)
@@ -426,7 +426,7 @@ groups:
         labels: { severity: ticket, finding: backup_failed }
         annotations:
           summary: "the last backup has failed, or a verification since the last good one{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Mend what it names, and run `torc backup now`."
+          action: "Fix what it names, and run `torc backup now`."
           manual: "docs/operations/backup.md#when-it-fails"
       - alert: TorcBackupUnusable
         expr: torc_finding{finding="backup_unusable"} > 0
@@ -434,14 +434,14 @@ groups:
         labels: { severity: page, finding: backup_unusable }
         annotations:
           summary: "{{ $labels.instance }}: the node can't use its target, key or credentials for backups{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Mend what it names: a file, the folder, or the credentials and their rights. No restart is needed unless a setting changes."
+          action: "Fix what it names: a file, the folder, or the credentials and their rights. No restart is needed unless a setting changes."
           manual: "docs/operations/backup.md#when-it-fails"
       - alert: TorcBackupLost
         expr: torc_finding{finding="backup_lost"} > 0
         for: 15m
         labels: { severity: page, finding: backup_lost }
         annotations:
-          summary: "{{ $labels.instance }}: the last good backup may not restore: it is gone from the target, a file is damaged, or the key is another{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
+          summary: "{{ $labels.instance }}: the last good backup may not restore: it is gone from the target, a file is corrupt, or the key is another{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
           action: "See that the target is mounted, and that all nodes have the right one and all keys. Then run `torc backup now`."
           manual: "docs/operations/backup.md#when-it-fails"
       - alert: TorcBackupUndeleted

@@ -43,7 +43,7 @@ table! {
     NOT_READY = "not_ready", Critical, Node, "operations/monitoring.md#what-to-look-at-first",
         alert "TorcNotReady" after "10m":
         "the node is up but not ready",
-        "Wait if it is rebuilding. Otherwise mend what it names: its clock, its store, or the other nodes.";
+        "Wait if it is rebuilding. Otherwise repair what it names: its clock, its store, or the other nodes.";
     CRASH_LOOP = "crash_loop", Critical, Node, "operations/monitoring.md#restarts",
         alert "TorcCrashLoop" after "0m":
         "the node crashes or is restarted again and again",
@@ -52,8 +52,8 @@ table! {
     MEMBER_DOWN = "member_down", Critical, Node, "operations/cluster-changes.md#remove-a-lost-node",
         alert "TorcMemberSuspect" after "5m":
         "gossip calls a member suspect or dead",
-        "Start it, or mend the network: it then gets what it has missed. Only if it is lost for good: `torc cluster \
-         remove NODE`.";
+        "Start it, or repair the network: it then gets what it has missed. Only if it is lost permanently: `torc \
+         cluster remove NODE`.";
     PEER_UNREACHABLE = "peer_unreachable", Warning, Node, "operations/cluster-changes.md#troubleshooting",
         alert "TorcPeerUnreachable" after "5m":
         "the node can't reach a member",
@@ -78,7 +78,7 @@ table! {
     NO_MAJORITY = "no_majority", Warning, Node, "operations/recovery.md#rescue-the-cluster-group",
         alert "TorcGroupWithoutMajority" after "5m":
         "the node reaches no majority of the cluster group, so members, buckets and users can't change",
-        "Start the voters that are down, or mend the network. `torc cluster status` names them, and says what to do \
+        "Start the voters that are down, or repair the network. `torc cluster status` names them, and says what to do \
          if they are lost.";
     SOURCES_INCOMPLETE = "sources_incomplete", Warning, Node, "operations/recovery.md#a-wiped-disk",
         alert "TorcSourcesIncomplete" after "0m":
@@ -94,7 +94,7 @@ table! {
         alert "TorcBucketStopped" after "1m" Unless
         "on (job, bucket, first_slot) torc_raft_has_leader == 1":
         "a consistent bucket has no leader, and serves no requests",
-        "Start the nodes that `torc cluster status` names. Only if most of them are lost for good, rescue the \
+        "Start the nodes that `torc cluster status` names. Only if most of them are lost permanently, rescue the \
          bucket.";
     BUCKET_DEGRADED = "bucket_degraded", Warning, Cluster, "operations/cluster-changes.md#consistent-buckets",
         alert "TorcBucketDegraded" after "15m":
@@ -156,7 +156,7 @@ table! {
     SCALING_FAILS = "scaling_fails", Warning, Node, "operations/autoscaling.md#executors",
         alert "TorcOrdersFail" after "10m":
         "the autoscaler's executor fails",
-        "Mend the command, the webhook or the StatefulSet. The order is repeated.";
+        "Fix the command, the webhook or the StatefulSet. The order is repeated.";
 
     // Clients
     REQUESTS_FAIL = "requests_fail", Critical, Node, "operations/monitoring.md#what-to-look-at-first",
@@ -226,7 +226,7 @@ table! {
     DISK_ERRORS = "disk_errors", Warning, Node, "operations/recovery.md#io-errors",
         alert "TorcDiskReadsFail" after "0m":
         "the node's disk has returned I/O errors within the last hour, or has corrupted the write-ahead log",
-        "The node repairs lasting damage from other replicas. Look at the kernel's log, and replace the disk if it \
+        "The node repairs lasting corruption from other replicas. Look at the kernel's log, and replace the disk if it \
          recurs.";
     DISK_HAD_ERRORS = "disk_had_errors", Notice, Node, "operations/recovery.md#io-errors":
         "the same, since the node's start but not within the last hour",
@@ -290,19 +290,19 @@ table! {
     BACKUP_OVERDUE = "backup_overdue", Critical, Cluster, "operations/backup.md#when-it-fails",
         alert "TorcBackupOld" after "1h":
         "a scheduled backup is overdue",
-        "`torc backup status` says why. Mend that, and run `torc backup now`.";
+        "`torc backup status` says why. Fix that, and run `torc backup now`.";
     BACKUP_FAILED = "backup_failed", Warning, Cluster, "operations/backup.md#when-it-fails",
         alert "TorcBackupFails" after "0m":
         "the last backup has failed, or a verification since the last good one",
-        "Mend what it names, and run `torc backup now`.";
+        "Fix what it names, and run `torc backup now`.";
     BACKUP_UNUSABLE = "backup_unusable", Critical, Node, "operations/backup.md#when-it-fails",
         alert "TorcBackupUnusable" after "10m":
         "the node can't use its target, key or credentials for backups",
-        "Mend what it names: a file, the folder, or the credentials and their rights. No restart is needed unless a \
+        "Fix what it names: a file, the folder, or the credentials and their rights. No restart is needed unless a \
          setting changes.";
     BACKUP_LOST = "backup_lost", Critical, Node, "operations/backup.md#when-it-fails",
         alert "TorcBackupLost" after "15m":
-        "the last good backup may not restore: it is gone from the target, a file is damaged, or the key is another",
+        "the last good backup may not restore: it is gone from the target, a file is corrupt, or the key is another",
         "See that the target is mounted, and that all nodes have the right one and all keys. Then run \
          `torc backup now`.";
     BACKUP_UNDELETED = "backup_undeleted", Warning, Cluster, "operations/backup.md#keeping-backups",

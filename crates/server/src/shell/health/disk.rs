@@ -21,7 +21,7 @@ const SAVED_MS: u64 = 3_600_000;
 /// A backlog may grow for so long before that is a finding.
 const GROWTH_MS_MAX: u64 = 3_600_000;
 /// The remedy for a backlog of the expiry sweep, which unlike other background work can be neither paused nor paced.
-const SWEEP_REMEDY: &str = "Look for slow disks, stuck locks and damaged records in the consistent buckets that this \
+const SWEEP_REMEDY: &str = "Look for slow disks, stuck locks and corrupt records in the consistent buckets that this \
                             node leads. Otherwise split the busiest of them, and add nodes.";
 const NO_RESTART_REMEDY: &str = "Don't stop the node yet. If this lasts, make a backup, and then restart the node with \
                                  `--rebuild=always`. Wait until it is ready before you do that to the next.";
@@ -80,7 +80,7 @@ fn check_errors(shell: &Shell, store: &StoreStats, report: &mut Report) {
         report.add_worded(warning, table::DAMAGE_UNREPAIRED.found(cause));
     } else if let files @ 1.. = store.unrepaired_files {
         let subject = if files == 1 { "file is" } else { "files are" };
-        let cause = format!("{files} {subject} damaged on this node's disk and not replaced yet");
+        let cause = format!("{files} {subject} corrupt on this node's disk and not replaced yet");
         let remedy = "If this lasts, the log says why. Free disk space, and resume the scrub if it is paused.";
         report.add(table::DAMAGE_UNREPAIRED.found(cause).with_remedy(remedy));
     }

@@ -109,7 +109,7 @@ pub(super) fn finding(shell: &Shell, has_damaged_files: bool) -> Option<Finding>
         lost.remedy.insert_str(0, first);
     }
     if has_damaged_files {
-        let first = "If you have a copy of the damaged file, put that back first. ";
+        let first = "If you have a copy of the corrupt file, put that back first. ";
         lost.remedy.insert_str(0, first);
     }
     if ranges > 0 && !has_damaged_files {
