@@ -12,7 +12,7 @@ use crate::base::id::{BucketId, NodeId, OpId};
 use crate::base::mutants::Mutant;
 use crate::base::time::Time;
 use crate::cluster::group_view::GroupView;
-use crate::cluster::handshake::Rejection;
+use crate::cluster::handshake::{JoinGate, Rejection};
 use crate::cluster::ring::Wanted;
 use crate::cluster::scaling::{Action, Decision, Scaler};
 use crate::cluster::{self, Cluster, Command, LivenessView, Planner, PlannerTask};
@@ -131,6 +131,16 @@ impl GroupView {
     #[must_use]
     pub fn is_sound_here(&self) -> bool {
         self.is_healthy_here()
+    }
+}
+
+impl JoinGate<'_> {
+    /// What to propose if the cluster knows this node by another address, machine or release.
+    #[doc(hidden)]
+    #[deprecated = "use `Cluster::own_proposal`"]
+    #[must_use]
+    pub fn description(&self) -> Option<Command> {
+        self.cluster.to_describe(self.id, &self.own.member, false)
     }
 }
 

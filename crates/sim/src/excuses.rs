@@ -18,6 +18,8 @@ pub enum Excuse {
     HintHandedOver,
     /// A removed node that still runs counts as a fallback.
     RemovedFallback,
+    /// A removed replica counts for a put that it held, although its disk was destroyed before the answer.
+    RemovedReplicaDestroyed,
     /// One ring ends a move and removes a replica, whose copy still counts for the move.
     RemovedWithSwitch,
     /// A node collects a record while its own record of the last `FLUSHDB` is damaged.

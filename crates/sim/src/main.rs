@@ -16,7 +16,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const USAGE: &str = "usage: torc-sim kinds | sweep --seeds N [--from S] | sweep --kind NAME [--seeds N] | \
     search --kind NAME [--tenth 0..9] | repro SEED [--steps N] | hash SEED | mutants --seeds N [NAME…] | \
-    scenarios --seeds N | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
+    scenarios --seeds N [PREFIX] | rate | cost | groups | placement | gossip [--nodes N --seconds S]";
 /// Failing seeds are named up to this many; more say nothing new.
 const FAILURES_MAX: usize = 20;
 /// A sweep of so many seeds prints its coverage, and fails if that has a gap.
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         (Some("rate"), ..) => rate_command(),
-        (Some("scenarios"), _, Some(seeds)) => scenarios_command(seeds),
+        (Some("scenarios"), _, Some(seeds)) => scenarios_command(words.get(1).copied().unwrap_or_default(), seeds),
         (Some("cost"), ..) => cost_command(),
         (Some("groups"), ..) => groups_command(),
         (Some("placement"), ..) => placement_command(),
@@ -227,8 +227,8 @@ fn rate_command() -> ExitCode {
 }
 
 /// Runs every scenario with so many seeds. A scenario that fails names its line.
-fn scenarios_command(seeds: u64) -> ExitCode {
-    let failures = torc_sim::scenarios::failures(seeds);
+fn scenarios_command(prefix: &str, seeds: u64) -> ExitCode {
+    let failures = torc_sim::scenarios::failures(prefix, seeds);
     println!("scenarios that failed: {failures:#?}");
     ExitCode::from(u8::from(!failures.is_empty()))
 }

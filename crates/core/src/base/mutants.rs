@@ -553,6 +553,55 @@ torc_txn::planted_bugs! {
     AloneWaitsUnbounded: Scenario("members::a_survivor_has_had_a_bad_network"),
     /// A leader that a move takes away steps down although a transaction has locked all its slots.
     LeavesWithWideLock: Scenario("locks::a_leader_moves_away_among_wide_locks"),
+    /// A snapshot transfer that begins again forgets the page that is being written.
+    LastPageUnawaited: Scenario("snapshots::a_late_status_meets_the_last_page"),
+    /// The jobs that background work asks for start before its own writes are committed.
+    FollowUpBeforeCommit: Scenario("tables::the_deletion_of_items_is_not_committed"),
+    /// A rebuild takes the copy of another rebuilding replica for a complete one.
+    PartialSourceCounts: Scenario("rebuilds::the_only_complete_replica_is_unreadable"),
+    /// A rebuild asks a replica whose disk fails again without a pause.
+    FailedSourceAskedAtOnce: Scenario("rebuilds::the_only_complete_replica_is_unreadable"),
+    /// A node with other backup settings fails the job as soon as the worker of a long task dies.
+    DeadWorkerFailsJob: Scenario("backup_tasks::the_worker_of_a_long_task_dies"),
+
+    // The bugs of the orders that a node gives itself, and of the commands that they propose.
+    [OF_OWN_ORDERS]
+    /// A lost claim on a task of a backup is not repeated.
+    TaskClaimedOnce: Scenario("backup_tasks::a_claim_is_lost_and_the_leader_dies"),
+    /// A node claims a task whose worker is alive.
+    LiveWorkerLosesTask: Scenario("backup_tasks::two_nodes_claim_one_task"),
+    /// A claim is accepted although the task has got another worker since.
+    LateClaimWins: Scenario("backup_tasks::two_nodes_claim_one_task"),
+    /// Nobody takes over the task of a dead node.
+    DeadWorkerKeepsTask: Scenario("backup_tasks::a_worker_dies_and_its_result_comes_late"),
+    /// The result of a node that has lost its task is accepted.
+    FormerWorkerReports: Scenario("backup_tasks::a_worker_dies_and_its_result_comes_late"),
+    /// Nobody takes over the task of a removed node.
+    RemovedWorkerKeepsTask: Scenario("backup_tasks::a_worker_is_removed"),
+    /// A late command for one backup job changes the next.
+    JobNumberUnchecked: Scenario("backup_tasks::a_claim_outlasts_its_job"),
+    /// A node takes the next backup job for the one that it follows.
+    DutyOutlastsJob: Scenario("backup_tasks::a_claim_outlasts_its_job"),
+    /// A draining node claims a task.
+    DrainingNodeClaims: Scenario("backup_tasks::a_node_drains_after_a_lost_claim"),
+    /// A node claims a task although it has another backup target or key.
+    OtherSettingsClaim: Scenario("backup_tasks::nobody_follows_a_long_task"),
+    /// The time for which a task has been free counts from the job's beginning.
+    IdleSinceJobBegan: Scenario("backup_tasks::nobody_follows_a_long_task"),
+    /// A node whose join was lost is never told to ask again.
+    JoinAwaitedForEver: Scenario("joins::a_join_is_lost_and_the_leader_dies"),
+    /// A joining node is answered before the decision.
+    JoinAnsweredAtOnce: Scenario("joins::two_nodes_are_proposed_for_one_id"),
+    /// A join is still awaited after another node has got its id.
+    JoinAwaitsTakenId: Scenario("joins::two_nodes_are_proposed_for_one_id"),
+    /// A late join is accepted under a new id.
+    JoinIdUnchecked: Scenario("joins::a_join_arrives_after_the_removal"),
+    /// A repeated proposal is made only once.
+    AnnouncedOnce: Scenario("announcements::proposals_are_lost_and_the_leader_dies"),
+    /// A repeated proposal is made at every check.
+    RepeatFloodsLog: Scenario("announcements::the_node_hears_late_of_the_decision"),
+    /// A repeated proposal goes on while its node drains.
+    RepeatedWhileDraining: Scenario("announcements::a_node_drains_without_a_majority"),
 }
 
 impl Mutant {

@@ -140,7 +140,7 @@ impl Cluster {
         match self.admit(&member) {
             Arrival::Known(_) => Err(Refusal::Stale),
             Arrival::Refused(refusal) => Err(refusal),
-            Arrival::New(_) if id.0 != self.last_node + 1 => Err(Refusal::Stale),
+            Arrival::New(_) if id.0 != self.last_node + 1 && !active(Mutant::JoinIdUnchecked) => Err(Refusal::Stale),
             Arrival::New(_) => {
                 self.add_member(member);
                 self.raise_features();
@@ -177,7 +177,7 @@ impl Cluster {
     }
 
     /// What a node proposes if the cluster knows it by another address, machine or release.
-    pub(super) fn to_describe(&self, id: NodeId, own: &Member, upgrade_hold: bool) -> Option<Command> {
+    pub(crate) fn to_describe(&self, id: NodeId, own: &Member, upgrade_hold: bool) -> Option<Command> {
         let known = self.member(id).filter(|known| !known.is_gone)?;
         let mut member = self.readable(Member {
             address: own.address.clone(),

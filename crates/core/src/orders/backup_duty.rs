@@ -2,6 +2,7 @@
 //! [`Job::duty`] asks for: to claim a free task, or to end a job that no node can do.
 
 use crate::base::id::NodeId;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Time, Wall};
 use crate::cluster::Command;
 use crate::cluster::backups::{Duty, Job};
@@ -14,8 +15,11 @@ pub struct BackupDuty<F> {
     number: u64,
     settings: u64,
     wall: F,
-    /// For each task, its worker and whether it is done. They last changed at `changed_at`.
+    /// For each task, its worker and whether it is done.
     tasks: Vec<(Option<NodeId>, bool)>,
+    /// How many unfinished tasks had a worker that was away, at the last check.
+    abandoned: usize,
+    /// When a task was last claimed, finished or abandoned.
     changed_at: Time,
     /// Unless a task changes first, the duty is next checked then.
     next_at: Time,
@@ -29,6 +33,7 @@ impl<F: Fn() -> Wall> BackupDuty<F> {
             settings,
             wall,
             tasks: Vec::new(),
+            abandoned: 0,
             changed_at: Time(0),
             next_at: Time(0),
         }
@@ -37,10 +42,22 @@ impl<F: Fn() -> Wall> BackupDuty<F> {
     fn follow_tasks(&mut self, job: &Job, now: Time) {
         let tasks = job.tasks.iter().map(|task| (task.worker, task.result.is_some()));
         if !tasks.clone().eq(self.tasks.iter().copied()) {
+            if self.tasks.is_empty() || !active(Mutant::IdleSinceJobBegan) {
+                self.changed_at = now;
+            }
             self.tasks = tasks.collect();
-            self.changed_at = now;
             self.next_at = now;
         }
+    }
+
+    /// A task is free only since its worker went away, however long that node had it. Others need time to claim it.
+    fn follow_workers(&mut self, is_away: impl Fn(NodeId) -> bool, now: Time) {
+        let unfinished = self.tasks.iter().filter(|(_, is_done)| !is_done);
+        let abandoned = unfinished.filter(|(worker, _)| worker.is_some_and(&is_away)).count();
+        if abandoned > self.abandoned && !active(Mutant::DeadWorkerFailsJob) {
+            self.changed_at = now;
+        }
+        self.abandoned = abandoned;
     }
 }
 
@@ -50,8 +67,9 @@ impl<F: Fn() -> Wall> Order for BackupDuty<F> {
     fn advance(&mut self, context: OrderContext<'_>) -> Step<Option<usize>> {
         let cluster = context.node.ring().cluster();
         let number = self.number;
+        let is_draining = context.is_draining && !active(Mutant::DrainingNodeClaims);
         let job = match &cluster.backups().job {
-            Some(job) if job.number == number && !context.is_draining => job,
+            Some(job) if (job.number == number || active(Mutant::DutyOutlastsJob)) && !is_draining => job,
             _ => return Step::Report(None),
         };
         self.follow_tasks(job, context.now);
@@ -59,8 +77,16 @@ impl<F: Fn() -> Wall> Order for BackupDuty<F> {
             return Step::Wait;
         }
         self.next_at = context.now.plus_ms(PROPOSE_EVERY_MS);
+        if active(Mutant::TaskClaimedOnce) {
+            self.next_at = Time::NEVER;
+        }
         let dead = context.node.liveness_view().dead;
-        let is_away = |node| dead.contains(&node) || cluster.member(node).is_none();
+        let is_away = |node| {
+            let is_dead = dead.contains(&node) && !active(Mutant::DeadWorkerKeepsTask);
+            let is_removed = cluster.member(node).is_none() && !active(Mutant::RemovedWorkerKeepsTask);
+            is_dead || is_removed || active(Mutant::LiveWorkerLosesTask)
+        };
+        self.follow_workers(is_away, context.now);
         let idle_ms = self.changed_at.ms_until(context.now);
         match job.duty(context.node.id(), self.settings, is_away, idle_ms, (self.wall)().0) {
             Duty::Wait => Step::Wait,

@@ -1,5 +1,6 @@
 //! A member's proposal that a calling node join the cluster.
 
+use crate::base::mutants::{Mutant, active};
 use crate::cluster::{Arrival, Command, Member};
 use crate::orders::{Action, Order, OrderContext, Step, Timeout};
 
@@ -32,7 +33,7 @@ impl Order for JoinOrder {
     type Event = ();
 
     fn advance(&mut self, context: OrderContext<'_>) -> Step<()> {
-        if self.timeout.is_over(JOIN_MS_MAX, context) {
+        if self.timeout.is_over(JOIN_MS_MAX, context) && !active(Mutant::JoinAwaitedForEver) {
             return Step::Report(());
         }
         if !self.is_proposed {
@@ -40,7 +41,8 @@ impl Order for JoinOrder {
             return Step::Act(Action::Propose(self.command.clone()));
         }
         match context.node.ring().cluster().admit(&self.joiner) {
-            Arrival::New(command) if command == self.command => Step::Wait,
+            _ if active(Mutant::JoinAnsweredAtOnce) => Step::Report(()),
+            Arrival::New(command) if command == self.command || active(Mutant::JoinAwaitsTakenId) => Step::Wait,
             // The node has joined, or another one has got the proposed id. It then asks again at once.
             _ => Step::Report(()),
         }

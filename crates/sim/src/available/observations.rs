@@ -11,7 +11,7 @@ use crate::available::AvailableRun;
 use crate::checkers::forgetting::{self, Forgot};
 use crate::checkers::{Violation, causality, damage, hints, moving, tombstone_gc};
 use crate::excuses::Excuse;
-use crate::history::keys::{CleanedUp, HandedOver};
+use crate::history::keys::{CleanedUp, GoneCopy};
 use crate::world::disk::Changed;
 use crate::world::image::Records;
 use crate::world::observations::{LossKind, Observation};
@@ -83,7 +83,7 @@ impl AvailableRun {
                     && self.world.is_removed(self.world.index_of(hint.replica))
                 {
                     let record = hint.record;
-                    self.history.keys[key].handed_over.push(HandedOver { host, record });
+                    self.history.keys[key].handed_over.push(GoneCopy { host, record });
                 }
                 Ok(())
             }
@@ -102,6 +102,14 @@ impl AvailableRun {
                 self.history.on_lost(host, &before, loss, &self.world);
                 self.history.on_hints_lost(&hints, &self.world);
                 self.merging.history.follow_losses(&self.history, &self.world);
+                Ok(())
+            }
+            Observation::Destroyed(host, records) => {
+                for (name, record) in records {
+                    if let Some(key) = self.history.key_of(&name) {
+                        self.history.keys[key].destroyed.push(GoneCopy { host, record });
+                    }
+                }
                 Ok(())
             }
             Observation::Moved => {

@@ -43,6 +43,12 @@ pub(crate) fn check(
     }
     let held = |replica: usize| {
         let disk = &world.hosts[replica].disk;
+        // A removed replica may confirm a put, and be destroyed before the client has its answer.
+        let mut destroyed = key.destroyed.iter().filter(|copy| copy.host == replica);
+        if destroyed.any(|copy| history.holds(id, Some(&copy.record))) {
+            world.coverage.excuse(Excuse::RemovedReplicaDestroyed);
+            return true;
+        }
         disk.is_damaged(&key.name) || history.holds(id, world.vouched_for(replica, &key.name).map(AsRef::as_ref))
     };
     // A put that was replaced, and whose dot (version id) was pruned from the record's causal context before its client

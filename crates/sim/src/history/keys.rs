@@ -38,7 +38,10 @@ pub(crate) struct KeyHistory {
     pub lost_at_us: Option<u64>,
     /// The copies that hosts have deleted because they were no replicas.
     pub cleared_out: Vec<CleanedUp>,
-    pub handed_over: Vec<HandedOver>,
+    /// The hints for removed replicas that their hosts have delivered to the other replicas.
+    pub handed_over: Vec<GoneCopy>,
+    /// The copies that removed hosts held when their disks were destroyed.
+    pub destroyed: Vec<GoneCopy>,
     /// How many of its puts had a request id.
     pub request_ids: usize,
     /// The actors (authors of writes) that a host has reported as pruned from the key's causal context, each with that
@@ -60,9 +63,9 @@ pub(crate) struct CleanedUp {
     pub record: Arc<Record>,
 }
 
-/// A hint for a removed replica, which `host` has delivered to the other replicas.
+/// A record that `host` held durably, and has given up after a removal.
 #[derive(Debug)]
-pub(crate) struct HandedOver {
+pub(crate) struct GoneCopy {
     pub host: usize,
     pub record: Arc<Record>,
 }

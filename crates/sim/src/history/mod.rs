@@ -90,6 +90,7 @@ impl History {
             lost_at_us: None,
             cleared_out: Vec::new(),
             handed_over: Vec::new(),
+            destroyed: Vec::new(),
             request_ids: 0,
             pruned: BTreeSet::new(),
         });

@@ -2,6 +2,8 @@
 //! seed draws only the delays. Each scenario asserts what was promised, and must fail with every planted bug whose row
 //! in a `mutants.rs` names it.
 
+mod announcements;
+mod backup_tasks;
 mod batches;
 mod bulk;
 mod clock_steps;
@@ -13,6 +15,7 @@ mod fences;
 mod fixture;
 mod full_disks;
 mod idle_groups;
+mod joins;
 mod listings;
 mod locks;
 mod machines;
@@ -21,16 +24,19 @@ mod old_disks;
 mod orders;
 mod paced_groups;
 mod pacing;
+mod rebuilds;
 mod redis_port;
 mod repairs;
 mod retries;
 mod scrubs;
 mod slow_disks;
 mod slow_links;
+mod snapshots;
 mod split_bucket;
 mod splits;
 mod stale_reads;
 mod starts;
+mod tables;
 mod tombstones;
 mod trims;
 mod upgrade_hold;
@@ -50,6 +56,18 @@ macro_rules! named {
 }
 
 const SCENARIOS: &[(&str, Scenario)] = named![
+    announcements::a_node_drains_without_a_majority,
+    announcements::a_proposal_is_overtaken,
+    announcements::proposals_are_lost_and_the_leader_dies,
+    announcements::the_node_hears_late_of_the_decision,
+    backup_tasks::a_claim_is_lost_and_the_leader_dies,
+    backup_tasks::a_claim_outlasts_its_job,
+    backup_tasks::a_node_drains_after_a_lost_claim,
+    backup_tasks::a_worker_dies_and_its_result_comes_late,
+    backup_tasks::a_worker_is_removed,
+    backup_tasks::nobody_follows_a_long_task,
+    backup_tasks::the_worker_of_a_long_task_dies,
+    backup_tasks::two_nodes_claim_one_task,
     batches::a_later_put_is_stamped_below_an_earlier_one,
     batches::the_reader_has_missed_a_put,
     bulk::an_import_meets_a_busy_replica,
@@ -97,6 +115,9 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     idle_groups::all_nodes_of_an_idle_group_crash,
     idle_groups::an_idle_leader_is_left_with_one_follower_of_four,
     idle_groups::the_leader_of_an_idle_group_is_cut_off,
+    joins::a_join_arrives_after_the_removal,
+    joins::a_join_is_lost_and_the_leader_dies,
+    joins::two_nodes_are_proposed_for_one_id,
     listings::a_put_waits_for_the_disk_of_one_replica,
     listings::a_replica_hears_nothing,
     listings::the_lister_has_missed_a_delete,
@@ -134,6 +155,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     pacing::a_move_shares_a_narrow_disk,
     pacing::a_move_shares_a_narrow_link,
     pacing::a_node_stalls_once,
+    rebuilds::the_only_complete_replica_is_unreadable,
     redis_port::a_database_is_first_used_on_slow_disks,
     redis_port::a_database_is_used_and_dropped,
     redis_port::registry_changes_on_a_bad_network,
@@ -156,6 +178,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     slow_links::a_large_write_and_its_read_take_long,
     slow_links::a_leader_falls_silent_on_busy_links,
     slow_links::each_page_of_a_snapshot_takes_long,
+    snapshots::a_late_status_meets_the_last_page,
     splits::a_reassignment_comes_too_late,
     stale_reads::a_follower_is_cut_off,
     stale_reads::all_members_lose_power,
@@ -164,6 +187,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     starts::a_wiped_node_is_given_an_old_ring,
     starts::an_old_disk_loses_the_peers_that_know_better,
     starts::the_ring_comes_after_the_deadline,
+    tables::the_deletion_of_items_is_not_committed,
     tombstones::a_copy_stands_still,
     tombstones::a_former_replica_cleans_up_late,
     tombstones::a_greeting_outlasts_a_collection,
@@ -198,14 +222,18 @@ pub fn play(scenario: Scenario, seed: u64) -> Result<(), Violation> {
     catch_unwind(|| scenario(seed)).or_else(|panic| Violation::new("scenario", Violation::of_panic(&*panic).what))
 }
 
-/// Runs all scenarios with so many seeds; returns the first failure of each, as text.
+/// Runs the scenarios whose names begin with `prefix`, with so many seeds; returns the first failure of each, as text.
 #[must_use]
-pub fn failures(seeds: u64) -> Vec<String> {
+pub fn failures(prefix: &str, seeds: u64) -> Vec<String> {
     let first_failure = |&(name, scenario): &(&str, Scenario)| {
         (0..seeds).find_map(|seed| {
             let violation = play(scenario, seed).err()?;
             Some(format!("{name}, seed {seed}: {}", violation.what))
         })
     };
-    SCENARIOS.iter().filter_map(first_failure).collect()
+    let chosen = Vec::from_iter(SCENARIOS.iter().filter(|(name, _)| name.starts_with(prefix)));
+    if chosen.is_empty() {
+        return vec![format!("no scenario's name begins with `{prefix}`")];
+    }
+    chosen.into_iter().filter_map(first_failure).collect()
 }

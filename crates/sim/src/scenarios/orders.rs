@@ -21,6 +21,13 @@ fn three(seed: u64) -> (Fixture, usize, usize) {
     (fixture, leader, (leader + 1) % 3)
 }
 
+/// A cluster of three whose network repeats half of all messages, and its hosts. The first leads the cluster group.
+pub(super) fn three_with_duplicates(seed: u64) -> (Fixture, [usize; 3]) {
+    let (mut fixture, leader, follower) = three(seed);
+    fixture.world.network.plan.duplicates = 500;
+    (fixture, [leader, follower, (follower + 1) % 3])
+}
+
 fn readdress(fixture: &Fixture, address: &str) -> Command {
     let member = Member {
         address: address.into(),
@@ -41,29 +48,41 @@ fn propose_at(host: usize, fixture: &Fixture) -> Running<Proposal> {
     Running::new(host, Proposal::new(readdress(fixture, "new")), &fixture.world)
 }
 
-#[track_caller]
-fn next_event<O: Order>(order: &mut Running<O>, fixture: &mut Fixture) -> O::Event {
-    for _ in 0..ORDER_MS_MAX {
+/// Runs an order until it reports, for at most so many milliseconds.
+pub(super) fn event_within<O: Order>(ms: u64, order: &mut Running<O>, fixture: &mut Fixture) -> Option<O::Event> {
+    for _ in 0..ms {
         if let Progress::Reported(event) = order.poll(&mut fixture.world) {
-            return event;
+            return Some(event);
         }
         fixture.pass_ms(1);
     }
-    panic!("the order reports nothing");
+    None
+}
+
+#[track_caller]
+pub(super) fn next_event<O: Order>(order: &mut Running<O>, fixture: &mut Fixture) -> O::Event {
+    event_within(ORDER_MS_MAX, order, fixture).expect("the order reports in time")
+}
+
+/// Polls a follower's order once, and drops what that proposes.
+#[track_caller]
+pub(super) fn lose_proposal<O: Order>(order: &mut Running<O>, fixture: &mut Fixture) {
+    let others = [1, 2].map(|step| (order.host + step) % 3);
+    for other in others {
+        fixture.world.network.cut(order.host, other);
+    }
+    assert!(matches!(order.poll(&mut fixture.world), Progress::Waiting));
+    fixture.pass_ms(50);
+    for other in others {
+        fixture.world.network.repair(order.host, other);
+    }
 }
 
 /// The network drops the first proposal. The order must propose again, and succeed.
 pub(crate) fn the_first_proposal_is_lost(seed: u64) {
-    let (mut fixture, leader, follower) = three(seed);
+    let (mut fixture, _, follower) = three(seed);
     let mut order = propose_at(follower, &fixture);
-    for other in [leader, (follower + 1) % 3] {
-        fixture.world.network.cut(follower, other);
-    }
-    assert!(matches!(order.poll(&mut fixture.world), Progress::Waiting));
-    fixture.pass_ms(50);
-    for other in [leader, (follower + 1) % 3] {
-        fixture.world.network.repair(follower, other);
-    }
+    lose_proposal(&mut order, &mut fixture);
     assert_eq!(next_event(&mut order, &mut fixture), Ok(Answer::Done));
     assert_eq!(address(&fixture), "new");
 }
@@ -114,19 +133,11 @@ pub(crate) fn only_a_repeat_gets_a_verdict(seed: u64) {
         (ChangeOrder::once(), Failure::Unknown),
         (ChangeOrder::of_users(Change::FinishRotation), Failure::Contended),
     ] {
-        let (mut fixture, leader, follower) = three(seed);
+        let (mut fixture, _, follower) = three(seed);
         let mut order = Running::new(follower, order, &fixture.world);
         assert_eq!(next_event(&mut order, &mut fixture), ChangeEvent::Build);
         order.on_built(readdress(&fixture, "new"), &fixture.world);
-        let others = [leader, (follower + 1) % 3];
-        others
-            .iter()
-            .for_each(|other| fixture.world.network.cut(follower, *other));
-        assert!(matches!(order.poll(&mut fixture.world), Progress::Waiting));
-        fixture.pass_ms(50);
-        others
-            .iter()
-            .for_each(|other| fixture.world.network.repair(follower, *other));
+        lose_proposal(&mut order, &mut fixture);
         let other = readdress(&fixture, "other");
         fixture.decide(|_| other);
         assert_eq!(next_event(&mut order, &mut fixture), ChangeEvent::Ended(Err(failure)));

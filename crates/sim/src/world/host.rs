@@ -39,6 +39,8 @@ pub(crate) struct Host {
     /// The commands that the cluster's metadata Raft group has decided, with their results, as this node has reported
     /// them in this boot. Operators' orders look here for their outcome.
     pub verdicts: Vec<(Command, Verdict)>,
+    /// If a scenario sets this, it collects a copy of each input of the node.
+    pub recorded_inputs: Option<Vec<Input>>,
     /// The process is paused, and its inputs wait in `inbox`.
     pub is_paused: bool,
     /// The host refuses clients, because it is being stopped or waits for `ring_awaited`.
@@ -88,6 +90,7 @@ impl Host {
             client_facts: ClientFacts::default(),
             boot: 0,
             verdicts: Vec::new(),
+            recorded_inputs: None,
             is_paused: false,
             is_closed: false,
             has_foreign_node: false,

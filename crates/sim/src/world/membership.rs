@@ -105,6 +105,11 @@ impl World {
 
     /// A host and its disk are gone for good.
     pub(crate) fn destroy(&mut self, host: usize) {
+        if self.is_removed(host) {
+            let names = self.hosts[host].disk.all_names().into_iter();
+            let records = names.filter_map(|name| Some((name.clone(), self.vouched_for(host, &name)?.clone())));
+            self.observations.push(Observation::Destroyed(host, records.collect()));
+        }
         self.hosts[host].standing = Standing::Gone;
         self.end(host, Death::Wipe);
     }

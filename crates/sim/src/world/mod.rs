@@ -385,6 +385,9 @@ impl World {
             self.hosts[host].inbox.push_back(input);
             return;
         }
+        if let Some(inputs) = &mut self.hosts[host].recorded_inputs {
+            inputs.push(input.clone());
+        }
         let now = self.hosts[host].clock.now(self.now_us);
         let Host {
             node: Some(node), disk, ..

@@ -39,6 +39,8 @@ pub(crate) enum Observation {
         hints: Vec<RecordKey>,
         loss: LossKind,
     },
+    /// The disk of a removed host is destroyed. These are the records that the host had vouched for.
+    Destroyed(usize, Records),
     /// A node's notice to its operator.
     Noticed(usize, Notice),
     /// The ring, which lists the cluster's members and each partition's replicas, has changed.

@@ -3,6 +3,6 @@
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci tests"]
 fn every_scenario_ends_well() {
-    let failures = torc_sim::scenarios::failures(1);
+    let failures = torc_sim::scenarios::failures("", 1);
     assert!(failures.is_empty(), "{failures:#?}");
 }

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use crate::available::tombstone_gc::lead::{Block, Lead};
 use crate::available::tombstone_gc::scan::{Scan, proves_age};
+use crate::base::id::NodeId;
 use crate::base::id::{Place, Token};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
@@ -167,16 +168,19 @@ fn may_collect(place: Place, lead: &mut Lead, site: &Site) -> bool {
     if replicas.first().is_none_or(|first| first.node != site.id) || !site.routing.is_at_rest(place) {
         return false;
     }
-    let mut needed = Vec::new();
+    let is_away = |node: &NodeId| !site.is_reachable(*node);
+    let mut away = None;
     if !active(Mutant::GcWithoutAReplica) {
-        needed.extend(replicas.iter().map(|replica| replica.node));
+        away = replicas.iter().map(|replica| replica.node).find(is_away);
     }
     // Fallbacks (nodes that may keep hints) are asked only after the grace period. So they need not be up yet if
     // records still have to wait that out in memory.
-    if proves_age(site) {
-        needed.extend(site.routing.fallbacks(place));
+    if away.is_none()
+        && proves_age(site)
+        && let Some(part) = site.routing.ring().part(place)
+    {
+        away = part.fallbacks.iter().copied().find(is_away);
     }
-    let away = needed.into_iter().find(|&node| !site.is_reachable(node));
     if let Some(node) = away {
         lead.block(node, Block::Away, site.now.time);
     }

@@ -16,6 +16,7 @@ use crate::base::cursor::{Cursor, Malformed};
 use crate::base::features;
 use crate::base::id::{BucketId, NodeId};
 use crate::base::limits::{BUCKETS_MAX, CLOCK_AHEAD_MS_MAX};
+use crate::base::mutants::{Mutant, active};
 use crate::base::packed::{Packed, enums, structs};
 use crate::cluster::ring::Wanted;
 use crate::cluster::{Answer, Cluster, Command, Copies, Refusal};
@@ -213,14 +214,15 @@ impl Job {
         open.or(self.tasks.last()).map_or(0, |task| task.stage)
     }
 
-    /// What a node with these settings does next. `idle_ms` is how long it has seen no task begin or end.
+    /// What a node with these settings does next. `idle_ms` is how long it has seen no task begin, end or lose
+    /// its worker.
     pub fn duty(&self, me: NodeId, settings: u64, is_away: impl Fn(NodeId) -> bool, idle_ms: u64, at_ms: u64) -> Duty {
         let stage = self.stage();
         let is_open = |(_, task): &(usize, &Task)| task.stage == stage && task.result.is_none();
         let open = || self.tasks.iter().enumerate().filter(is_open);
         let is_free = |task: &Task| task.worker.is_none_or(|worker| worker != me && is_away(worker));
         let own = open().find(|(_, task)| task.worker == Some(me));
-        if settings != self.settings {
+        if settings != self.settings && !active(Mutant::OtherSettingsClaim) {
             let is_stuck = idle_ms >= UNCLAIMED_MS_MAX && open().all(|(_, task)| is_free(task));
             if own.is_none() && !is_stuck {
                 return Duty::Wait;
@@ -271,7 +273,12 @@ impl Job {
     /// The task with this number, if it is an unfinished one of the current stage and `worker` has claimed it.
     fn held(&mut self, task: u32, worker: Option<NodeId>) -> Result<&mut Task, Refusal> {
         let stage = self.stage();
-        let is_held = |task: &&mut Task| task.stage == stage && task.result.is_none() && task.worker == worker;
+        let is_any_worker = match worker {
+            None => active(Mutant::LateClaimWins),
+            Some(_) => active(Mutant::FormerWorkerReports),
+        };
+        let is_held =
+            |task: &&mut Task| task.stage == stage && task.result.is_none() && (task.worker == worker || is_any_worker);
         self.tasks.get_mut(task as usize).filter(is_held).ok_or(Refusal::Stale)
     }
 }
@@ -325,7 +332,7 @@ impl Cluster {
         let mut backups = self.backups().clone();
         if !self.has_feature(features::FEED) {
             return Err(Refusal::TooOld);
-        } else if number != backups.last_number {
+        } else if number != backups.last_number && !active(Mutant::JobNumberUnchecked) {
             return Err(Refusal::Stale);
         }
         match (change, &mut backups.job) {

@@ -164,10 +164,4 @@ impl JoinGate<'_> {
         let is_leaving = self.cluster.member(self.id).is_some_and(Member::is_leaving);
         is_leaving && !self.cluster.parts().any(|part| part.names(self.id))
     }
-
-    /// What to propose if the cluster knows this node by another address, machine or release.
-    #[must_use]
-    pub fn description(&self) -> Option<Command> {
-        self.cluster.to_describe(self.id, &self.own.member, false)
-    }
 }

@@ -275,11 +275,11 @@ fn a_node_describes_its_release_and_leaves_its_capacity_alone() {
     let mut own = joiner(2);
     own.member.capacity = 9;
     assert_eq!(
-        at_n2(|join_gate| JoinGate { own: &own, ..join_gate }.description()),
+        at_n2(|gate| gate.cluster.to_describe(gate.id, &own.member, false)),
         None
     );
     own.member.features = 3;
-    let Some(Command::Describe { member, .. }) = at_n2(|join_gate| JoinGate { own: &own, ..join_gate }.description())
+    let Some(Command::Describe { member, .. }) = at_n2(|gate| gate.cluster.to_describe(gate.id, &own.member, false))
     else {
         panic!("nothing is proposed");
     };

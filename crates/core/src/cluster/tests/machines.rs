@@ -7,13 +7,11 @@ use std::sync::Arc;
 use crate::base::features::{ALL, UPKEEP};
 use crate::base::id::NodeId;
 use crate::cluster::handshake::tests::joiner;
-use crate::cluster::handshake::{Hello, JoinGate};
 use crate::cluster::ring::Ring;
 use crate::cluster::tests::PLACE;
 use crate::cluster::{Arrival, Cluster, Command, LivenessView, Member, Part, Phase, Replicas};
 use crate::gossip::member::Usage;
 use crate::model::bucket::Bucket;
-use crate::model::seal::Seals;
 
 fn member(number: u32, machine: char) -> Member {
     Member {
@@ -143,21 +141,8 @@ fn the_state_names_no_machine_until_every_member_can_read_it() {
         panic!("it is new");
     };
     apply(&mut cluster, join);
-    let description = |cluster: &Cluster, number, machine| {
-        let own = &Hello {
-            member: member(number, machine),
-            ..joiner(number)
-        };
-        let id = NodeId(number);
-        let seals = &Seals::public();
-        JoinGate {
-            id,
-            own,
-            cluster,
-            seals,
-        }
-        .description()
-    };
+    let description =
+        |cluster: &Cluster, number, machine| cluster.to_describe(NodeId(number), &member(number, machine), false);
     assert_eq!(description(&cluster, 2, 'a'), None);
     let upgrade = description(&cluster, 1, 'a').expect("its release is news");
     apply(&mut cluster, upgrade);

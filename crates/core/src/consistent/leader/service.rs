@@ -537,6 +537,12 @@ impl Service {
 
     /// The next round whose answers may be sent.
     pub(crate) fn take_round(&mut self, raft_log: &RaftLog) -> Option<Round> {
+        if active(Mutant::FollowUpBeforeCommit) && !self.gathering.jobs.is_empty() {
+            return Some(Round {
+                jobs: std::mem::take(&mut self.gathering.jobs),
+                ..Round::default()
+            });
+        }
         let is_over = |round: &mut Round| round.is_over(raft_log, &self.read_index);
         let round = if self.provisional.answers.is_empty() {
             self.rounds.pop_front_if(is_over)?

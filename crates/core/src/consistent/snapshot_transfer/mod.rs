@@ -133,7 +133,7 @@ impl SnapshotTransfer {
     pub(crate) fn begin_again(&mut self, raft_log: &mut RaftLog) {
         let fresh = Self::new(raft_log, Rc::clone(&self.pacing));
         let before = std::mem::replace(self, fresh);
-        if matches!(before.state, State::Writing { .. }) {
+        if matches!(before.state, State::Writing { .. }) && !active(Mutant::LastPageUnawaited) {
             self.state = before.state;
         }
     }

@@ -159,6 +159,26 @@ fn many_leaps_do_not_reach_the_last_term() {
     assert_eq!(raft.term(), NUMBER_MAX);
 }
 
+/// A member without memory for entries drops them before the append is checked. An index that wrapped around would
+/// pass for a committed one.
+#[test]
+fn dropping_the_entries_of_an_append_does_not_overflow_its_index() {
+    for (index, expected) in [(5, 7), (u64::MAX - 1, u64::MAX), (u64::MAX, u64::MAX)] {
+        let content = Content::Data(Bytes::new());
+        let mut append = Append {
+            previous: Position { term: 1, index },
+            is_start: false,
+            entries: vec![Entry { term: 1, content }; 2],
+            commit: 0,
+            heartbeat: 0,
+            keep_after: 0,
+        };
+        append.drop_entries();
+        assert_eq!(append.previous.index, expected);
+        assert!(append.entries.is_empty());
+    }
+}
+
 /// A deposed leader of the cluster group may get a snapshot or entries before it hears of the new term. If it led on,
 /// it would count its followers' acknowledgements for entries that it no longer has.
 #[test]

@@ -321,7 +321,9 @@ impl Rebuild {
             {
                 sources.on_failed(from);
             }
-            self.rest(aim, place, Some(from), site);
+            if !active(Mutant::FailedSourceAskedAtOnce) {
+                self.rest(aim, place, Some(from), site);
+            }
             return false;
         }
         if active(Mutant::EmptyNeverArrives) && aim == Aim::FirstCopy && reply.records.is_empty() {

@@ -188,7 +188,7 @@ impl Sources {
             return;
         };
         let mut source = self.sources.remove(at);
-        source.is_partial |= is_partial;
+        source.is_partial |= is_partial && !active(Mutant::PartialSourceCounts);
         source.next = next;
         source.failures = 0;
         if source.next.is_some() {
