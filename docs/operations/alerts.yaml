@@ -290,7 +290,7 @@ groups:
         labels: { severity: ticket, finding: disk_low }
         annotations:
           summary: "{{ $labels.instance }}: the node's disk will soon be too full for writes{{ with or $labels.peer $labels.bucket $labels.work $labels.for $labels.exception $labels.operation $labels.reason }} ({{ . }}){{ end }}"
-          action: "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair go on."
+          action: "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair continue."
           manual: "docs/operations/overload.md#full-disks"
       - alert: TorcHistoryDropped
         expr: torc_finding{finding="history_dropped"} > 0

@@ -145,7 +145,11 @@ impl Script for Running {
         });
         self.room = room;
         self.garbage = garbage;
-        let stop = self.stop.take_if(|_| self.garbage.is_empty());
+        let stop = if self.garbage.is_empty() {
+            self.stop.take()
+        } else {
+            None
+        };
         Slice {
             stop: stop.unwrap_or(Stop::Pause),
             work_us: steps.div_ceil(STEPS_PER_US),

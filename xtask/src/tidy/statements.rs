@@ -20,7 +20,8 @@ pub fn check(tree: &[Source]) -> Vec<Violation> {
                 );
             }
         }
-        for (at, _) in code.match_indices(".filter(|_|") {
+        let filters = code.match_indices(".filter(|_|");
+        for (at, _) in filters.chain(code.match_indices(".take_if(|_|")) {
             let fix = "write an `if`; where the condition differs from item to item, name the item, as in `|_fault|`";
             report(at, "the filter ignores its item", fix);
         }
@@ -69,6 +70,7 @@ mod tests {
             "let (a, b): (u8, u8) =\n(\n1,\n2,\n);",
             "(self.a, self.b) = (1, 2);",
             "let a = b.filter(|_| c);",
+            "a.take_if(|_| b);",
         ] {
             assert_eq!(lines_reported(statement), [2], "{statement}");
         }

@@ -58,7 +58,9 @@ impl LiveFeed {
         let Copied::Feed(records, mark) = copier.on_replies(&replies).map_err(refused)? else {
             return Ok(Some(Vec::new()));
         };
-        self.copier.take_if(|_| mark.is_some());
+        if mark.is_some() {
+            self.copier = None;
+        }
         Ok(Some(records))
     }
 }

@@ -317,7 +317,7 @@ fn put_sibling(
             record.record_growth(&before, at);
             // Other replicas hold the replaced siblings until they hear of this put, so the entries that cover those
             // must not be pruned next.
-            replaced.iter().for_each(|&actor| record.growth.note(actor, at));
+            replaced.iter().for_each(|&actor| record.growth.record(actor, at));
         }
         if entries > limits.entries_max {
             let fresh = [record.grown_since(&before), replaced].concat();

@@ -206,7 +206,7 @@ impl Cleanup {
         let end = page.next.as_deref().or(whole.end.as_deref());
         let share = share_between(place.1, start.unwrap_or(&whole.start), end, partitions);
         if !page.hashes.is_empty() {
-            self.density.note(place.1, page.hashes.len(), share);
+            self.density.record(place.1, page.hashes.len(), share);
         }
         self.scanned += share;
         // A node with a restored disk serves nobody until its obsolete records are gone, so it does not pause.
@@ -268,7 +268,7 @@ mod tests {
         };
         (0..places).for_each(|at| cleanup.add((PartitionId(0), BucketId(1 + u32::from(at))), Extent::Records));
         for at in 0..places {
-            cleanup.density.note(BucketId(1 + u32::from(at)), 1_000, 1.0);
+            cleanup.density.record(BucketId(1 + u32::from(at)), 1_000, 1.0);
         }
         let place = (PartitionId(0), BucketId(1));
         let key = site.routing.partitions().head(place).with_sort_key(b"s");

@@ -66,7 +66,9 @@ impl Cluster {
 
     /// A member as all others can read it: without its machine, while one of them is too old for that.
     pub(super) fn readable(&self, mut member: Member) -> Member {
-        member.machine.take_if(|_| !self.has_feature(features::UPKEEP));
+        if !self.has_feature(features::UPKEEP) {
+            member.machine = None;
+        }
         member
     }
 }

@@ -74,7 +74,7 @@ pub enum PlannerTask {
 impl Planner {
     /// What is to be done now. Call it several times a second, but not while one of its tasks is being worked on.
     pub fn check(&mut self, now: Time, cluster: &Arc<Cluster>, liveness: &LivenessView) -> Option<PlannerTask> {
-        self.note(now, cluster, liveness);
+        self.record(now, cluster, liveness);
         if let Some(command) = self.reassign_split(now, cluster, liveness) {
             return Some(PlannerTask::Propose(command));
         }
@@ -99,7 +99,7 @@ impl Planner {
         Some(task)
     }
 
-    fn note(&mut self, now: Time, cluster: &Cluster, liveness: &LivenessView) {
+    fn record(&mut self, now: Time, cluster: &Cluster, liveness: &LivenessView) {
         self.away_since.retain(|node, _| liveness.away.contains(node));
         for node in &liveness.away {
             self.away_since.entry(*node).or_insert(now);

@@ -293,7 +293,7 @@ impl Scrub {
         }
         site.corrupt.extend(part.corrupt);
         if !active(Mutant::ScrubAtLeisure) {
-            self.deadline.note(part.bytes, part.done_per_mille);
+            self.deadline.record(part.bytes, part.done_per_mille);
         }
         let pass_ms = self.period_ms * PASS_HOURS / 24;
         site.background.set_scrub_needs(ScrubNeeds {

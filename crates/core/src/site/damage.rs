@@ -84,7 +84,7 @@ pub struct Damage {
 impl Site {
     /// Reports a damaged local record, once, and schedules its repair.
     pub(crate) fn record_damage(&mut self, key: &RecordKey) {
-        if self.damage.note(key) {
+        if self.damage.record(key) {
             self.stats.damaged_records += 1;
             self.notice(Notice::DamagedRecord { key: key.clone() });
         }
@@ -128,7 +128,7 @@ impl Damage {
     }
 
     /// Records a damaged record; true if it was not known.
-    pub fn note(&mut self, key: &RecordKey) -> bool {
+    pub fn record(&mut self, key: &RecordKey) -> bool {
         if self.records.contains_key(key) {
             return false;
         }
@@ -363,23 +363,23 @@ mod tests {
     #[test]
     fn a_record_is_repaired_until_that_has_worked() {
         let mut damage = Damage::default();
-        assert!(damage.note(&key(1)));
-        assert!(!damage.note(&key(1)), "known already");
+        assert!(damage.record(&key(1)));
+        assert!(!damage.record(&key(1)), "known already");
         assert_eq!(damage.take_due(Time(0)), [key(1)]);
         damage.on_repaired(&key(1), Repaired::ReplicaMissing, Time(0));
         assert_eq!(damage.take_due(Time(0)), []);
         assert_eq!(damage.take_due(Time(0).plus_ms(RETRY_MS)), [key(1)]);
         damage.on_repaired(&key(1), Repaired::Readable, Time(0));
         assert!(damage.is_empty());
-        assert!(damage.note(&key(1)), "damaged again");
+        assert!(damage.record(&key(1)), "damaged again");
     }
 
     #[test]
     fn damage_of_one_partition_key_is_not_that_of_its_neighbours() {
         let mut damage = Damage::default();
-        damage.note(&key(1));
-        damage.note(&key(3));
-        damage.note(&key(2).with_sort_key(b"field"));
+        damage.record(&key(1));
+        damage.record(&key(3));
+        damage.record(&key(2).with_sort_key(b"field"));
         assert!(damage.is_known_under(&key(2)), "the head of what is damaged");
         assert!(
             damage.is_known_under(&key(2).with_sort_key(b"zzz")),
@@ -398,11 +398,11 @@ mod tests {
     fn records_beyond_the_bound_call_for_another_scrub_and_lost_ones_make_room_for_them() {
         let key = |number: usize| RecordKey::new(BucketId(1), number as u64, b"k", &[]);
         let mut damage = Damage::default();
-        (0..=DAMAGED_MAX).for_each(|number| _ = damage.note(&key(number)));
+        (0..=DAMAGED_MAX).for_each(|number| _ = damage.record(&key(number)));
         assert!(!damage.is_known(&key(DAMAGED_MAX)) && !damage.take_overflow());
         (0..DAMAGED_MAX).for_each(|number| _ = damage.record_lost(&key(number), Time(0)));
         assert!(damage.take_overflow() && !damage.take_overflow());
-        damage.note(&key(DAMAGED_MAX));
+        damage.record(&key(DAMAGED_MAX));
         assert_eq!(
             (damage.next_in(BucketId(1), Time(0)), damage.losses()),
             (Some(key(DAMAGED_MAX)), DAMAGED_MAX)
@@ -415,7 +415,7 @@ mod tests {
         let keys = Vec::from_iter((0..=2 * DAMAGED_MAX as u64).map(|at| RecordKey::new(BucketId(1), at, b"k", &[])));
         let mut damage = Damage::default();
         let calls = [(); 3].map(|()| {
-            keys.iter().for_each(|key| _ = damage.note(key));
+            keys.iter().for_each(|key| _ = damage.record(key));
             keys.iter().for_each(|key| _ = damage.record_lost(key, Time(0)));
             damage.take_overflow()
         });
@@ -428,7 +428,7 @@ mod tests {
     fn few_are_repaired_at_one_time_and_a_bound_is_remembered() {
         let mut damage = Damage::default();
         for number in 0..100 {
-            damage.note(&key(number));
+            damage.record(&key(number));
         }
         let first = damage.take_due(Time(0));
         assert_eq!(first.len(), REPAIRS_MAX);

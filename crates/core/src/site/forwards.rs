@@ -20,7 +20,7 @@ pub(crate) struct ForwardsSeen {
 
 impl ForwardsSeen {
     /// Records a forward; true if it has not come before.
-    pub(crate) fn note(&mut self, from: NodeId, number: u64) -> bool {
+    pub(crate) fn record(&mut self, from: NodeId, number: u64) -> bool {
         if self.before.get(&from).is_some_and(|seen| seen.contains(number)) {
             return false;
         }
@@ -47,13 +47,13 @@ mod tests {
     #[test]
     fn a_forward_runs_once_for_as_long_as_its_token_may_be_accepted() {
         let mut seen = ForwardsSeen::default();
-        assert!(seen.note(NodeId(1), 7));
-        assert!(seen.note(NodeId(2), 7), "another node's operation");
-        assert!(!seen.note(NodeId(1), 7));
+        assert!(seen.record(NodeId(1), 7));
+        assert!(seen.record(NodeId(2), 7), "another node's operation");
+        assert!(!seen.record(NodeId(1), 7));
         seen.rotate();
-        assert!(!seen.note(NodeId(1), 7));
+        assert!(!seen.record(NodeId(1), 7));
         seen.rotate();
-        assert!(seen.note(NodeId(1), 7), "its token is too old by now");
+        assert!(seen.record(NodeId(1), 7), "its token is too old by now");
     }
 
     /// Even beyond a million a minute, none may be dropped without an answer.
@@ -62,7 +62,7 @@ mod tests {
     fn a_busy_peer_may_forward_as_much_as_it_likes() {
         let mut seen = ForwardsSeen::default();
         for number in 0..3_000_000 {
-            assert!(seen.note(NodeId(1), number), "{number}");
+            assert!(seen.record(NodeId(1), number), "{number}");
         }
         assert_eq!(seen.now[&NodeId(1)].ranges(), 1);
     }
@@ -71,11 +71,11 @@ mod tests {
     fn a_peer_whose_messages_are_lost_all_the_time_takes_bounded_memory() {
         let mut seen = ForwardsSeen::default();
         for number in 0..2 * FORWARD_GAPS_MAX as u64 {
-            assert!(seen.note(NodeId(1), 2 * number));
+            assert!(seen.record(NodeId(1), 2 * number));
         }
         assert_eq!(seen.now[&NodeId(1)].ranges(), FORWARD_GAPS_MAX);
         assert!(
-            !seen.note(NodeId(1), 0) && !seen.note(NodeId(1), 1),
+            !seen.record(NodeId(1), 0) && !seen.record(NodeId(1), 1),
             "nothing runs twice for that"
         );
     }
@@ -85,10 +85,10 @@ mod tests {
     fn what_a_restarted_peer_forwards_is_new_however_much_its_last_boot_has_lost() {
         let mut seen = ForwardsSeen::default();
         for number in 0..FORWARD_GAPS_MAX as u64 {
-            assert!(seen.note(NodeId(1), (1 << 40) + 2 * number));
+            assert!(seen.record(NodeId(1), (1 << 40) + 2 * number));
         }
         for number in [5, 6, 7] {
-            assert!(seen.note(NodeId(1), number), "{number}");
+            assert!(seen.record(NodeId(1), number), "{number}");
         }
     }
 }

@@ -60,7 +60,7 @@ impl MissedWrites {
     }
 
     /// `replica` has not taken a write of this record, which has about `weight` bytes.
-    pub(crate) fn note(&mut self, replica: NodeId, place: Place, key: &RecordKey, weight: usize) {
+    pub(crate) fn record(&mut self, replica: NodeId, place: Place, key: &RecordKey, weight: usize) {
         if self.bytes >= self.bytes_max {
             return;
         }
@@ -167,7 +167,7 @@ mod tests {
     fn names_come_back_in_batches_that_are_bounded_by_count_and_by_weight() {
         let mut missed = MissedWrites::default();
         for (number, weight) in [(1, 100), (2, 5_000), (5, 100), (4, 100), (5, 100)] {
-            missed.note(REPLICA, PLACE, &key(number), weight);
+            missed.record(REPLICA, PLACE, &key(number), weight);
         }
         assert_eq!(Vec::from_iter(missed.of(REPLICA, PLACE.0)), [(PLACE, 5)]);
         assert_eq!([REPLICA, NodeId(1)].map(|replica| missed.names_for(replica)), [5, 0]);
@@ -183,11 +183,11 @@ mod tests {
             bytes_max: 10_000,
             ..MissedWrites::default()
         };
-        (0..10_000).for_each(|number| missed.note(REPLICA, PLACE, &key(number), 100));
+        (0..10_000).for_each(|number| missed.record(REPLICA, PLACE, &key(number), 100));
         let names = missed.names_for(REPLICA);
         assert!((450..650).contains(&names), "{names}");
         missed.retain(|replica, _| replica != REPLICA);
-        missed.note(NodeId(3), PLACE, &key(1), 100);
+        missed.record(NodeId(3), PLACE, &key(1), 100);
         assert_eq!(missed.names_for(NodeId(3)), 1);
     }
 }

@@ -236,7 +236,7 @@ impl Peers {
 
     /// Records a forwarded command by its number; true if it has not come before.
     pub(crate) fn record_forward(&mut self, from: NodeId, number: u64) -> bool {
-        self.forwards.note(from, number)
+        self.forwards.record(from, number)
     }
 
     /// The number of the next command that is forwarded to a peer.

@@ -213,7 +213,7 @@ table! {
         alert "TorcDiskFillsUp" after "1h" Or
         "predict_linear(torc_store_free_bytes[6h], 24 * 3600) < torc_store_free_bytes_min":
         "the node's disk will soon be too full for writes",
-        "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair go on.";
+        "Free space or add nodes. Below free_space_min new values are refused, while deletes and repair continue.";
     HISTORY_DROPPED = "history_dropped", Warning, Node, "guide/watch.md#the-change-feed",
         alert "TorcHistoryDropped" after "0m":
         "within the last hour, full disks have cost records of a change feed or a table's stream",

@@ -80,7 +80,7 @@ pub struct StoreStats {
 
 impl SyncTimes {
     /// Notes how long a synced batch took.
-    pub(crate) fn note(&mut self, took: Duration) {
+    pub(crate) fn record(&mut self, took: Duration) {
         let us = took.as_micros() as u64;
         self.buckets[SYNC_BUCKET_BOUNDS_US.partition_point(|&bound| bound < us)] += 1;
         self.sum_us += us;

@@ -21,7 +21,7 @@ use crate::disk::page_cache::Wait;
 use crate::shared::state::Shared;
 use crate::wal::format::{Extent, WalBatch};
 use crate::wal::memtable::Name;
-use crate::wal::raft_items::{ENTRY, HEAD, ItemId, RaftItems, SNAPSHOT, name_of, note_durable, parse_name};
+use crate::wal::raft_items::{ENTRY, HEAD, ItemId, RaftItems, SNAPSHOT, name_of, parse_name, record_durable};
 use crate::wal::segment::{SEGMENT_BYTES, Segment};
 use crate::wal::unflushed::WalValue;
 
@@ -143,7 +143,7 @@ impl RaftLogs {
         {
             let (_, first) = commit.written[0];
             let segment = shared.log.segment(first.at.segment());
-            note_durable(&mut self.live, commit.written, &segment.expect("the commit holds it"));
+            record_durable(&mut self.live, commit.written, &segment.expect("the commit holds it"));
         }
         if token == FLUSHED {
             self.plan_rewrites(shared);

@@ -219,13 +219,13 @@ impl Writer {
         if batch.must_sync || batch.ends_segment || self.unsynced_since.is_some_and(is_due) {
             self.sync()?;
         }
-        self.note_names(batch);
+        self.record_names(batch);
         Ok(())
     }
 
     /// Adds the batch's storage keys to the memtable, and those of the entries that its markers name, so that reads see
     /// them. Raft items are left out: they have their own index.
-    fn note_names(&self, batch: &mut WalBatch) {
+    fn record_names(&self, batch: &mut WalBatch) {
         let mut unflushed = lock(&self.shared.unflushed);
         let mut memtable = unflushed.newest().inserter();
         let mut marked = std::mem::take(&mut batch.marked).into_iter();
@@ -262,7 +262,7 @@ impl Writer {
         self.unsynced_since = None;
         let mut stats = lock(&self.shared.stats);
         stats.syncs += 1;
-        stats.sync_times.note(begun.elapsed());
+        stats.sync_times.record(begun.elapsed());
         Ok(())
     }
 

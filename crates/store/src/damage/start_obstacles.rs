@@ -25,7 +25,7 @@ impl StartObstacles {
         self.overwritten.extend(tables.take_changed());
         self.overwritten.retain(|file| tables.prevents_start(file));
         for file in &self.overwritten {
-            tables.read_errors.bad_files.note(file, Verdict::Suspected);
+            tables.read_errors.bad_files.record(file, Verdict::Suspected);
         }
         if tables.are_facts_suspected.swap(false, Relaxed) || self.has_corrupt_facts {
             self.has_corrupt_facts = has_corrupt_facts(shared);

@@ -49,7 +49,7 @@ pub(crate) struct BadFiles {
 
 impl BadFiles {
     /// Notes what is known of a file. True if that is worse than a suspicion, and than what was known before.
-    pub(crate) fn note(&self, path: &Path, verdict: Verdict) -> bool {
+    pub(crate) fn record(&self, path: &Path, verdict: Verdict) -> bool {
         let mut files = lock(&self.files);
         let file = files.entry(path.to_owned()).or_insert_with(|| BadFile {
             verdict: Verdict::Suspected,
@@ -67,8 +67,8 @@ impl BadFiles {
 
     /// Notes the ranges that are reported to the node. An earlier report stays in force, since the next order to
     /// discard may answer that one.
-    pub(crate) fn note_report(&self, path: &Path, lost: &[NameRange]) {
-        self.note(path, Verdict::Damaged);
+    pub(crate) fn record_report(&self, path: &Path, lost: &[NameRange]) {
+        self.record(path, Verdict::Damaged);
         if let Some(file) = lock(&self.files).get_mut(path).filter(|file| file.reported.is_empty()) {
             file.reported = lost.to_vec();
         }

@@ -59,7 +59,7 @@ pub(crate) struct ReadErrors {
 
 impl ReadErrors {
     /// Notes a failed read of the file. Turns the I/O error into damage if the file's errors are known to persist.
-    pub(crate) fn note(&self, path: &Path, error: io::Error) -> io::Error {
+    pub(crate) fn record(&self, path: &Path, error: io::Error) -> io::Error {
         if !is_media_error(&error) {
             return error;
         }
@@ -151,7 +151,7 @@ mod tests {
         std::fs::write(&intact, b"1")?;
         let errors = ReadErrors::default();
         let begun = Instant::now();
-        let is_damage = |errno: Errno| errors.note(&file, errno.into()).kind() == ErrorKind::InvalidData;
+        let is_damage = |errno: Errno| errors.record(&file, errno.into()).kind() == ErrorKind::InvalidData;
         let probe = |control: &Path, seconds: std::ops::Range<u64>| {
             let probes = seconds.map(|second| errors.probe(control, begun + Duration::from_secs(second)));
             probes.flatten().count()

@@ -20,7 +20,7 @@ pub(crate) struct ReadLatency {
 
 impl ReadLatency {
     /// Notes a read's latency. Of two concurrent calls, one may be lost.
-    pub(crate) fn note(&self, took: Duration) {
+    pub(crate) fn record(&self, took: Duration) {
         let ns = (took.as_nanos() as u64).min(READ_NS_MAX);
         let mean = self.mean_ns.load(Relaxed);
         self.mean_ns.store(mean - mean / WEIGHT + ns / WEIGHT, Relaxed);
@@ -41,7 +41,7 @@ mod tests {
         let read_latency = ReadLatency::default();
         let is_quick_after = |reads: u32, took_us: &[u64]| {
             let times = took_us.iter().cycle().take(reads as usize);
-            times.for_each(|&us| read_latency.note(Duration::from_micros(us)));
+            times.for_each(|&us| read_latency.record(Duration::from_micros(us)));
             read_latency.is_quick()
         };
         assert!(is_quick_after(0, &[]), "until something else is known");

@@ -144,7 +144,7 @@ fn read_round<'a, I: Iterator<Item = (&'a Name, Extent)>>(
         let later = extents[at + 1..].iter().map(|(extent, _)| *extent);
         let stored = window.read(&indexed.segment, extent, later).or_else(|error| {
             let path = shared.log.path(indexed.segment.number);
-            match shared.tables.read_errors.note(&path, error) {
+            match shared.tables.read_errors.record(&path, error) {
                 error if error.kind() == ErrorKind::InvalidData && !metadata::is_fact(name) => Ok(Some(NO_RECORD)),
                 error => Err(error),
             }

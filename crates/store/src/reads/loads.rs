@@ -129,7 +129,7 @@ pub(crate) fn load(shared: &Shared, key: &RecordKey, wait: Wait) -> Result<Optio
     let begun = Instant::now();
     let stored = found.map_or_else(|| shared.tables.get(key.as_bytes(), wait), |found| found.read(wait))?;
     std::thread::sleep(delay);
-    shared.read_latency.note(begun.elapsed());
+    shared.read_latency.record(begun.elapsed());
     let decoded = stored.map(|stored| codec::read(&stored).map(Arc::new)).transpose();
     decoded.map_err(|_| StoreError::Damaged)
 }
@@ -228,7 +228,7 @@ mod tests {
         };
         assert_eq!(loaded(100), 100);
         lock(&shared.faults).read_delay = Duration::from_secs(1);
-        (0..100).for_each(|_| shared.read_latency.note(Duration::from_secs(1)));
+        (0..100).for_each(|_| shared.read_latency.record(Duration::from_secs(1)));
         assert_eq!(loaded(100), 0);
         lock(&shared.faults).read_delay = Duration::ZERO;
         assert_eq!(loaded(u64::from(PROBE_EVERY)), 1);

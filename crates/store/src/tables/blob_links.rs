@@ -108,7 +108,7 @@ impl BlobLinks {
             let path = table.path.display();
             let verified = verified.ok_or_else(|| damaged(format_args!("{path} has blocks that can't be read")))?;
             if verified.counts != listed {
-                self.errors.bad_files.note(&table.path, Verdict::Damaged);
+                self.errors.bad_files.record(&table.path, Verdict::Damaged);
                 return Err(damaged(format_args!("{path} has a wrong list of value files")));
             }
         }

@@ -58,9 +58,9 @@ fn is_short_read(error: &io::Error) -> bool {
 
 /// Notes a failed read of a file, so that the file is verified. An I/O error that persists becomes damage.
 pub(super) fn noted(errors: &ReadErrors, path: &Path, error: impl Into<Error>) -> io::Error {
-    let error = errors.note(path, from_engine(error.into()));
+    let error = errors.record(path, from_engine(error.into()));
     if is_lost(&error) {
-        errors.bad_files.note(path, Verdict::Suspected);
+        errors.bad_files.record(path, Verdict::Suspected);
     }
     error
 }

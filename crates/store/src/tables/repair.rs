@@ -149,7 +149,7 @@ impl Tables {
     fn opens(&self, file: &Path) -> io::Result<bool> {
         match checksums::verify_opening(file).map_err(|error| noted(&self.read_errors, file, error)) {
             Err(error) if is_lost(&error) => {
-                self.note_damaged(file, &error);
+                self.record_damaged(file, &error);
                 Ok(false)
             }
             verified => verified.map(|()| true),
@@ -157,8 +157,8 @@ impl Tables {
     }
 
     /// Counts and logs a damaged file, once.
-    pub(super) fn note_damaged(&self, file: &Path, error: &dyn std::fmt::Display) {
-        if self.read_errors.bad_files.note(file, Verdict::Damaged) {
+    pub(super) fn record_damaged(&self, file: &Path, error: &dyn std::fmt::Display) {
+        if self.read_errors.bad_files.record(file, Verdict::Damaged) {
             tracing::error!(file = %file.display(), %error, "a file of the tables is damaged");
         }
     }

@@ -151,7 +151,7 @@ impl Tree {
         for file in footers.rebuilt {
             errors
                 .bad_files
-                .note(&tree.tree_config().path.join(file), Verdict::Damaged);
+                .record(&tree.tree_config().path.join(file), Verdict::Damaged);
         }
         numbers.set(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         let current = TreeSnapshot::new(tree, None, filter_bytes_max, errors);

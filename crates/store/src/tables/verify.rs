@@ -74,7 +74,7 @@ impl FileVerifier {
         if let Ok(None) = read {
             tables.forget_bad_files(|path| path == file.path);
         }
-        read.map_err(|error| tables.read_errors.note(&file.path, error))
+        read.map_err(|error| tables.read_errors.record(&file.path, error))
     }
 
     fn read_piece(&mut self, number: u64, file: &TableFile) -> io::Result<Option<u64>> {
@@ -104,7 +104,7 @@ impl FileVerifier {
 /// There are none for a value file, or for a table whose entries are all intact: the store rewrites those by itself.
 pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: impl Display) -> Vec<Corruption> {
     if tables.await_saving() {
-        tables.read_errors.bad_files.note(&file.path, Verdict::Suspected);
+        tables.read_errors.bad_files.record(&file.path, Verdict::Suspected);
         return Vec::new();
     }
     let has_intact_parts = checksums::verify_all(&file.path).is_ok();
@@ -113,8 +113,8 @@ pub(crate) fn corrupt(tables: &Tables, number: u64, file: &TableFile, error: imp
         return Vec::new();
     }
     if !has_intact_parts {
-        tables.note_damaged(&file.path, &error);
-    } else if tables.read_errors.bad_files.note(&file.path, Verdict::Mismatched) {
+        tables.record_damaged(&file.path, &error);
+    } else if tables.read_errors.bad_files.record(&file.path, Verdict::Mismatched) {
         tracing::warn!(
             file = %file.path.display(),
             "all parts of a file are intact, but the sum of the whole is wrong, as after a short write or a rebuilt \
@@ -146,7 +146,7 @@ impl Tables {
             last: ranges.iter().map(|range| range.last.clone()).max().unwrap_or_default(),
         };
         let lost = Vec::from_iter(lost.chunks(lost.len().div_ceil(REPORTED_RANGES_MAX)).map(joined));
-        self.read_errors.bad_files.note_report(file, &lost);
+        self.read_errors.bad_files.record_report(file, &lost);
         if file.starts_with(&self.facts.dir) {
             tracing::error!(file = %file.display(), "the node's metadata are damaged: it needs `--rebuild=always`");
             return Vec::new();

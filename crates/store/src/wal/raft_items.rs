@@ -60,7 +60,7 @@ pub(crate) fn parse_name(name: &[u8]) -> Option<ItemId> {
 
 /// Applies stored and removed items to the index. They must be durable in `segment`, and in the order in which they
 /// were written.
-pub(crate) fn note_durable(live: &mut RaftItems, items: Vec<(Name, Extent)>, segment: &Arc<Segment>) {
+pub(crate) fn record_durable(live: &mut RaftItems, items: Vec<(Name, Extent)>, segment: &Arc<Segment>) {
     for (name, extent) in items {
         match extent.is_removal() {
             true => live.remove(&name),

@@ -21,7 +21,7 @@ use crate::wal::format::{
 use crate::wal::log::Log;
 use crate::wal::markers::{Marker, is_marker};
 use crate::wal::memtable::{Memtable, Name};
-use crate::wal::raft_items::{RaftItems, is_raft_item, note_durable};
+use crate::wal::raft_items::{RaftItems, is_raft_item, record_durable};
 use crate::wal::reserve::{self, ROOM_BYTES_MIN};
 use crate::wal::segment::{Segment, begins_segment};
 use crate::wal::unflushed::IndexedSegment;
@@ -90,7 +90,7 @@ pub(crate) fn recover(dir: &Path, salt: Salt) -> Result<Recovered, OpenError> {
         let segment = Arc::new(Segment::new(number, file));
         let memtable = found.memtable;
         segment.durable_bytes.store(end.offset(), Ordering::Release);
-        note_durable(&mut raft_items, found.raft_items, &segment);
+        record_durable(&mut raft_items, found.raft_items, &segment);
         segments.push(IndexedSegment { segment, memtable });
     }
     // The last segment gets an end mark, also if a file that was never begun follows it.

@@ -72,7 +72,7 @@ impl Segment {
         let end = offset + bytes.len() as u64;
         // A write that restores the file's length would hide a truncation.
         if end >= *length {
-            self.note_if_shorter(*length);
+            self.record_if_shorter(*length);
         }
         self.ensure_uncut()?;
         self.file().write_all_at(bytes, offset)?;
@@ -119,7 +119,7 @@ impl Segment {
     /// True if another program has truncated the file.
     pub(super) fn is_cut(&self) -> bool {
         let length = *lock(&self.length);
-        self.note_if_shorter(length);
+        self.record_if_shorter(length);
         self.is_cut.load(Ordering::Relaxed)
     }
 
@@ -145,7 +145,7 @@ impl Segment {
         }
     }
 
-    fn note_if_shorter(&self, length: u64) {
+    fn record_if_shorter(&self, length: u64) {
         let is_shorter = self.file().metadata().is_ok_and(|found| found.len() < length);
         self.is_cut.fetch_or(is_shorter, Ordering::Relaxed);
     }

@@ -120,7 +120,8 @@ impl Job {
         };
         let mut job = BytesMut::from(std::mem::take(&mut self.bytes));
         let at = flags_at(&job);
-        job[at] = job[at] & (MAY_WRITE | TRANSACTION) | bits << LIMIT_SHIFT;
+        let other_flags = job[at] & (MAY_WRITE | TRANSACTION);
+        job[at] = other_flags | (bits << LIMIT_SHIFT);
         self.bytes = job.freeze();
     }
 

@@ -27,9 +27,10 @@ pub(crate) async fn page(tx: &Tx, held: LockHandle, from: &[u8], bytes_max: usiz
     let mut bytes = 0;
     let mut next = Some(names::start_of(from).max(start));
     for _ in 0..SPACES_MAX {
-        let Some(from) = next.take_if(|_| bytes < bytes_max) else {
+        if bytes >= bytes_max {
             break;
-        };
+        }
+        let Some(from) = next.take() else { break };
         let first = tx.scan(Range::forwards(from, end.clone(), 1)).await;
         let Some(name) = first.records.first().map(|(name, _)| name.clone()).or(first.next) else {
             break;

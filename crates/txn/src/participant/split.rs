@@ -181,9 +181,10 @@ pub(crate) async fn piece(tx: &Tx, attempt: u64, number: u64) -> Reply {
     let mut writes = Vec::new();
     let mut bytes = 0;
     for read in (0..wanted).step_by(PAGE_RECORDS as usize) {
-        let Some(from) = next.take_if(|_| bytes < PAGE_BYTES) else {
+        if bytes >= PAGE_BYTES {
             break;
-        };
+        }
+        let Some(from) = next.take() else { break };
         let (mut range, after) = slotted_from(skip_to(from, slots));
         range.records_max = PAGE_RECORDS.min((wanted - read) as u32);
         let page = tx.scan(range).await;

@@ -29,7 +29,9 @@ impl Tx {
         let context = self.context();
         let state = &mut *self.state();
         // A stale read runs at a follower, which executes no writes, so a list there would miss changes.
-        state.changed.take_if(|_| context.keeps_expired);
+        if context.keeps_expired {
+            state.changed = None;
+        }
         let changed = state.changed.get_or_insert_with(|| ChangedKeys {
             first: ChangeCursor { list, number: 0 },
             keys: VecDeque::new(),

@@ -111,7 +111,7 @@ impl Replay {
         for (place, keys) in self.batches.into_values() {
             if site.routing.is_replica(site.id, place) && site.routing.is_replica(peer, place) {
                 let weight = LISTED_BYTES_MAX / keys.len();
-                keys.iter().for_each(|key| site.missed.note(peer, place, key, weight));
+                keys.iter().for_each(|key| site.missed.record(peer, place, key, weight));
             }
         }
     }

@@ -26,7 +26,7 @@ pub(crate) struct BusyReplicas(Vec<BusyReplica>);
 
 impl BusyReplicas {
     /// Records a refusal and schedules a wake-up of the operation.
-    pub(crate) fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
+    pub(crate) fn record(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         let known = self.0.iter().position(|replica| replica.node == node);
         let before = known.map_or(0, |at| self.0.remove(at).refusals);
         let due = site.now.time.plus_ms(PAUSE_MS << before);

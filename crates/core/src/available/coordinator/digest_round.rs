@@ -219,7 +219,9 @@ impl DigestRound {
             return Agreement::Missed;
         }
         let verdict = self.agreed.verdict();
-        if let Some((mut answer, summary)) = self.listed.take_if(|_| verdict == Verdict::Reached) {
+        if verdict == Verdict::Reached
+            && let Some((mut answer, summary)) = self.listed.take()
+        {
             answer.cleared.sort_unstable();
             let merged = Merged {
                 partitions: site.routing.partitions(),

@@ -138,7 +138,7 @@ impl Forwarding {
                 if let Some(cause) = never_comes(from, site) {
                     return self.end(Failure::refused(cause), site);
                 }
-                self.other_ring.note(from, self.meta, site);
+                self.other_ring.record(from, self.meta, site);
                 self.plan_anew(site)
             }
             Event::Refused(from, _, reason) if from == at => {

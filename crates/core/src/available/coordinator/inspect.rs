@@ -55,8 +55,8 @@ impl Inspecting {
     /// Replicas that have not answered by the deadline are reported as silent.
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
         match event {
-            Event::Read(from, _, answer) => self.note(from, Some(answer)),
-            Event::Refused(from, ..) | Event::PeerDown(from) => self.note(from, None),
+            Event::Read(from, _, answer) => self.record(from, Some(answer)),
+            Event::Refused(from, ..) | Event::PeerDown(from) => self.record(from, None),
             Event::Deadline => return self.finish(site),
             Event::Wrote(..)
             | Event::Changed(_)
@@ -74,7 +74,7 @@ impl Inspecting {
         }
     }
 
-    fn note(&mut self, node: NodeId, answer: Option<ReadAnswer>) {
+    fn record(&mut self, node: NodeId, answer: Option<ReadAnswer>) {
         let is_replica = self.plan.replicas.iter().any(|replica| replica.node == node);
         if is_replica && !self.answers.iter().any(|known| known.0 == node) {
             self.answers.push((node, answer));

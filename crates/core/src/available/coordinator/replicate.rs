@@ -169,7 +169,7 @@ impl Replication {
             // It refers to the operation's read or to an earlier write, not to this one.
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, Refusal::StaleSession) => self.on_stale_session(from, site),
-            Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.note(from, self.meta, site),
+            Event::Refused(from, _, Refusal::WrongEpoch) => self.other_ring.record(from, self.meta, site),
             Event::Refused(from, _, Refusal::Busy) if !active(Mutant::BusyReplicaLost) => self.on_busy(from, site),
             Event::Refused(from, ..) | Event::PeerDown(from) => self.lose(from, site),
             Event::Check => {
@@ -288,7 +288,7 @@ impl Replication {
         if self.busy.stays_busy(node) && !self.fallbacks.is_empty() {
             self.lose(node, site);
         } else {
-            self.busy.note(node, self.meta, site);
+            self.busy.record(node, self.meta, site);
         }
     }
 
@@ -336,7 +336,7 @@ impl Replication {
         for (key, record) in self.records.iter().filter(|entry| !entry.0.is_partition_head()) {
             let place = site.routing.place_of(key);
             if replica != site.id && site.routing.is_replica(site.id, place) && !active(Mutant::MissedWritesUnnoted) {
-                site.missed.note(replica, place, key, record.weight());
+                site.missed.record(replica, place, key, record.weight());
             }
         }
     }

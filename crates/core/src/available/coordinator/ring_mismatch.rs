@@ -20,7 +20,7 @@ pub(crate) struct OtherRing {
 
 impl OtherRing {
     /// Records a refusal and schedules a wake-up of the operation.
-    pub(crate) fn note(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
+    pub(crate) fn record(&mut self, node: NodeId, meta: Meta, site: &mut Site) {
         self.nodes.retain(|refuser| refuser.0 != node);
         self.nodes.push((node, site.peers.ring_number_of(node)));
         self.until = site.now.time.plus_ms(RING_WAIT_MS);

@@ -419,7 +419,7 @@ impl BucketGroup {
                 self.remove_replica(site);
             }
         }
-        self.status_poll.note(from, status, now);
+        self.status_poll.record(from, status, now);
         let is_founded = site.routing.ring().cluster().descriptor(self.id).is_some();
         if !is_founded && self.calls.len() > 0 && now >= self.propose_at {
             let has_waited = |since: Time| now >= since.plus_ms(FOUNDING_MS);

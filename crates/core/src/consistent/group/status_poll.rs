@@ -65,7 +65,7 @@ pub(crate) fn holders(part: &Part, site: &Site) -> Replicas {
 }
 
 impl StatusPoll {
-    pub(crate) fn note(&mut self, node: NodeId, status: Status, now: Time) {
+    pub(crate) fn record(&mut self, node: NodeId, status: Status, now: Time) {
         self.heard.insert(node, (status, now));
     }
 

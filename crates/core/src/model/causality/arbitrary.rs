@@ -191,7 +191,7 @@ pub(crate) fn siblings_record() -> impl Strategy<Value = SiblingsRecord> {
         if !seen.vector().is_empty() {
             for (which, at) in moments.iter() {
                 let actor = seen.vector()[which.index(seen.vector().len())].0;
-                growth.note(actor, Wall(u64::from(*at)));
+                growth.record(actor, Wall(u64::from(*at)));
             }
         }
         SiblingsRecord {

@@ -35,7 +35,7 @@ impl Growth {
     }
 
     /// Records that the actor's entry grew no later than `at`.
-    pub fn note(&mut self, actor: ActorId, at: Wall) {
+    pub fn record(&mut self, actor: ActorId, at: Wall) {
         match self.slot(actor) {
             Ok(slot) => self.0[slot].1 = self.0[slot].1.max(at),
             Err(slot) => self.0.insert(slot, (actor, at)),
@@ -45,7 +45,7 @@ impl Growth {
     /// Takes the later time of each actor. The merge is associative, commutative, idempotent.
     pub fn merge(&mut self, other: &Self) {
         for &(actor, at) in &other.0 {
-            self.note(actor, at);
+            self.record(actor, at);
         }
     }
 

@@ -47,7 +47,7 @@ impl SiblingsRecord {
     pub(crate) fn record_growth(&mut self, before: &Context, at: Wall) {
         for actor in actors_of(&self.seen) {
             if self.growth.of(actor).is_none() || self.seen.highest(actor) > before.highest(actor) {
-                self.growth.note(actor, at);
+                self.growth.record(actor, at);
             }
         }
     }
@@ -228,7 +228,7 @@ mod tests {
         record.seen.merge(&Context::from_parts([], unknown));
         let before = record.seen.clone();
         record.put(&before, dot(actor(8, 1), 1), version());
-        record.growth.note(actor(8, 1), Wall(6));
+        record.growth.record(actor(8, 1), Wall(6));
         assert_eq!(record.prune(&LIMITS, &[]), [actor(1, 1), actor(2, 1)]);
     }
 

@@ -343,7 +343,7 @@ impl Rebuild {
         // If the source's page ended first, it is not known how many of this node's records lie in it.
         if pulling.own_records == 0 || reply.next.is_none() {
             let records = reply.records.len().max(pulling.own_records);
-            self.density.note(place.1, records, share);
+            self.density.record(place.1, records, share);
         }
         let is_within = |next: &&Bytes| range.end.as_ref().is_none_or(|end| *next < end);
         if let Some(start) = reply.next.as_ref().filter(is_within).cloned()

@@ -15,7 +15,7 @@ pub(crate) struct Deadline {
 
 impl Deadline {
     /// Records that the pass has read `bytes` more, and that `done_per_mille` thousandths of it are now done.
-    pub(crate) fn note(&mut self, bytes: u64, done_per_mille: u16) {
+    pub(crate) fn record(&mut self, bytes: u64, done_per_mille: u16) {
         self.bytes += bytes;
         let before = self.done_per_mille.replace(done_per_mille).unwrap_or(done_per_mille);
         if done_per_mille > before {

@@ -24,7 +24,7 @@ pub(crate) struct Density {
 
 impl Density {
     /// So many places of a bucket, or such a share of one, held these records.
-    pub(crate) fn note(&mut self, bucket: BucketId, records: usize, places: f64) {
+    pub(crate) fn record(&mut self, bucket: BucketId, records: usize, places: f64) {
         let seen = self.buckets.entry(bucket).or_default();
         seen.records += records as u64;
         seen.places += places;
@@ -63,7 +63,7 @@ mod tests {
         let quarter = RecordKey::range_start(bucket, 13 << 60);
         let mut density = Density::default();
         assert_eq!(density.records_in(bucket, 2.0), 0);
-        density.note(
+        density.record(
             bucket,
             250,
             share_between(bucket, &whole.start, Some(&quarter), partitions),

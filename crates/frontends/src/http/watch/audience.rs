@@ -84,7 +84,9 @@ impl<W> Audience<W> {
                 let builder = builders
                     .entry(filter)
                     .or_insert_with(|| Some(SelectionBuilder::default()));
-                builder.take_if(|_| bytes > TEXT_BYTES_MAX && !is_only);
+                if bytes > TEXT_BYTES_MAX && !is_only {
+                    *builder = None;
+                }
                 bytes += builder
                     .as_mut()
                     .map_or(0, |builder| builder.push(bucket, commit, &changes));

@@ -13,7 +13,7 @@ use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 use crate::resp::answer::items::Items;
 use crate::resp::answer::named_fields::{FieldPart, Named};
 use crate::resp::answer::turn::Turn;
-use crate::resp::answer::{Answer, Next, delete_found, note_written};
+use crate::resp::answer::{Answer, Next, delete_found, record_written};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::args::{Args, OwnedArgs};
 use crate::resp::wire::refused::{Refused, of_failure};
@@ -264,12 +264,12 @@ impl Gather {
         match outcome {
             Outcome::Found(found) => self.on_found(index, *found, turn)?,
             Outcome::Written(written) => {
-                note_written(written.answered, turn.session);
+                record_written(written.answered, turn.session);
                 self.written += 1;
                 self.sum += 1;
             }
             Outcome::Updated(reply, answered) => {
-                note_written(answered, turn.session);
+                record_written(answered, turn.session);
                 self.written += if self.what.is_of_fields() {
                     self.part.len() / self.what.words()
                 } else {

@@ -8,7 +8,7 @@ use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
 use crate::resp::answer::turn::Turn;
-use crate::resp::answer::{Answer, Next, note_written};
+use crate::resp::answer::{Answer, Next, record_written};
 use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::Writer;
 
@@ -73,7 +73,7 @@ impl Joined {
         let protocol = turn.reply.protocol;
         let mut reply = Writer { out, protocol };
         if let Outcome::Updated(_, answered) = &outcome {
-            note_written(*answered, turn.session);
+            record_written(*answered, turn.session);
         }
         match (outcome, self.alone) {
             (Outcome::Failed(failure), None) if may_be_due_to_one(&failure) => return self.ask_alone(0),

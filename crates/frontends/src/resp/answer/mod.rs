@@ -222,7 +222,7 @@ impl Answer {
             Outcome::Failed(failure) => Err(of_failure(&failure)),
             Outcome::Found(found) => self.on_found(*found, turn),
             Outcome::Written(written) => {
-                note_written(written.answered, turn.session);
+                record_written(written.answered, turn.session);
                 match self {
                     Self::Ok => turn.reply.ok(),
                     Self::One => turn.reply.integer(1),
@@ -232,7 +232,7 @@ impl Answer {
                 Ok(Next::Done)
             }
             Outcome::Updated(reply, answered) => {
-                note_written(answered, turn.session);
+                record_written(answered, turn.session);
                 match (self, reply) {
                     (Self::Ok, _) => turn.reply.ok(),
                     (_, UpdateReply::Integer(number)) => turn.reply.integer(number),
@@ -336,7 +336,7 @@ fn delete_found(target: Target, context: Option<ClientContext>, options: Options
     })
 }
 
-fn note_written(answered: Answered, session: &mut Session) {
+fn record_written(answered: Answered, session: &mut Session) {
     session.last_written_at = answered.answered;
 }
 

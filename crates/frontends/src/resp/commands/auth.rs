@@ -69,7 +69,7 @@ pub(crate) fn authenticate(call: &mut Call<'_>, user: Option<&[u8]>, key: &[u8])
     }
     session.wrong_keys = 0;
     session.unauthenticated_bytes = 0;
-    session.channels.roster.note_user(session.id, Some(&identity.user));
+    session.channels.roster.record_user(session.id, Some(&identity.user));
     has_lost.then(|| {
         call.reply.error(
             "NOPERM the connection has subscriptions or a MONITOR that its new user may not have, so it is closed",

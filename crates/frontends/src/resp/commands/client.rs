@@ -100,7 +100,7 @@ pub(crate) fn hello(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
 pub(crate) fn reset(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     call.session.reset();
     call.host.forget_identity();
-    call.session.channels.roster.note_user(call.session.id, None);
+    call.session.channels.roster.record_user(call.session.id, None);
     set_name(call, String::new());
     call.reply.protocol = Protocol::Resp2;
     call.reply.simple("RESET");

@@ -59,7 +59,7 @@ pub(crate) fn cluster(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     let subcommand = call.args.words().nth(1).ok_or_else(|| Refused::arity("cluster"))?;
     let subcommand = subcommand.to_ascii_lowercase();
     if matches!(subcommand.as_slice(), b"slots" | b"shards") {
-        redirects::note_cluster_client(call);
+        redirects::record_cluster_client(call);
     }
     let reply = &mut call.reply;
     match (subcommand.as_slice(), call.args.len()) {

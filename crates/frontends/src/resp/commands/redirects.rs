@@ -25,11 +25,11 @@ fn go_redis_host(session: &Session) -> Option<IpAddr> {
 }
 
 /// Tells all nodes of the client that asks for the topology. A lost message is made up for when it next asks.
-pub(super) fn note_cluster_client(call: &mut Call<'_>) {
+pub(super) fn record_cluster_client(call: &mut Call<'_>) {
     let Some(host) = go_redis_host(call.session) else {
         return;
     };
-    call.session.shared.redirects.note(host, call.host.now());
+    call.session.shared.redirects.record(host, call.host.now());
     if call.host.has_feature(features::KEYSPACE) {
         let channel = Bytes::from_static(CLIENTS_CHANNEL);
         call.host.publish(&channel, Redirects::message(host).as_bytes());

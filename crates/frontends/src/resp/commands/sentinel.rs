@@ -24,7 +24,7 @@ pub(crate) fn sentinel(call: &mut Call<'_>) -> Result<CommandPlan, Refused> {
     if call.args.len() != words {
         return Err(call.subcommand_arity());
     }
-    call.session.channels.roster.note_sentinel_client();
+    call.session.channels.roster.record_sentinel_client();
     let asked = call.args.words().nth(2);
     let name = discovery
         .sentinel_names

@@ -56,7 +56,7 @@ impl Session {
         shown: impl FnOnce() -> (Option<BucketId>, Vec<Vec<u8>>),
     ) {
         let statistics = &self.shared.statistics;
-        self.tally.note(statistics, spec, time_us, kind);
+        self.tally.record(statistics, spec, time_us, kind);
         if statistics.slow_log.wants(time_us) {
             let (bucket, words) = shown();
             let bucket = bucket.and_then(|bucket| host.catalog().bucket(bucket));
@@ -135,7 +135,7 @@ impl Session {
             (JobPurpose::Watch(_), _) => return,
             // The job that only resolves XREAD's `$` to ids is not counted: unless it has failed, the XREAD itself
             // comes next.
-            (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.note_error(line),
+            (JobPurpose::Pin(_), Reply::Error(line)) => return self.shared.statistics.record_error(line),
             (JobPurpose::Pin(_), _) => return,
             (_, Reply::Array(inner)) if run.job.is_transaction() => inner,
             _ if run.job.is_transaction() => return,

@@ -246,7 +246,7 @@ impl Connection {
     /// Answers a command that no handler has seen with an error.
     pub(super) fn refuse(&mut self, refused: &Refused) {
         let line = refused.0.as_bytes();
-        self.session.shared.statistics.note_error(line);
+        self.session.shared.statistics.record_error(line);
         self.session
             .count_request(Operation::Other, Verdict::of_redis_error(line));
         match self.framer {

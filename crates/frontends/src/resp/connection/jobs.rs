@@ -291,7 +291,7 @@ impl Connection {
             if run.job.may_write() {
                 self.session.last_written_at = copies;
             }
-            self.job_size.note(outcome.found_bytes());
+            self.job_size.record(outcome.found_bytes());
         }
         let due = run.replies_due();
         run.early.take(outcome, due)

@@ -181,7 +181,7 @@ impl Connection {
         self.session
             .channels
             .roster
-            .note_user(self.session.id, Some(&host.identity().user));
+            .record_user(self.session.id, Some(&host.identity().user));
         self.say("STORED\r\n");
     }
 

@@ -384,7 +384,7 @@ impl Connection {
         self.pending.hold(index, held, 0);
         if reply_length == ReplyLength::Any {
             let out = if index == 0 { &self.output } else { &self.scratch };
-            self.reply_size.note(out.len() - before);
+            self.reply_size.record(out.len() - before);
         }
         if is_one_reply {
             self.reserve_reply(index == 0, before, has_changed);

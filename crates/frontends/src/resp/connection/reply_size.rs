@@ -29,7 +29,7 @@ impl ReplySize {
     }
 
     /// Updates the estimate with a reply's length.
-    pub(crate) fn note(&mut self, bytes: usize) {
+    pub(crate) fn record(&mut self, bytes: usize) {
         self.bytes = bytes.max(self.bytes - self.bytes.div_ceil(FORGOTTEN_PART));
     }
 }
@@ -42,15 +42,15 @@ mod tests {
     fn a_long_reply_counts_at_once_and_is_forgotten_over_a_hundred_short_ones() {
         let mut size = ReplySize::default();
         for _ in 0..200 {
-            size.note(5);
+            size.record(5);
         }
         assert_eq!(size.bytes(), 5);
-        size.note(1 << 20);
+        size.record(1 << 20);
         assert_eq!(size.bytes(), 1 << 20);
-        size.note(5);
+        size.record(5);
         assert_eq!(size.bytes(), 15 << 16);
         for _ in 0..100 {
-            size.note(5);
+            size.record(5);
         }
         assert!(size.bytes() < 4 << 10, "{}", size.bytes());
     }

@@ -33,7 +33,7 @@ impl Connection {
         let is_noted = is_read || (spec.has(WRITE) && !tracking.options.is_noloop);
         let indexes = is_noted.then(|| torc_redis::key_positions(spec.name, spec.keys, &Vec::from_iter(args.words())));
         let indexes = indexes.flatten().unwrap_or_default();
-        tracking.note(bucket, indexes.iter().map(|index| args.at(*index)), is_read);
+        tracking.record(bucket, indexes.iter().map(|index| args.at(*index)), is_read);
         if is_read && !indexes.is_empty() {
             self.follow_bucket(host);
         }
@@ -47,7 +47,9 @@ impl Connection {
             return;
         }
         tracking.on_started(ticket);
-        tracking.caching.take_if(|_| spec.name != "client");
+        if spec.name != "client" {
+            tracking.caching = None;
+        }
         if tracking.options.prefixes.is_some() && matches!(spec.name, "select" | "torc.use" | "auth" | "hello") {
             self.follow_bucket(host);
         }

@@ -56,12 +56,12 @@ impl Redirects {
     pub fn on_message(&self, message: &[u8], now: Wall) {
         let text = std::str::from_utf8(message).unwrap_or_default();
         if let Some(Ok(host)) = text.strip_prefix(MESSAGE_PREFIX).map(str::parse) {
-            self.note(host, now);
+            self.record(host, now);
         }
     }
 
     /// Records that go-redis has asked for the topology from this host.
-    pub(crate) fn note(&self, host: IpAddr, now: Wall) {
+    pub(crate) fn record(&self, host: IpAddr, now: Wall) {
         let mut state = lock(&self.state);
         let has_room = |state: &State| state.hosts.len() < HOSTS_MAX || state.hosts.contains_key(&host);
         if !has_room(&state) {

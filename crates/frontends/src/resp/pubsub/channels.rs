@@ -285,7 +285,7 @@ impl Channels {
         table.bytes += held_by(name);
         let inboxes = table.listeners[kind as usize].entry(name.clone()).or_default();
         inboxes.insert(id, Arc::clone(inbox));
-        self.roster.note_subscribers(kind, name, inboxes.len());
+        self.roster.record_subscribers(kind, name, inboxes.len());
         Ok(())
     }
 
@@ -294,7 +294,7 @@ impl Channels {
         let names = &mut table.listeners[kind as usize];
         let Some(inboxes) = names.get_mut(name) else { return };
         inboxes.remove(&id);
-        self.roster.note_subscribers(kind, name, inboxes.len());
+        self.roster.record_subscribers(kind, name, inboxes.len());
         table.bytes -= held_by(name);
         if inboxes.is_empty() {
             names.remove(name);

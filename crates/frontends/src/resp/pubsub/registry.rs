@@ -91,18 +91,18 @@ impl SubscriptionRegistry {
     }
 
     /// Records that a client of this node has connected or changed its name.
-    pub fn note_client(&self, id: u64, address: &str, name: &str) {
+    pub fn record_client(&self, id: u64, address: &str, name: &str) {
         self.change(key(CLIENT, &id.to_be_bytes()), Some(format!("{address} {name}").into()));
     }
 
     /// Records that a client of this node has disconnected.
     pub fn forget_client(&self, id: u64) {
         self.change(key(CLIENT, &id.to_be_bytes()), None);
-        self.note_user(id, None);
+        self.record_user(id, None);
     }
 
     /// Records the user of a client of this node. The default user is not replicated.
-    pub(crate) fn note_user(&self, id: u64, user: Option<&str>) {
+    pub(crate) fn record_user(&self, id: u64, user: Option<&str>) {
         let user = user.filter(|user| is_user_name(user));
         if user.is_some() {
             self.has_users.store(true, Ordering::Relaxed);
@@ -113,7 +113,7 @@ impl SubscriptionRegistry {
     }
 
     /// Records whether a client of this node has subscriptions.
-    pub(crate) fn note_subscriber(&self, id: u64, is_subscriber: bool) {
+    pub(crate) fn record_subscriber(&self, id: u64, is_subscriber: bool) {
         self.change(key(SUBSCRIBER, &id.to_be_bytes()), is_subscriber.then(Bytes::new));
         let own = &mut lock(&self.own).subscribers;
         if is_subscriber {
@@ -133,14 +133,14 @@ impl SubscriptionRegistry {
     }
 
     /// Sets the number of a name's subscribers at this node.
-    pub(crate) fn note_subscribers(&self, kind: SubscriptionKind, name: &[u8], count: usize) {
+    pub(crate) fn record_subscribers(&self, kind: SubscriptionKind, name: &[u8], count: usize) {
         let value = (count > 0).then(|| Bytes::copy_from_slice(&(count as u64).to_le_bytes()));
         self.change(key(kind as u8, name), value);
     }
 
     /// Records that a client uses this cluster through Sentinel. Each node that hears of it repeats it, so the fact
     /// outlives any one node.
-    pub(crate) fn note_sentinel_client(&self) {
+    pub(crate) fn record_sentinel_client(&self) {
         if !self.has_sentinel_clients.swap(true, Ordering::Relaxed) {
             self.change(key(SENTINEL, b""), Some(Bytes::new()));
         }
@@ -173,7 +173,7 @@ impl SubscriptionRegistry {
     /// Applies a peer's update. False if some of it exceeded the memory limit, and is not counted.
     pub fn on_update(&self, update: Update) -> bool {
         if update.changes.iter().any(|(key, _)| key[..] == [SENTINEL]) {
-            self.note_sentinel_client();
+            self.record_sentinel_client();
         }
         let others = &mut *lock(&self.others);
         let mut table = others.tables.remove(&update.node).unwrap_or_default();
@@ -348,11 +348,11 @@ mod tests {
     #[test]
     fn counts_of_peers_add_up_and_go_with_their_node() {
         let [own, second, third] = [(); 3].map(|()| SubscriptionRegistry::new(1 << 20));
-        second.note_subscribers(SubscriptionKind::Channel, b"room", 2);
-        second.note_subscribers(SubscriptionKind::Pattern, b"r*", 1);
-        second.note_client(7, "10.0.0.1:5", "worker");
-        third.note_subscribers(SubscriptionKind::Channel, b"room", 1);
-        third.note_sentinel_client();
+        second.record_subscribers(SubscriptionKind::Channel, b"room", 2);
+        second.record_subscribers(SubscriptionKind::Pattern, b"r*", 1);
+        second.record_client(7, "10.0.0.1:5", "worker");
+        third.record_subscribers(SubscriptionKind::Channel, b"room", 1);
+        third.record_sentinel_client();
         assert!(pass_on(&second, 2, &own) && pass_on(&third, 3, &own));
         assert_eq!(
             [SubscriptionKind::Channel, SubscriptionKind::Shard].map(|kind| own.subscribers(kind, b"room")),
@@ -375,7 +375,7 @@ mod tests {
         let peer = SubscriptionRegistry::new(0);
         [b"a", b"b", b"c"]
             .iter()
-            .for_each(|name| peer.note_subscribers(SubscriptionKind::Channel, *name, 1));
+            .for_each(|name| peer.record_subscribers(SubscriptionKind::Channel, *name, 1));
         assert!(!pass_on(&peer, 2, &own));
         assert_eq!(own.names(SubscriptionKind::Channel), ["a", "b"]);
     }

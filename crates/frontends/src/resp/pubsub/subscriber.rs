@@ -255,7 +255,7 @@ impl Subscriber {
         let name = Bytes::copy_from_slice(name);
         self.channels.add(kind, &name, self.id, &self.inbox)?;
         if !self.has_subscriptions() {
-            self.channels.roster.note_subscriber(self.id, true);
+            self.channels.roster.record_subscriber(self.id, true);
         }
         self.bytes += held_by(&name);
         Ok(self.names[kind as usize].insert(name))
@@ -267,7 +267,7 @@ impl Subscriber {
             self.channels.remove(kind, name, self.id);
             self.bytes -= held_by(name);
             if !self.has_subscriptions() {
-                self.channels.roster.note_subscriber(self.id, false);
+                self.channels.roster.record_subscriber(self.id, false);
             }
         }
     }
@@ -314,7 +314,7 @@ impl Drop for Subscriber {
             self.channels.set_monitor(self.id, None);
         }
         if self.has_subscriptions() {
-            self.channels.roster.note_subscriber(self.id, false);
+            self.channels.roster.record_subscriber(self.id, false);
         }
         for kind in [
             SubscriptionKind::Channel,

@@ -114,7 +114,7 @@ impl Statistics {
     }
 
     /// Counts an error by its first word.
-    pub(crate) fn note_error(&self, line: &[u8]) {
+    pub(crate) fn record_error(&self, line: &[u8]) {
         let word = line
             .iter()
             .take_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_');
@@ -224,7 +224,7 @@ pub(crate) struct Tally {
 
 impl Tally {
     #[inline]
-    pub(crate) fn note(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, kind: ReplyKind<'_>) {
+    pub(crate) fn record(&mut self, statistics: &Statistics, spec: &CommandSpec, time_us: u64, kind: ReplyKind<'_>) {
         if self.number != spec.number || self.time_us != time_us {
             self.flush(statistics);
             self.number = spec.number;
@@ -239,7 +239,7 @@ impl Tally {
             ReplyKind::Found { .. } => {}
             ReplyKind::Error(line) => {
                 statistics.of(spec).failed.fetch_add(1, Relaxed);
-                statistics.note_error(line);
+                statistics.record_error(line);
             }
         }
     }

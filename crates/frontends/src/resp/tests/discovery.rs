@@ -299,11 +299,11 @@ fn hosts_are_forgotten_and_bounded() {
     }
     assert!(!redirects.has_hosts(Wall(0)));
     let host = |number: u32| std::net::Ipv4Addr::from(number).into();
-    (0..=16_384).for_each(|number| redirects.note(host(number), Wall(0)));
+    (0..=16_384).for_each(|number| redirects.record(host(number), Wall(0)));
     assert!(redirects.begin(Arc::new(discovery(Some(2), ADDRESSES)), Wall(599_999)));
     let is_known = |number| redirects.target(host(number), 0).is_some();
     assert_eq!([0, 16_383, 16_384].map(is_known), [true, true, false]);
-    redirects.note(host(0), Wall(1));
-    redirects.note(host(16_384), Wall(600_000));
+    redirects.record(host(0), Wall(1));
+    redirects.record(host(16_384), Wall(600_000));
     assert_eq!([0, 16_383, 16_384].map(is_known), [true, false, true]);
 }

@@ -141,7 +141,7 @@ impl Tracking {
     }
 
     /// Notes the keys that a command is about to read or write.
-    pub(crate) fn note<'a>(&mut self, bucket: Option<BucketId>, keys: impl Iterator<Item = &'a [u8]>, is_read: bool) {
+    pub(crate) fn record<'a>(&mut self, bucket: Option<BucketId>, keys: impl Iterator<Item = &'a [u8]>, is_read: bool) {
         let since = self.tracker.clock();
         for key in keys {
             self.bytes += size_of::<Named>() + key.len();

@@ -41,7 +41,7 @@ pub(crate) fn start_founders(config: &Config) {
     let founders = config.join.len();
     tokio::task::spawn_local(async move {
         let mut failure = Failure::default();
-        while !failure.note(raise(&name, founders).await) {
+        while !failure.record(raise(&name, founders).await) {
             sleep(CALL_EVERY).await;
         }
     });
@@ -56,14 +56,14 @@ pub(super) async fn tend(shell: Rc<Shell>, name: String) {
             let ring = shell.shared.ring();
             leavers
                 .borrow_mut()
-                .note(ring.cluster(), handed_over(&shell, ring.cluster()));
+                .record(ring.cluster(), handed_over(&shell, ring.cluster()));
             sleep(WATCH_EVERY).await;
         }
     };
     let call = async {
         loop {
             sleep(CALL_EVERY).await;
-            failure.note(round(&shell, &name, &leavers).await);
+            failure.record(round(&shell, &name, &leavers).await);
         }
     };
     tokio::select! {
@@ -124,7 +124,7 @@ struct Leavers {
 }
 
 impl Leavers {
-    fn note(&mut self, cluster: &Cluster, handed_over: Vec<NodeId>) {
+    fn record(&mut self, cluster: &Cluster, handed_over: Vec<NodeId>) {
         let gone = std::mem::take(&mut self.empty)
             .into_iter()
             .filter(|(id, _)| cluster.was_removed(*id));
@@ -181,7 +181,7 @@ struct Failure(Option<String>);
 
 impl Failure {
     /// Logs a failure unless it equals the previous one. Returns true for a success.
-    fn note(&mut self, result: anyhow::Result<()>) -> bool {
+    fn record(&mut self, result: anyhow::Result<()>) -> bool {
         let failure = result.err().map(|error| format!("{error:#}"));
         if let Some(news) = failure.as_ref()
             && failure != self.0
@@ -214,15 +214,15 @@ mod tests {
             );
         }
         // The change is called off for t-3, which takes records again, and is then lost.
-        leavers.note(&cluster, vec![NodeId(4), NodeId(5)]);
-        leavers.note(&cluster, vec![NodeId(5)]);
+        leavers.record(&cluster, vec![NodeId(4), NodeId(5)]);
+        leavers.record(&cluster, vec![NodeId(5)]);
         assert!(leavers.spare.is_empty());
         apply(&mut cluster, Command::Remove(NodeId(4)));
         apply(&mut cluster, Command::Remove(NodeId(5)));
-        leavers.note(&cluster, Vec::new());
+        leavers.record(&cluster, Vec::new());
         assert_eq!(leavers.spare, ["t-4".into()].into());
         apply(&mut cluster, Command::Join(NodeId(6), Member::named("t-4")));
-        leavers.note(&cluster, Vec::new());
+        leavers.record(&cluster, Vec::new());
         assert!(leavers.spare.is_empty());
     }
 }

@@ -127,7 +127,7 @@ impl Security {
     }
 
     /// Records a connection among the insecure clients, if it is served without a key or without TLS.
-    pub fn note_served(&self, client: &Client, who: &Identity) {
+    pub fn record_served(&self, client: &Client, who: &Identity) {
         let served = &mut *client.caller.served.borrow_mut();
         if served
             .as_ref()
@@ -148,7 +148,7 @@ impl Security {
         };
         *served = Some((
             who.credential,
-            is_lacking.then(|| self.insecure_clients.note(kind)).flatten(),
+            is_lacking.then(|| self.insecure_clients.record(kind)).flatten(),
         ));
     }
 }

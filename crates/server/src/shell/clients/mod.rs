@@ -179,7 +179,7 @@ impl Clients {
 
     /// Keeps a Redis client in the list, under this name.
     pub fn add_redis(&self, id: u64, address: String, name: String) {
-        self.channels.roster.note_client(id, &address, &name);
+        self.channels.roster.record_client(id, &address, &name);
         self.names().insert(id, RedisClient { address, name });
     }
 

@@ -30,7 +30,7 @@ pub struct Burst {
 
 impl Burst {
     /// Notes that the core has taken an input, which begins a burst or extends it.
-    pub fn note_input(&self, now: Time) {
+    pub fn record_input(&self, now: Time) {
         self.has_grown.set(true);
         if self.since.get().is_none() {
             self.since.set(Some(now));
@@ -94,7 +94,7 @@ mod tests {
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         loop {
             if taken.get() < inputs {
-                burst.note_input(now());
+                burst.record_input(now());
                 taken.update(|taken| taken + 1);
             }
             if gather.as_mut().poll(&mut context).is_ready() {

@@ -180,7 +180,7 @@ impl Engine {
     /// The outcome of a read that needs nothing but what is in memory; `None`: it must be a [`Self::request`].
     pub fn answer_now(&mut self, command: &Command) -> Option<Outcome> {
         let outcome = self.node.answer_now(self.now, command, &mut self.store)?;
-        note_keys(command, &mut self.hot_keys, self.now.time);
+        record_keys(command, &mut self.hot_keys, self.now.time);
         self.measures.answered(Operation::of(command), &outcome, 0);
         Some(outcome)
     }
@@ -197,7 +197,7 @@ impl Engine {
         let Some(value) = self.node.string_now(self.now, bucket, key, options, &mut self.store) else {
             return false;
         };
-        self.hot_keys.note(bucket, key, self.now.time);
+        self.hot_keys.record(bucket, key, self.now.time);
         self.measures.shown(value.is_some());
         show(value);
         true
@@ -224,7 +224,7 @@ impl Engine {
     fn request_of(&mut self, command: Command, waiter: Waiter, started: Time) {
         let operation = Operation::of(&command);
         if waiter.is_for_client() {
-            note_keys(&command, &mut self.hot_keys, self.now.time);
+            record_keys(&command, &mut self.hot_keys, self.now.time);
         }
         let subject = Subject::of(&command);
         let may_block = may_block(&command);
@@ -464,7 +464,7 @@ impl Engine {
     }
 
     fn run_effects(&mut self) {
-        self.burst.note_input(self.now.time);
+        self.burst.record_input(self.now.time);
         loop {
             while let Some(effect) = self.out.pop() {
                 match effect {
@@ -556,7 +556,7 @@ impl Engine {
         } else if !matches!(waiting.waiter, Waiter::Task(_)) {
             self.measures.answered(waiting.operation, &outcome, took_us);
             if self.slow_us > 0 && took_us >= self.slow_us {
-                slow_requests::note(&self.shared, request, &waiting, took_us / 1_000, &outcome);
+                slow_requests::record(&self.shared, request, &waiting, took_us / 1_000, &outcome);
             }
         }
         if matches!(outcome, Outcome::Written(_)) {
@@ -579,17 +579,17 @@ impl Engine {
 
 /// Counts the keys that a client names, for the list of hot keys. Inspections don't count, so looking at a key does not
 /// make it hot.
-fn note_keys(command: &Command, hot_keys: &mut HotKeys, now: Time) {
+fn record_keys(command: &Command, hot_keys: &mut HotKeys, now: Time) {
     if matches!(command, Command::Inspect(_)) {
         return;
     }
     if let Command::Batch(batch) = command {
         for command in &batch.commands {
-            note_keys(command, hot_keys, now);
+            record_keys(command, hot_keys, now);
         }
     } else if let Some((bucket, key)) = command.bucket().zip(command.key()) {
-        hot_keys.note(bucket, key, now);
+        hot_keys.record(bucket, key, now);
     } else if let Some((bucket, key)) = command.bucket().zip(command.first_key()) {
-        hot_keys.note(bucket, &key, now);
+        hot_keys.record(bucket, &key, now);
     }
 }

@@ -19,7 +19,7 @@ use crate::shell::shared::SharedState;
 const NAMES_MAX: usize = 8;
 
 /// Logs and keeps a request that took longer than `slow_ms`.
-pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
+pub fn record(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms: u64, outcome: &Outcome) {
     let subject = &waiting.subject;
     let client = waiting.waiter.client();
     let verdict = Verdict::of(outcome, subject.job().map_or(Redis::ID, Job::language));
@@ -61,7 +61,7 @@ pub fn note(shared: &SharedState, request: RequestId, waiting: &Waiting, took_ms
 
 /// Logs and keeps a Redis command that ran as several requests and was slow in total, though none of those may have
 /// been.
-pub fn note_in_parts(shared: &SharedState, scope: &Scope, client: SocketAddr, took_ms: u64) {
+pub fn record_in_parts(shared: &SharedState, scope: &Scope, client: SocketAddr, took_ms: u64) {
     let operation = scope.command;
     let bucket = name_of(shared, scope.bucket);
     tracing::warn!(%client, operation, bucket = bucket.as_deref(), took_ms, "slow request, in parts");

@@ -68,7 +68,7 @@ impl Guard {
         let who = self.identify()?;
         if who.rights != Rights::Unauthenticated {
             client.caller.stop_authentication_timer();
-            security.note_served(client, &who);
+            security.record_served(client, &who);
         }
         allows(&who.rights, need).map(drop).map_err(|denied| {
             self.audit(Refusal::of(&denied), &who, &denied.to_string());
@@ -127,7 +127,7 @@ impl Guard {
         let user = request.name.as_bytes();
         let key = request.password.as_bytes();
         let who = security.authenticate(client, Some(user), key, || self.action());
-        security.note_served(client, &who.ok_or(Error::WRONG_PASSWORD)?);
+        security.record_served(client, &who.ok_or(Error::WRONG_PASSWORD)?);
         client.caller.stop_authentication_timer();
         Ok(AuthenticateResponse {
             header: None,

@@ -25,7 +25,7 @@ const CONFIRM_AFTER: Duration = Duration::from_millis(250);
 /// Checks periodically and on request, until the node stops.
 pub(super) async fn watch(shell: Rc<Shell>) {
     let request = Arc::clone(&shell.health.borrow().next_start.request);
-    let next_start = note_inputs(&shell).await;
+    let next_start = record_inputs(&shell).await;
     loop {
         let begun = Instant::now();
         let mut found = check(&shell, &next_start).await;
@@ -71,7 +71,7 @@ pub(super) fn finding(shell: &Shell) -> Option<Finding> {
     Some(table::START_BLOCKED.found(format!("the node could not start again: {why}")))
 }
 
-async fn note_inputs(shell: &Shell) -> Arc<NextStart> {
+async fn record_inputs(shell: &Shell) -> Arc<NextStart> {
     loop {
         let config = shell.shared.config.clone();
         let args = shell.health.borrow().args.clone().unwrap_or_default();

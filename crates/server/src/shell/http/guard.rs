@@ -79,7 +79,7 @@ pub fn check(shared: &SharedState, client: &Client, head: &Parts, target: &str) 
         client.caller.stop_authentication_timer();
     }
     if admitted != Admitted::Probe && !is_public {
-        security.note_served(client, &who);
+        security.record_served(client, &who);
     }
     Ok(Passed {
         who,

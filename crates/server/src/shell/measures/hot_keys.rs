@@ -63,7 +63,7 @@ impl Window {
         counts.min().unwrap_or(0)
     }
 
-    fn note(&mut self, hash: u64, bucket: BucketId, key: &[u8]) {
+    fn record(&mut self, hash: u64, bucket: BucketId, key: &[u8]) {
         // Only the least counters rise: the others count other keys too (conservative update).
         let requests = self.estimate(hash).saturating_add(1);
         for (row, column) in self.counters.iter_mut().zip(columns(hash)) {
@@ -108,7 +108,7 @@ pub struct HotKeys {
 
 impl HotKeys {
     /// Counts one request for a key.
-    pub fn note(&mut self, bucket: BucketId, key: &[u8], now: Time) {
+    pub fn record(&mut self, bucket: BucketId, key: &[u8], now: Time) {
         if now >= self.begun.plus_ms(WINDOW_MS) {
             std::mem::swap(&mut self.younger, &mut self.older);
             self.younger.clear();
@@ -118,7 +118,7 @@ impl HotKeys {
             self.begun = now;
         }
         let hash = XxHash3_64::oneshot_with_seed(u64::from(bucket.0), key);
-        self.younger.note(hash, bucket, key);
+        self.younger.record(hash, bucket, key);
     }
 
     /// The busiest keys, the busiest first.
@@ -169,11 +169,11 @@ mod tests {
     fn the_busiest_keys_are_found_among_a_hundred_thousand() {
         let mut hot = HotKeys::default();
         for round in 0..100_000_u64 {
-            hot.note(BUCKET, &name(1_000 + round), Time(1));
+            hot.record(BUCKET, &name(1_000 + round), Time(1));
             // Keys 0 to 9 are asked for every 50th, 100th, … time.
             for busy in 0..10 {
                 if round % ((busy + 1) * 50) == 0 {
-                    hot.note(BUCKET, &name(busy), Time(1));
+                    hot.record(BUCKET, &name(busy), Time(1));
                 }
             }
         }
@@ -188,10 +188,10 @@ mod tests {
     fn keys_are_forgotten_after_a_minute_and_not_after_half_of_one() {
         let mut hot = HotKeys::default();
         let at = |seconds: u64| Time(1).plus_ms(seconds * 1_000);
-        (0..7).for_each(|_| hot.note(BUCKET, &name(1), at(1)));
-        (0..3).for_each(|_| hot.note(BUCKET, &name(1), at(40)));
+        (0..7).for_each(|_| hot.record(BUCKET, &name(1), at(1)));
+        (0..3).for_each(|_| hot.record(BUCKET, &name(1), at(40)));
         assert_eq!(hot.busiest(at(41))[0].requests, 10);
-        hot.note(BUCKET, &name(2), at(75));
+        hot.record(BUCKET, &name(2), at(75));
         let busiest = hot.busiest(at(75));
         assert_eq!((busiest[0].key.clone(), busiest[0].requests), (name(1), 3));
         assert!(hot.busiest(at(200)).is_empty(), "nobody asks any more");
@@ -200,8 +200,8 @@ mod tests {
     #[test]
     fn the_same_key_of_two_buckets_is_two_keys() {
         let mut hot = HotKeys::default();
-        hot.note(BucketId(1), &name(1), Time(1));
-        hot.note(BucketId(2), &name(1), Time(1));
+        hot.record(BucketId(1), &name(1), Time(1));
+        hot.record(BucketId(2), &name(1), Time(1));
         assert_eq!(hot.busiest(Time(2)).len(), 2);
     }
 
@@ -220,7 +220,7 @@ mod tests {
             } else {
                 round % 20
             };
-            hot.note(BUCKET, &keys[at], Time(1));
+            hot.record(BUCKET, &keys[at], Time(1));
         }
         println!("{:.1} ns a request", begun.elapsed().as_nanos() as f64 / rounds as f64);
     }

@@ -128,7 +128,7 @@ async fn call(
         if source == Source::Trusted {
             membership
                 .shell
-                .note_turned_away(format!("the node at {address} runs, and {why}"));
+                .record_turned_away(format!("the node at {address} runs, and {why}"));
         }
     };
     let called = Call::make(address, &membership.hello(to), &membership.policy()).await;

@@ -52,8 +52,8 @@ impl<'a> RespHost<'a> {
     }
 
     /// Notes that commands were run under the connection's current identity.
-    pub fn note_served(&self) {
-        self.shard.shared.security.note_served(self.client, &self.identity);
+    pub fn record_served(&self) {
+        self.shard.shared.security.record_served(self.client, &self.identity);
     }
 
     fn identify(&mut self, identity: Identity) {
@@ -156,7 +156,7 @@ impl Host for RespHost<'_> {
         let took_ms = self.now().0.saturating_sub(scope.since.0);
         let slow_ms = self.shard.shared.config.slow_ms;
         if slow_ms > 0 && took_ms >= slow_ms {
-            slow_requests::note_in_parts(&self.shard.shared, scope, self.client.address(), took_ms);
+            slow_requests::record_in_parts(&self.shard.shared, scope, self.client.address(), took_ms);
         }
     }
 

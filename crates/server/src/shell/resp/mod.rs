@@ -501,7 +501,7 @@ impl RespSession {
         let mut host = RespHost::new(&self.shard, &self.client, self.id);
         self.connection.receive(&mut self.input, &mut host);
         if self.input.len() < before {
-            host.note_served();
+            host.record_served();
         }
         self.is_stalled = !self.connection.wants_input();
         // A long transaction counts as one command: its timeout does not restart with each queued part.

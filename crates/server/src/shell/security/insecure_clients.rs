@@ -34,7 +34,7 @@ pub struct Connected(Arc<Mutex<Instant>>);
 
 impl InsecureClients {
     /// Registers a connection; `None` if the list is full of kinds that are all connected.
-    pub fn note(&self, kind: Kind) -> Option<Connected> {
+    pub fn record(&self, kind: Kind) -> Option<Connected> {
         let mut kinds = lock(&self.0);
         if kinds.len() >= KINDS_MAX && !kinds.contains_key(&kind) {
             let gone = kinds.iter().filter(|(_, left)| Arc::strong_count(left) == 1);

@@ -41,7 +41,7 @@ pub struct Shell {
 
 impl Shell {
     /// Remembers that a peer has just refused this node's handshake.
-    pub fn note_turned_away(&self, why: String) {
+    pub fn record_turned_away(&self, why: String) {
         self.turned_away.replace(Some((self.shared.clock.time(), why)));
     }
 

@@ -445,7 +445,7 @@ impl ReadRound {
 
     fn on_refused(&mut self, from: NodeId, reason: Refusal, site: &mut Site) {
         if reason == Refusal::WrongEpoch && !self.is_ready() {
-            self.other_ring.note(from, self.meta, site);
+            self.other_ring.record(from, self.meta, site);
             return self.advance_with_ring(site);
         }
         match (&mut self.write_back, reason) {

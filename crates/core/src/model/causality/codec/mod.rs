@@ -129,7 +129,8 @@ pub fn decode_kept(bytes: &[u8]) -> Option<Record> {
     {
         match &mut record.payload {
             Payload::Value(value) => value.data = Bytes::copy_from_slice(data),
-            _ => data.is_empty().then_some(())?,
+            _ if data.is_empty() => {}
+            _ => return None,
         }
         return Some(Record::Lww(record));
     }
@@ -370,8 +371,8 @@ mod tests {
         let Record::Siblings(mut record) = full_siblings() else {
             panic!("another kind")
         };
-        record.growth.note(actor(1), Wall(1_000));
-        record.growth.note(actor(2), Wall(300));
+        record.growth.record(actor(1), Wall(1_000));
+        record.growth.record(actor(2), Wall(300));
         record
     }
 
@@ -452,7 +453,7 @@ mod tests {
         assert_eq!(decode(&sealed(twice)), Err(CodecError::Malformed), "not sorted");
         let mut unknown_actor = timed_siblings();
         unknown_actor.mark(mark(3));
-        unknown_actor.growth.note(actor(3), Wall(5));
+        unknown_actor.growth.record(actor(3), Wall(5));
         let bytes = Bytes::from(encode(&Record::Siblings(unknown_actor)));
         assert_eq!(
             decode(&bytes),

@@ -38,7 +38,7 @@ pub(super) fn check<'a>(shard: &Shard, client: &Client, head: &'a Parts) -> Resu
     // An SDK always signs, so where anonymous access is allowed, a made-up key counts as no key. A key id in Torc's
     // format never does, since it may be a revoked one.
     if security.keyless.rights == Rights::Anonymous && !is_known && KeyId::parse(access_key).is_none() {
-        security.note_served(client, &security.keyless);
+        security.record_served(client, &security.keyless);
         return Ok(None);
     }
     let now = shard.shared.agreed_wall(shard.begin_turn());
@@ -79,7 +79,7 @@ pub(super) fn verify(
         return Err(refused(security, client, head, Refusal::WrongKey, error));
     };
     client.caller.stop_authentication_timer();
-    security.note_served(client, who);
+    security.record_served(client, who);
     Ok(who.clone())
 }
 
