@@ -14,10 +14,12 @@ use crate::protocol::job_errors::damaged;
 use crate::storage::bucket::Bucket;
 use crate::storage::counts::Counts;
 use crate::storage::names::{self, Slot, TableNumber};
-use crate::storage::sweeping::{RETRY_MS, SLICE_ITEMS, peek, table_of};
+use crate::storage::sweeping::{SLICE_ITEMS, peek, table_of};
 
 /// The most written records to remember between two slices. Further ones are ignored.
 const WRITTEN_MAX: usize = 1 << 16;
+/// The pause after a failed merge. It is long, because one damaged schema may fail a record in every slot.
+const RETRY_MS: u64 = 8_000;
 
 #[derive(Default)]
 struct Written {
@@ -35,7 +37,6 @@ impl Written {
     /// Queues the failed records again if that is due. It waits for an empty queue, so that they delay no others.
     fn retry_failed(&mut self, now_ms: u64) {
         if self.records.is_empty() && now_ms >= self.retry_ms {
-            self.retry_ms = now_ms + RETRY_MS;
             let failed = std::mem::take(&mut self.failed);
             self.records.extend(failed.into_iter().map(|name| (name, None)));
         }
@@ -98,6 +99,7 @@ pub(super) async fn sweep(bucket: &Bucket) -> SweepResult {
         written.records.remove(&name);
         if result.is_err() && written.failed.len() < WRITTEN_MAX {
             written.failed.insert(name);
+            written.retry_ms = now_ms + RETRY_MS;
         }
     }
     Ok(SweepProgress::More)

@@ -118,7 +118,11 @@ async fn run_numbered_cleanups(tx: &Tx, budget: &mut Budget) -> u64 {
 async fn run_numbered_cleanup(tx: &Tx, number: u64, budget: &mut Budget) -> bool {
     let name = names::cleanup(number);
     let is_oldest = number == tx.state().root.cleanups_swept;
-    let record = tx.get(&name).await.unwrap_or_default();
+    let Some(record) = tx.get(&name).await else {
+        // The cleanup task has run already, while an earlier one was skipped.
+        tx.state().root.cleanups_swept += u64::from(is_oldest);
+        return false;
+    };
     if let Some(trim) = Trim::decode(&record) {
         trim.clean_up(tx, budget.work_max).await;
         if tx.work_done() >= budget.work_max {
