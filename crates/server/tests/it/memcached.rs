@@ -209,7 +209,10 @@ fn a_key_with_a_typo_is_no_item_but_a_digest_in_its_place_is() {
         }
         assert_eq!(answer(form, &"5e".repeat(32)), "STORED|", "{form}");
     }
-    assert_eq!(answer(&longest, &key), failure);
+    for form in [&longest, "ann KEY # production", "ann:KEY # production"] {
+        assert_eq!(answer(form, &key), failure, "{form}");
+    }
+    assert_eq!(answer("ann KEY", &"0123 4567 89ab cdef ".repeat(4)), failure);
     for document in [&format!("n{longest}"), "n:::::::::KEY", r#"{"password":"KEY"}"#] {
         assert_eq!(answer(document, &key), "STORED|", "{document}");
     }

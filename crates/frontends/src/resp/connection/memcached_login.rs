@@ -16,6 +16,8 @@ const NAME_BYTES_MAX: usize = 64;
 const KEY_DIGITS: usize = 64;
 /// Room for a separator, quotes and a line break. A key amid more text is part of a document.
 const STRAY_BYTES_MAX: usize = 8;
+/// A user's name makes a login likelier, so there is also room for a comment, or for spaces between the key's digits.
+const STRAY_BYTES_AFTER_USER_MAX: usize = 32;
 const HEX_DIGITS: [u8; 16] = *b"0123456789abcdef";
 
 /// Splits `USER KEY`. A value without a space is a key alone.
@@ -52,7 +54,11 @@ fn has_real_key(value: &[u8], host: &mut dyn Host) -> bool {
     {
         return true;
     }
-    let Some(guess) = verbatim_guess(value).or(digits.as_deref()) else {
+    let after_user = digits_after_user(value, host);
+    if after_user.as_deref().is_some_and(|key| host.is_key(key)) {
+        return true;
+    }
+    let Some(guess) = verbatim_guess(value).or(digits.as_deref()).or(after_user.as_deref()) else {
         return false;
     };
     // Only this call audits. It also changes the client's identity, whether it succeeds or not.
@@ -79,6 +85,18 @@ fn trailing_digits(value: &[u8]) -> Option<Vec<u8>> {
     let mut digits = rest.to_ascii_lowercase();
     digits.retain(u8::is_ascii_hexdigit);
     (digits.len() >= KEY_DIGITS - 1).then_some(digits)
+}
+
+/// The first `KEY_DIGITS` hex digits after a user's name, if little other text follows that name.
+fn digits_after_user(value: &[u8], host: &dyn Host) -> Option<Vec<u8>> {
+    let name_bytes = value.iter().take_while(|byte| is_name_byte(byte)).count();
+    let (name, rest) = value.split_at(name_bytes);
+    if rest.len() > KEY_DIGITS + STRAY_BYTES_AFTER_USER_MAX {
+        return None;
+    }
+    let digits = Vec::from_iter(rest.iter().copied().filter(u8::is_ascii_hexdigit).take(KEY_DIGITS));
+    let is_user = || host.users().iter().any(|user| user.name.as_bytes() == name);
+    (digits.len() == KEY_DIGITS && is_user()).then_some(digits)
 }
 
 /// True if the digits contain a key, or end with a key that has one typo. A node knows only the hashes of keys, so this
@@ -110,8 +128,11 @@ fn is_near_key(digits: &[u8], is_key: impl Fn(&[u8]) -> bool) -> bool {
 }
 
 fn has_only_name_bytes(text: &[u8]) -> bool {
-    text.iter()
-        .all(|byte| byte.is_ascii_alphanumeric() || b"._-@".contains(byte))
+    text.iter().all(is_name_byte)
+}
+
+fn is_name_byte(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"._-@".contains(byte)
 }
 
 fn may_be_password(text: &[u8]) -> bool {
