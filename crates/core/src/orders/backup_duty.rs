@@ -83,7 +83,7 @@ impl<F: Fn() -> Wall> Order for BackupDuty<F> {
         let dead = context.node.liveness_view().dead;
         let is_away = |node| {
             let is_dead = dead.contains(&node) && !active(Mutant::DeadWorkerKeepsTask);
-            let is_removed = cluster.member(node).is_none() && !active(Mutant::RemovedWorkerKeepsTask);
+            let is_removed = cluster.was_removed(node) && !active(Mutant::RemovedWorkerKeepsTask);
             is_dead || is_removed || active(Mutant::LiveWorkerLosesTask)
         };
         self.follow_workers(is_away, context.now);

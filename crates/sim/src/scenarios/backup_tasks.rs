@@ -108,13 +108,12 @@ pub(crate) fn a_worker_dies_and_its_result_comes_late(seed: u64) {
     assert!(change_job(&mut fixture, result_of_first_task(successor)));
 }
 
-/// Gossip calls only members dead, and the task must be taken over all the same.
+/// Gossip does not call a removed node dead. Its task must be taken over although partitions still name that node.
 pub(crate) fn a_worker_is_removed(seed: u64) {
     let (mut fixture, [_, removed, successor]) = three_with_duplicates(seed);
     begin_job(&mut fixture);
     claim_first_task(removed, &mut fixture);
     fixture.lose(removed);
-    fixture.until(|fixture| fixture.cluster().member(id(removed)).is_none());
     fixture.pass_ms(200);
     claim_first_task(successor, &mut fixture);
 }

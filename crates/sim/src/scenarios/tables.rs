@@ -11,6 +11,7 @@ use torc_core::model::outcome::Outcome;
 use torc_dynamodb::{Caller, Operation, RequestPlan, Response};
 
 use crate::scenarios::fixture::{EVER_US, Fixture};
+use crate::setup::kinds::RunKind;
 
 const NODES: usize = 3;
 /// Every item's key begins with this.
@@ -49,7 +50,10 @@ pub(crate) fn the_deletion_of_items_is_not_committed(seed: u64) {
 
 /// A table whose items lie in four groups.
 fn with_split_table(seed: u64) -> Fixture {
-    let mut fixture = Fixture::with_partitions(seed, NODES, Bucket::initial().remove(0), 16);
+    let mut fixture = Fixture::with_setup(seed, NODES, Bucket::initial().remove(0), |setup| {
+        setup.partitions = 16;
+        setup.kind = RunKind::SplitTables;
+    });
     let table = json!({
         "TableName": "table",
         "BillingMode": "PAY_PER_REQUEST",
