@@ -24,6 +24,9 @@ pub fn build(root: &Path) -> anyhow::Result<PathBuf> {
     let words = ["build", "--locked", "--package", "torc", "--target-dir", "target"];
     let mut cargo = children::cargo(&source);
     cargo.env("CARGO_PROFILE_DEV_OPT_LEVEL", "1");
+    // This is built only once, and a crate in one codegen unit optimises its inline functions only once.
+    cargo.env("CARGO_INCREMENTAL", "0");
+    cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "1");
     children::run(cargo.args(words), BUILD_TIME_MAX)?;
     std::fs::rename(source.join("target/debug/torc"), &program)?;
     std::fs::remove_dir_all(source)?;

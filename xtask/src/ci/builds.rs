@@ -23,34 +23,39 @@ pub fn unoptimised(root: &Path) -> anyhow::Result<&'static [Program]> {
     Ok(BUILT.get_or_init(|| built.iter().filter_map(Program::read).collect()))
 }
 
-/// What is optimised in a program of integration tests.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Optimise {
-    /// The libraries and programs under test. Optimising a short test's own code takes longer than running it.
+/// How much of a test program is worth optimising.
+enum Optimise {
+    /// Unit tests compile their crate again, which mostly takes longer than to run them unoptimised.
+    Nothing,
+    /// The libraries and programs under test, but not the test's own code.
     Product,
-    /// The tests too, for those that search or check a model.
+    /// The test's own code too, since it searches or checks a model.
     Everything,
 }
 
-/// Builds these test programs again, in the profile `checked`.
-pub fn optimised<'a>(
-    root: &Path,
-    programs: impl Iterator<Item = &'a Program>,
-    optimise: Optimise,
-) -> anyhow::Result<Vec<Program>> {
+impl Optimise {
+    fn of(program: &Program) -> Self {
+        let is_integration = program.target_flag.starts_with("--test");
+        if program.package.ends_with("store") {
+            Self::Everything
+        } else if is_integration {
+            Self::Product
+        } else if program.package.ends_with("core") {
+            Self::Everything
+        } else {
+            Self::Nothing
+        }
+    }
+}
+
+/// Builds these test programs again in the profile `checked`, as far as that saves time.
+pub fn optimised<'a>(root: &Path, programs: impl Iterator<Item = &'a Program>) -> anyhow::Result<Vec<Program>> {
     let mut programs = Vec::from_iter(programs);
     // The process tests come first: they need nearly all crates, which cargo can then compile side by side.
     programs.sort_by_key(|&program| (program.kind != Kind::ProcessTests, &program.path));
     programs.dedup_by_key(|program| program.path.clone());
     let mut built = Vec::new();
     for program in programs {
-        // No profile optimises the project's tasks.
-        if program.package.ends_with("xtask") {
-            built.push(program.clone());
-            continue;
-        }
-        let is_integration = program.target_flag.starts_with("--test");
-        let is_light = optimise == Optimise::Product || program.kind == Kind::ProcessTests;
         let target = [
             "--profile",
             "checked",
@@ -58,10 +63,13 @@ pub fn optimised<'a>(
             &program.package_id,
             &program.target_flag,
         ];
-        let words = if is_integration && is_light {
-            [&["rustc"], &target[..], &["--", "-Copt-level=0"]].concat()
-        } else {
-            [&["test", "--no-run"], &target[..]].concat()
+        let words = match Optimise::of(program) {
+            Optimise::Nothing => {
+                built.push(program.clone());
+                continue;
+            }
+            Optimise::Product => [&["rustc"], &target[..], &["--", "-Copt-level=0"]].concat(),
+            Optimise::Everything => [&["test", "--no-run"], &target[..]].concat(),
         };
         built.extend(artifacts(root, &words)?.iter().filter_map(Program::read));
     }

@@ -2,7 +2,7 @@
 //! which must pass before a capability is called done. They take hours, so it runs only the steps that have not yet
 //! passed on their present inputs.
 //!
-//! Process tests mostly wait, so all other steps run beside them. A failed step does not hide the others, unless they
+//! Steps run in rounds, and the lanes of a round run side by side. A failed step does not hide the others, unless they
 //! need what it makes. At the end no process that a step started may be alive.
 
 mod aside;

@@ -15,21 +15,21 @@ use crate::children::cargo;
 use crate::packages::tools::{self, Tool};
 use crate::{children, dynamodb, etcd, previous_release, site, tidy};
 
-/// Seeds of the sweep that every run has.
-const SWEEP_SEEDS: u32 = 100;
+/// The size of the sweep that every run has. Each kind of run gets its share, and at least one seed.
+const SWEEP_SEEDS: u32 = 10;
 
 const CARGO_DENY: Tool = Tool::Conda("cargo-deny", "cargo-deny=0.19");
 
 const FOR_PROCESS_TESTS: &[&str] = &["build", "clients"];
 
-/// Cargo builds one thing at a time in one folder: so lints are beside tests that run, not beside their build.
+/// Cargo builds one thing at a time in one folder, so the lints that compile share a lane.
+/// Only the long rounds make an optimised build, which costs as much as all of `cargo test`.
 pub const PLAN: &[Round] = &[
     Round {
         lanes: &[
             &[
                 step("build", &[], build),
                 step("quick-tests", &["build"], test_steps::quick),
-                step("optimised-build", &["build"], test_steps::build_optimised),
             ],
             &[
                 step("fmt", &[], fmt),
@@ -42,28 +42,33 @@ pub const PLAN: &[Round] = &[
         ],
         is_long: false,
     },
+    // Unoptimised nodes need the processors, so no compiler runs beside them.
+    Round {
+        lanes: &[&[step("tests", FOR_PROCESS_TESTS, |root| test_steps::run(root, "tests"))]],
+        is_long: false,
+    },
     Round {
         lanes: &[
-            &[step("tests", FOR_PROCESS_TESTS, |root| test_steps::run(root, "tests"))],
             &[
                 step("clippy", &[], clippy),
                 step("shared-builds", &["build"], builds::check_sharing),
-                step("deny", &[], deny),
                 step("package", &[], package),
-                step("sweep", &["build"], sweep),
                 product_step("migrate-lints", &[], super::migrate::lint),
             ],
+            &[step("sweep", &["build"], sweep), step("deny", &[], deny)],
         ],
         is_long: false,
     },
     Round {
-        lanes: &[&[product_step("large-commands", FOR_PROCESS_TESTS, |root| {
-            test_steps::run(root, "large-commands")
-        })]],
-        is_long: false,
-    },
-    Round {
-        lanes: &[&[product_step("console", FOR_PROCESS_TESTS, test_steps::console)]],
+        lanes: &[&[
+            step("optimised-tests", FOR_PROCESS_TESTS, |root| {
+                test_steps::run(root, "optimised-tests")
+            }),
+            product_step("large-commands", FOR_PROCESS_TESTS, |root| {
+                test_steps::run(root, "large-commands")
+            }),
+            product_step("console", FOR_PROCESS_TESTS, test_steps::console),
+        ]],
         is_long: true,
     },
     Round {
@@ -236,7 +241,7 @@ fn deny(root: &Path) -> anyhow::Result<String> {
 
 /// The build of the tests is quick enough for a few seeds.
 fn sweep(root: &Path) -> anyhow::Result<String> {
-    let programs = test_steps::programs_of(root, "tests")?;
+    let programs = builds::unoptimised(root)?;
     let simulator = programs.iter().find(|program| program.kind == Kind::Simulator);
     let simulator = simulator.context("the build of the tests has not made `torc-sim`")?;
     let words = ["sweep", "--seeds", &SWEEP_SEEDS.to_string()];

@@ -1,5 +1,5 @@
 //! The steps that run tests. Plain `cargo test` runs the quick ones. Every other test names its step, as in
-//! `#[ignore = "needs Chromium: cargo xtask ci console"]`, and runs there in an optimised build.
+//! `#[ignore = "needs Chromium: cargo xtask ci console"]`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 
 use super::aside::STEP_TIME_MAX;
-use super::builds::{self, Optimise};
+use super::builds;
 use super::programs::{Kind, Program};
 use super::testing::stamps::Stamp;
 use super::testing::{self, Limits, Test};
@@ -31,8 +31,9 @@ const LONG: Limits = Limits {
 };
 
 /// The steps that an ignored test may name.
-pub const STEPS: [(&str, Limits); 10] = [
+pub const STEPS: [(&str, Limits); 11] = [
     ("tests", ORDINARY),
+    ("optimised-tests", ORDINARY),
     // These tests compute more than they wait.
     (
         "slow-tests",
@@ -77,20 +78,15 @@ fn ensure_it_runs(test: &Test) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Builds the programs of the step `tests` before its round, in which the lints need the processors.
-pub fn build_optimised(root: &Path) -> anyhow::Result<String> {
-    Ok(format!("{} programs", programs_of(root, "tests")?.len()))
-}
-
-/// Builds the programs that have tests of a step, optimised.
-pub fn programs_of(root: &Path, step: &str) -> anyhow::Result<Vec<Program>> {
-    let tests = tests_of(builds::unoptimised(root)?, step)?;
-    let optimise = if step == "tests" {
-        Optimise::Product
-    } else {
-        Optimise::Everything
-    };
-    builds::optimised(root, tests.iter().map(|test| test.program), optimise)
+/// The programs that have the tests of a step.
+fn programs_of(root: &Path, step: &str) -> anyhow::Result<Vec<Program>> {
+    let programs = builds::unoptimised(root)?;
+    // Every run of CI has this step, and an optimised build would take longer than all its tests.
+    if step == "tests" {
+        return Ok(programs.to_vec());
+    }
+    let tests = tests_of(programs, step)?;
+    builds::optimised(root, tests.iter().map(|test| test.program))
 }
 
 fn tests_of<'a>(programs: &'a [Program], step: &str) -> anyhow::Result<Vec<Test<'a>>> {

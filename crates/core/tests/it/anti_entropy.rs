@@ -12,7 +12,7 @@ const KEYS: usize = 2_000;
 
 /// A replica whose store takes nothing must not be sent all that it lacks again in every round.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_replica_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
@@ -46,7 +46,7 @@ fn a_replica_that_takes_nothing_is_not_sent_everything_that_it_lacks() {
 
 /// Listing one leaf at a time, where leaves are almost empty, would cost a round trip for each key.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn far_fewer_questions_are_asked_than_keys_differ() {
     let mut cluster = Cluster::new(3);
     let [a, _, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
@@ -66,7 +66,7 @@ fn far_fewer_questions_are_asked_than_keys_differ() {
 
 /// Equal leaves between two that differ are listed with them, which must not list a whole hash with many fields.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_large_hash_between_keys_that_differ_is_not_named() {
     let mut cluster = Cluster::new(3);
     let [a, _, c] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");

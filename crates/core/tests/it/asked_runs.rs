@@ -51,7 +51,7 @@ fn with_one_behind() -> (Cluster, NodeId) {
 
 /// The requested round must not end before any tree is built, having compared nothing.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_paused_node_that_has_counted_nothing_counts_and_compares_when_a_run_is_asked_for() {
     let (mut cluster, c) = with_one_behind();
     cluster.run_for_ms(30_000);
@@ -67,7 +67,7 @@ fn a_paused_node_that_has_counted_nothing_counts_and_compares_when_a_run_is_aske
 
 /// A round in progress, with half of the partitions left, must not pass for the requested run.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_run_asked_for_within_a_round_compares_everything() {
     let (mut cluster, c) = with_one_behind();
     cluster.control(c, Work::AntiEntropy, RUN);
@@ -78,7 +78,7 @@ fn a_run_asked_for_within_a_round_compares_everything() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_run_that_was_asked_for_ends_when_the_work_is_paused_once_more() {
     let (mut cluster, c) = with_one_behind();
     cluster.control(c, Work::AntiEntropy, RUN);
@@ -94,7 +94,7 @@ fn a_run_that_was_asked_for_ends_when_the_work_is_paused_once_more() {
 
 /// A round that is cut short by a lost reply must not count as complete.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_run_whose_questions_are_lost_asks_them_again() {
     let (mut cluster, c) = with_one_behind();
     cluster.loses_comparisons = true;
@@ -108,7 +108,7 @@ fn a_run_whose_questions_are_lost_asks_them_again() {
 
 /// A repaired difference must count as equal without a further comparison, which a paused node does not make.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_run_that_has_repaired_everything_knows_of_no_difference() {
     let (mut cluster, c) = with_one_behind();
     let dirty = |cluster: &Cluster| {
@@ -128,7 +128,7 @@ fn a_run_that_has_repaired_everything_knows_of_no_difference() {
 
 /// Trees that the peers have not built yet must not count as equal.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_run_goes_on_until_its_peers_have_counted_and_gives_up_if_they_never_do() {
     let (mut cluster, c) = with_one_behind();
     let peers: Vec<NodeId> = cluster.names[..2].to_vec();
@@ -154,7 +154,7 @@ fn a_run_goes_on_until_its_peers_have_counted_and_gives_up_if_they_never_do() {
 
 /// A peer that drops out briefly while another one is compared with must not be skipped.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_run_compares_with_a_peer_that_was_away_for_a_moment() {
     let mut cluster = Cluster::new(3);
     cluster.names.sort_unstable();
@@ -190,7 +190,7 @@ fn a_run_compares_with_a_peer_that_was_away_for_a_moment() {
 
 /// What the node's own disk can't read at first must not be skipped.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_run_on_a_disk_that_can_not_be_read_for_a_while_compares_everything() {
     let (mut cluster, c) = with_one_behind();
     cluster.loses_comparisons = true;
@@ -221,7 +221,7 @@ fn write_and_delete(cluster: &mut Cluster, key: &str) {
 
 /// A requested walk must begin although tombstone GC is paused.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn paused_tombstone_gc_collects_what_is_dead_when_a_run_is_asked_for_and_then_rests() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
@@ -244,7 +244,7 @@ fn paused_tombstone_gc_collects_what_is_dead_when_a_run_is_asked_for_and_then_re
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_walk_stands_still_while_tombstone_gc_is_paused() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
@@ -270,7 +270,7 @@ fn a_walk_stands_still_while_tombstone_gc_is_paused() {
 
 /// What a walk finds beyond the in-flight limit can't be left to the next walk: paused tombstone GC has none.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn paused_tombstone_gc_collects_more_than_fits_in_flight() {
     let mut cluster = Cluster::with_partitions(1, 1_024);
     let node = cluster.names[0];
@@ -287,7 +287,7 @@ fn paused_tombstone_gc_collects_more_than_fits_in_flight() {
 
 /// What the leading replica has dropped can't be left to the next walk: paused tombstone GC has none.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn paused_tombstone_gc_collects_what_was_dropped_as_a_replica_was_away_for_a_moment() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
@@ -340,7 +340,7 @@ fn paused_tombstone_gc_collects_what_could_not_be_read_for_a_while() {
 
 /// The head of a hash can go only after its fields, and must not be left to the next walk.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn paused_tombstone_gc_collects_a_deleted_hash_with_its_head() {
     let mut cluster = Cluster::new(3);
     for node in cluster.nodes.values_mut() {
@@ -367,7 +367,7 @@ fn paused_tombstone_gc_collects_a_deleted_hash_with_its_head() {
 
 /// No further walk may start while the findings of the requested one are in flight.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn paused_tombstone_gc_walks_only_as_often_as_a_requested_run_needs() {
     // Under the features of 0.3.0 the tombstone waits in a list. Otherwise a second walk finds it once it is old
     // enough.

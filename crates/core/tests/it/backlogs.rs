@@ -41,7 +41,7 @@ fn seconds_left(cluster: &Cluster) -> [Option<u64>; 2] {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn peers_hear_the_time_left_and_a_pause_has_none_and_does_not_count() {
     let mut cluster = moving(Cluster::with_partitions(5, 1));
     let is_near = |left: &Option<u64>| left.is_some_and(|left| (5..80).contains(&left));
@@ -64,7 +64,7 @@ fn peers_hear_the_time_left_and_a_pause_has_none_and_does_not_count() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn during_an_upgrade_gossip_has_no_time_left() {
     let [own, heard] = seconds_left(&moving(Cluster::of_release(features::OF_0_3, 5, 1)));
     assert!(own.is_some() && heard.is_none(), "{own:?} and {heard:?}");

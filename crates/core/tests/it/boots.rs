@@ -158,7 +158,7 @@ fn the_deprecated_estimate_of_a_rebuild_follows_its_progress() {
 
 /// Where a node has held records before, each look passes their tombstones.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_rebuild_looks_only_once_at_a_range_in_which_it_has_nothing() {
     let hashed_pages = |keys: usize| {
         let mut cluster = Cluster::with_partitions(2, 16);

@@ -47,7 +47,7 @@ fn catch_up(cluster: &mut Cluster, from: NodeId, behind: NodeId) -> u64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn leaves_that_differ_are_listed_several_pages_at_a_time() {
     let (mut cluster, replicas, _) = with_one_away(3);
     without_hints(&mut cluster, &replicas);
@@ -56,7 +56,7 @@ fn leaves_that_differ_are_listed_several_pages_at_a_time() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn hints_are_delivered_several_batches_at_a_time() {
     let (mut cluster, replicas, _) = with_one_away(4);
     for node in cluster.names.clone() {
@@ -68,7 +68,7 @@ fn hints_are_delivered_several_batches_at_a_time() {
 
 /// The fallback refuses a write only after its quorum is reached, so its coordinator never hears of that.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn what_a_full_fallback_refused_is_sent_at_once_and_without_a_listing() {
     let (mut cluster, replicas, fallbacks) = with_one_away(4);
     without_hints(&mut cluster, &fallbacks);
@@ -84,7 +84,7 @@ fn what_a_full_fallback_refused_is_sent_at_once_and_without_a_listing() {
 
 /// The records of one key share a leaf, as a thousand keys do among a billion.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_few_missed_writes_in_a_full_leaf_are_sent_without_reading_it() {
     let mut cluster = Cluster::new(3);
     let [writer, other, behind] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
@@ -199,7 +199,7 @@ fn a_batch_of_missed_writes_that_never_arrives_holds_up_no_other_repair() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_replica_that_is_far_behind_gets_its_first_records_after_a_few_round_trips() {
     let (mut cluster, replicas, _) = with_one_away(3);
     cluster.run_for_ms(6_000);
@@ -215,7 +215,7 @@ fn a_replica_that_is_far_behind_gets_its_first_records_after_a_few_round_trips()
 
 /// Its connections stay up, and it is back before gossip suspects it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn most_of_what_a_silent_replica_has_missed_is_sent_without_a_listing() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let [writer, other, behind] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");

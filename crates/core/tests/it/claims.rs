@@ -187,7 +187,7 @@ fn refusal(outcome: Outcome) -> Cause {
 /// Without a limit the 32nd put would make a record that no frame can hold, and its partition could neither move nor be
 /// rebuilt.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn puts_of_large_values_leave_a_record_that_can_be_sent() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
@@ -255,7 +255,7 @@ fn an_import_is_held_to_all_limits_of_a_put() {
 
 /// Replicas that can't hear one another may each stamp as much as puts may. A backup of that must be restorable.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_may_have_larger_siblings_than_one_replica_would_stamp() {
     let [mut cluster, mut elsewhere] = [(); 2].map(|()| Cluster::new(3));
     let value = "v".repeat(1 << 20);

@@ -148,7 +148,7 @@ fn a_clear_moves_with_the_only_copy_although_its_head_is_damaged() {
 
 /// DBSIZE and SCAN read all that a bucket holds, so they stay fast only if clears leave no growing residue.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_thousand_clears_leave_as_many_records_as_one() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];

@@ -51,7 +51,7 @@ fn after_actor_epochs(actor_epochs: u64) -> (Cluster, NodeId, ClientContext) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn entries_of_actor_epochs_that_are_over_are_folded_at_all_replicas_together() {
     let (mut cluster, node, context) = after_actor_epochs(12);
     assert!(held(&cluster).iter().all(|record| record.seen.entries() == 12));
@@ -75,7 +75,7 @@ fn entries_of_actor_epochs_that_are_over_are_folded_at_all_replicas_together() {
 /// It still holds the entries that the others have folded. Anti-entropy gives them all of these back, but no value that
 /// anybody had replaced. The next walk folds them everywhere.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_replica_that_misses_the_last_message_gives_the_entries_back_until_the_next_walk() {
     let (mut cluster, ..) = after_actor_epochs(12);
     // The primary replica leads the folding.
@@ -92,7 +92,7 @@ fn a_replica_that_misses_the_last_message_gives_the_entries_back_until_the_next_
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_short_context_is_not_folded() {
     let (mut cluster, ..) = after_actor_epochs(4);
     cluster.run_for_ms(600_000);
@@ -102,7 +102,7 @@ fn a_short_context_is_not_folded() {
 /// The put drops them at the replica that stamps and at those that take it: at one alone, the others would give them
 /// back.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_context_above_its_bound_is_pruned_by_a_put_at_all_replicas_and_told_of() {
     let (mut cluster, node, context) = after_actor_epochs(6);
     for node in cluster.nodes.values_mut() {

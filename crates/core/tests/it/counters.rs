@@ -228,7 +228,7 @@ fn fields_that_have_outlived_a_delete_keep_their_type() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_hundred_crashes_leave_an_exact_total_in_a_short_record() {
     let (mut cluster, [a, ..]) = cluster();
     let mut bytes_max = 0;
@@ -268,7 +268,7 @@ fn a_counter_that_cannot_be_folded_refuses_at_its_limit_and_recovers_by_itself()
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn failed_folds_are_remembered_until_one_succeeds_or_none_is_tried() {
     let (mut cluster, [a, b, _]) = cluster();
     let failed = |cluster: &Cluster| Vec::from_iter(cluster.nodes[&a].failed_folds().map(|(failed, _)| failed));
@@ -376,7 +376,7 @@ fn a_late_copy_of_an_emptied_set_gives_a_new_counter_no_expiry() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn counters_that_keep_expiring_level_off() {
     let (mut cluster, [a, ..]) = cluster();
     cluster.run_for_ms(61_000);

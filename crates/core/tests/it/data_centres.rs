@@ -58,7 +58,7 @@ fn failure(outcome: Outcome) -> (Cause, Certainty) {
 /// A node that is no replica must not forward the put to a primary replica that forms a local quorum in its own data
 /// centre.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
     for at in 0..12 {
         let mut cluster = cluster();
@@ -220,7 +220,7 @@ fn an_update_with_a_local_quorum_runs_in_its_data_centre_unless_it_rewrites_the_
 
 /// The first fallback in line won't do if it is in another data centre.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_fallback_counts_for_a_replica_of_its_own_data_centre() {
     for at in 0..12 {
         let mut cluster = cluster();
@@ -246,7 +246,7 @@ fn a_fallback_counts_for_a_replica_of_its_own_data_centre() {
 /// The first replica in line must not take a leftover fallback that could count for a later replica of the same data
 /// centre.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_replica_has_one_of_its_own_data_centre_before_others_have_whoever_is_left() {
     for at in 0..12 {
         let mut cluster = cluster();

@@ -182,7 +182,7 @@ fn mixed_cluster(seed: u64, bucket: BucketId) -> Cluster {
 
 /// A strict scan merges every record. Each scan may repair, so each goes first in some cluster.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn digests_give_what_a_merge_of_all_records_gives() {
     for (seed, bucket) in (0..6).flat_map(|seed| [(seed, REDIS), (seed, DEFAULT)]) {
         let mut cluster = mixed_cluster(seed, bucket);
@@ -303,7 +303,7 @@ fn a_range_is_read_by_a_quorum_alone_unless_one_of_those_disagrees() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_silent_replica_delays_only_the_first_of_many_ranges() {
     for silent in 1..3 {
         let mut cluster = quiet_cluster(3, 1);

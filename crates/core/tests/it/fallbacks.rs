@@ -253,7 +253,7 @@ const HINTS: usize = 2_500;
 
 /// Hints that wait for unreachable replicas must not all be scanned every second.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn hints_that_wait_for_other_replicas_are_seldom_looked_at() {
     let mut cluster = Cluster::new(5);
     let (replicas, others) = cluster.preference_list(DEFAULT, "k0");

@@ -93,7 +93,7 @@ fn the_only_replica_says_that_it_was_wiped() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn replicas_that_all_resume_a_rebuild_of_several_pages_get_every_record_that_one_of_them_has() {
     let keys = 900;
     let (mut cluster, replicas) = filled::<3>(2, keys);
@@ -209,7 +209,7 @@ fn a_move_waits_for_an_unreadable_source_that_may_have_the_only_copy_of_a_write(
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_move_whose_sources_all_fail_their_pages_waits_and_deletes_nothing() {
     for has_first_copy in [false, true] {
         let (mut cluster, [source, a, b]) = filled(2, KEYS);

@@ -49,7 +49,7 @@ fn messages_until_answered(cluster: &mut Cluster, id: RequestId) -> usize {
 
 /// If all parts began at once, every other client of every node would wait for all of them.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_small_request_is_answered_between_the_parts_of_a_large_batch() {
     let mut cluster = Cluster::new(3);
     for node in cluster.names.clone() {
@@ -155,7 +155,7 @@ fn walk(cluster: &mut Cluster, want: KeysWant) -> (Vec<String>, usize) {
 
 /// A page must not go on until it has found a key, or until it is given up after five seconds.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_page_over_many_deleted_keys_ends_and_the_next_one_goes_on() {
     for partitions in [1, 16] {
         let mut cluster = Cluster::with_partitions(3, partitions);
@@ -175,7 +175,7 @@ fn a_page_over_many_deleted_keys_ends_and_the_next_one_goes_on() {
 
 /// After a FLUSHDB the walk must not read all that was there.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_was_cleared_is_not_read() {
     let mut cluster = Cluster::new(3);
     let node = cluster.names[0];
@@ -194,7 +194,7 @@ fn what_was_cleared_is_not_read() {
 
 /// The page that reaches it finds nothing to show, and must still advance the cursor.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_walk_gets_past_a_large_hash_that_was_cleared() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let node = cluster.names[0];
@@ -214,7 +214,7 @@ fn a_walk_gets_past_a_large_hash_that_was_cleared() {
 /// If a page ended only where a cursor of SCAN can stand, which is not inside a hash, millions of uncollected fields
 /// would make SCAN, KEYS and DBSIZE run into their deadline.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_walk_gets_past_a_hash_of_many_deleted_fields_page_by_page() {
     for partitions in [1, 16] {
         let mut cluster = Cluster::with_partitions(3, partitions);
@@ -289,7 +289,7 @@ fn update(cluster: &mut Cluster, key: &str, update: Update) -> UpdateReply {
 
 /// Reading its fields eight at a time, to find that none is left, would keep a client waiting for minutes.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_key_whose_large_hash_was_deleted_can_be_used_at_once() {
     let mut cluster = Cluster::new(3);
     set_fields(&mut cluster, "h", 1);

@@ -78,7 +78,7 @@ fn shared(load: f64, nodes: usize, random: &mut Random) -> Vec<(f64, f64)> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_load_that_only_trembles_changes_the_cluster_once_at_most() {
     for (seed, percent) in (5..=100).step_by(5).enumerate() {
         for nodes in [3, 4, 9, 50] {
@@ -105,7 +105,7 @@ fn a_load_that_only_trembles_changes_the_cluster_once_at_most() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn no_step_is_undone_before_the_load_has_fallen_by_a_fifth_or_risen_by_three_quarters() {
     let mut grown = 0;
     let mut shrunk = 0;

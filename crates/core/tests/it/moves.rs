@@ -294,7 +294,7 @@ fn a_hint_for_a_removed_replica_does_not_keep_a_node_from_clearing_out() {
 /// The others no longer name their GC promises for the bucket. If the returning node concluded that their disks are
 /// old, both would give up their replicas and their votes.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_has_missed_the_drop_of_a_bucket_does_not_take_the_others_for_old_disks() {
     let mut cluster = Cluster::with_partitions(3, 1);
     let context = cluster.put(NodeId(1), DEFAULT, "k", "v", None);
@@ -363,7 +363,7 @@ fn a_source_does_not_act_on_a_change_before_its_earlier_writes_are_durable() {
 
 /// The target has no clients yet, so it has to hear of those at the source.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_move_is_slower_only_while_the_clients_of_its_source_wait() {
     let [calm_ms, jammed_ms] = [0, 10_000].map(|delay_us| {
         let (mut cluster, [gives, a, b], takes) = cluster();
@@ -437,7 +437,7 @@ fn an_empty_node_that_was_given_an_old_ring_answers_nothing_alone() {
 
 /// Many new rings a second would raise the clients' tail latency. But the last steps have nothing to wait for.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn beside_clients_the_steps_of_a_move_are_batched_until_all_is_copied() {
     let (mut cluster, [gives, a, b], takes) = cluster();
     for number in 0..1_000 {
@@ -466,7 +466,7 @@ fn beside_clients_the_steps_of_a_move_are_batched_until_all_is_copied() {
 /// If each node's steps were an entry of their own, every node would sync, and build a ring, several times per pacing
 /// interval.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_steps_of_all_nodes_share_one_entry_per_interval() {
     let mut cluster = Cluster::with_partitions(3, 16);
     (0..3).for_each(|_| _ = cluster.join());

@@ -33,7 +33,7 @@ fn boot(cluster: &Cluster, node: NodeId, actor_epoch: u64, pinned: u64, collecte
 /// One replica knows that the disk is old; another one, which holds what the first has missed, does not. What that one
 /// sends must not be removed with the old records, with the replica then counting as complete.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_comes_while_an_old_disk_is_cleared_stays() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = <[NodeId; 3]>::try_from(cluster.names.clone()).expect("three");

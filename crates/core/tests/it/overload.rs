@@ -113,7 +113,7 @@ fn load(cluster: &mut Cluster, puts: usize) -> (usize, usize) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn three_times_the_load_costs_nothing_of_what_can_be_done_and_leaves_nothing_behind() {
     const AT_ONCE: usize = 12;
     let mut cluster = Cluster::new(3);

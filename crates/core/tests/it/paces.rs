@@ -47,7 +47,7 @@ fn a_scrub_that_was_slowed_down_goes_on_at_the_new_rate() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_comparison_that_was_slowed_down_goes_on_at_the_new_rate() {
     let mut cluster = Cluster::new(3);
     let [first, _, behind] = <[_; 3]>::try_from(cluster.names.clone()).expect("three");
@@ -67,7 +67,7 @@ fn a_comparison_that_was_slowed_down_goes_on_at_the_new_rate() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_walk_that_was_slowed_down_goes_on_at_the_new_rate() {
     let mut cluster = Cluster::new(1);
     let node = cluster.names[0];
@@ -85,7 +85,7 @@ fn a_walk_that_was_slowed_down_goes_on_at_the_new_rate() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn hints_that_were_slowed_down_go_on_at_the_new_rate() {
     let mut cluster = Cluster::new(5);
     let (replicas, others) = cluster.preference_list(DEFAULT, "k0");

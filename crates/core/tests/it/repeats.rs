@@ -93,7 +93,7 @@ fn a_put_that_waited_for_the_disk_does_not_undo_a_delete_of_its_repeat() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_was_deleted_after_a_repeat_elsewhere_stays_deleted() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
@@ -109,7 +109,7 @@ fn what_was_deleted_after_a_repeat_elsewhere_stays_deleted() {
 
 /// The replica that stamped first does not know the name that the delete brings.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_delete_at_the_replica_that_stamped_first_deletes_what_the_repeat_wrote() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
@@ -127,7 +127,7 @@ fn a_delete_at_the_replica_that_stamped_first_deletes_what_the_repeat_wrote() {
 
 /// A proxy repeats what was answered and deleted, at a replica that has heard of neither.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_repeat_that_comes_after_the_delete_brings_nothing_back() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
@@ -147,7 +147,7 @@ fn a_repeat_that_comes_after_the_delete_brings_nothing_back() {
 
 /// The replica was away while the key went on being written with ids: more of them than a record remembers in full.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
     let mut cluster = Cluster::new(3);
     for (first, second, key) in pairs(&cluster.names.clone()) {
@@ -171,7 +171,7 @@ fn what_was_deleted_stays_deleted_however_busy_the_key_was_since() {
 /// The replica that stamped was heard only by the fallbacks of the others, and they hand off their hints when all is
 /// over.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_fallbacks_kept_of_the_first_attempt_stays_deleted() {
     let mut cluster = Cluster::new(5);
     let (replicas, fallbacks) = cluster.preference_list(DEFAULT, "k0");

@@ -131,7 +131,7 @@ fn an_update_is_run_by_the_replica_that_is_first_when_it_is_written() {
 /// Updates that are being written at that moment must not end `unknown`, and one that was planned on the new ring must
 /// not fail as unreadable because it was coalesced with an older one.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_update_fails_while_the_primary_changes() {
     let mut cluster = Cluster::with_partitions(4, 1);
     let goals: [&[u32]; 6] = [&[1, 2, 3], &[4, 2, 3], &[2, 3, 4], &[1, 2, 3], &[3, 2, 1], &[2, 1]];

@@ -80,7 +80,7 @@ fn most_held(cluster: &mut Cluster, rate: usize, seconds: usize, live: impl Fn(&
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn keys_that_keep_expiring_level_off() {
     for bucket in [REDIS, DEFAULT] {
         let mut cluster = walked(3);
@@ -95,7 +95,7 @@ fn keys_that_keep_expiring_level_off() {
 
 /// Fields are collected all the time, and a head must wait until none was collected near it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn hashes_that_keep_being_deleted_level_off() {
     let mut cluster = walked(3);
     let most = most_held(&mut cluster, 10, 150, |cluster, key| {
@@ -108,7 +108,7 @@ fn hashes_that_keep_being_deleted_level_off() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn more_records_than_fit_into_a_batch_go_within_a_second_or_two() {
     let mut cluster = walked(1);
     (0..10_000).for_each(|number| remove(&mut cluster, &format!("k{number}")));
@@ -119,7 +119,7 @@ fn more_records_than_fit_into_a_batch_go_within_a_second_or_two() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn live_keys_are_not_scanned_until_some_are_expected_to_have_died() {
     let mut cluster = walked(1);
     for number in 0..50 {
@@ -244,7 +244,7 @@ fn a_deleted_hash_counts_with_its_fields() {
 /// The answers to requests for pins are held back, so that every replica has to drop its oldest pins. Only under the
 /// features of 0.3.0 do so many batches ask at once.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn tombstones_whose_pins_all_replicas_have_dropped_stay_until_a_later_round() {
     const PINS_MAX: usize = 64;
     let mut cluster = Cluster::of_release(features::OF_0_3, 3, 128);

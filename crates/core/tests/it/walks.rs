@@ -55,7 +55,7 @@ fn fields(names: impl Iterator<Item = String>) -> Update {
 
 /// If each page began at the head of the hash again, the record limit would keep the walk from ever getting further.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_hash_of_many_fields_is_walked_to_its_end() {
     let mut cluster = Cluster::new(3);
     for from in (0..10_000).step_by(500) {

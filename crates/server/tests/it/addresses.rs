@@ -15,7 +15,7 @@ fn torc_at(variables: &[(&str, &str)], words: &[&str]) -> Output {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_is_dead_or_frozen_is_passed_over_also_in_the_midst_of_an_export() {
     let mut cluster = Cluster::with_quick_syncs();
     let rows = String::from_iter((0..3_000).map(|at| format!("k{at},v\n")));

@@ -21,7 +21,7 @@ fn are_equal(held: &[Option<String>]) -> bool {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_was_away_gets_what_it_missed_without_any_read() {
     let mut cluster = Cluster::of_three();
     let mut http = cluster[0].http();
@@ -68,7 +68,7 @@ fn a_node_that_was_away_gets_what_it_missed_without_any_read() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_paused_comparison_waits_until_it_is_asked_for() {
     let mut cluster = Cluster::with_quick_syncs();
     cluster[2].kill();

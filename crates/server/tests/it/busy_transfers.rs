@@ -112,7 +112,7 @@ fn wipe_a_node(database: u8) -> (Cluster, Writers) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn under_a_saturating_load_a_join_ends_and_the_status_says_when() {
     let mut cluster = with_few_partitions(3);
     fill(&cluster[0], AVAILABLE, 1_000);
@@ -168,7 +168,7 @@ fn under_a_saturating_load_a_rebuild_ends_and_the_status_says_when() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn under_a_saturating_load_a_snapshot_transfer_ends_and_the_status_says_when() {
     let (cluster, _writers) = wipe_a_node(CONSISTENT);
     eventually("the backlog has the keys and their expiries", WAIT, || {

@@ -81,7 +81,7 @@ fn three_nodes_become_six_and_three_again_and_no_client_notices() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn nothing_moves_until_the_expected_nodes_are_there() {
     let mut cluster = start(3);
     run(&cluster, "cluster apply --expect-nodes 5 --yes");
@@ -97,7 +97,7 @@ fn nothing_moves_until_the_expected_nodes_are_there() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_running_node_is_replaced_by_one_that_has_joined_and_gets_its_capacity() {
     let mut cluster = start(3);
     run(&cluster, "cluster set-capacity n1 3 --yes");
@@ -112,7 +112,7 @@ fn a_running_node_is_replaced_by_one_that_has_joined_and_gets_its_capacity() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn two_nodes_say_that_copies_are_missing_and_refuse_a_quorum_of_three() {
     let cluster = start(2);
     await_status(&cluster, "Bucket default has 2 of 3 copies");
@@ -169,7 +169,7 @@ fn an_abort_undoes_a_leave_and_outlasts_a_restart() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_plan_changes_nothing_and_a_move_tells_its_rate_and_its_end() {
     let cluster = start(4);
     // With an id the next replica takes a write whose first one is starved.
@@ -222,7 +222,7 @@ fn a_node_takes_no_new_huge_pages_while_partitions_move() {
 
 /// A script starts a node and waits at it. The command ended at once, because the node did not listen yet.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_wait_gives_its_node_time_to_start() {
     let mut cluster = start(2);
     cluster[ASKED].stop();
@@ -234,7 +234,7 @@ fn a_wait_gives_its_node_time_to_start() {
 /// The wait asked each node whether it was ready. The others heard of that a second later, and `may-stop` goes by what
 /// they hear.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_next_node_may_stop_as_soon_as_the_wait_for_a_restart_is_over() {
     let mut cluster = start(3);
     for (at, next) in [(0, "n3"), (2, "n1")] {
@@ -247,7 +247,7 @@ fn the_next_node_may_stop_as_soon_as_the_wait_for_a_restart_is_over() {
 
 /// It waited for all of its timeout, though nothing could change the answer.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn may_stop_does_not_wait_for_a_bucket_of_two_copies_or_a_node_that_is_down() {
     let mut cluster = start(3);
     run(&cluster, "bucket create pair --n 2");
@@ -261,7 +261,7 @@ fn may_stop_does_not_wait_for_a_bucket_of_two_copies_or_a_node_that_is_down() {
 
 /// The refusal for a bucket with one copy must not hide what a stop would do to the other buckets.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_lasting_refusal_of_may_stop_names_the_nodes_that_other_quorums_wait_for() {
     let cluster = start(3);
     run(&cluster, "bucket create single --n 1");
@@ -317,7 +317,7 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn without_a_majority_data_are_served_and_changes_wait_for_a_rescue() {
     let mut cluster = start(3);
     let written = Load::start("default", [&cluster[1], &cluster[2]]).finish();
@@ -360,7 +360,7 @@ fn without_a_majority_data_are_served_and_changes_wait_for_a_rescue() {
 
 /// All voters answered, so nothing said why no change was ever decided.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_group_whose_voters_have_lost_their_disks_asks_for_a_rescue() {
     let mut cluster = start(3);
     // Every voter has this decision, and so knows who votes.
@@ -377,7 +377,7 @@ fn a_group_whose_voters_have_lost_their_disks_asks_for_a_rescue() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_nobody_has_heard_since_a_restart_can_be_removed() {
     let mut cluster = start(4);
     // A node is ready before its disk says that its first rebuild is over. A later write makes that durable.
@@ -393,7 +393,7 @@ fn a_node_that_nobody_has_heard_since_a_restart_can_be_removed() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_bucket_is_made_resized_dropped_and_made_again() {
     let cluster = start(4);
     run(&cluster, "bucket create carts --n 1");
@@ -424,7 +424,7 @@ fn a_bucket_is_made_resized_dropped_and_made_again() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn redis_clients_outlast_a_drop_of_their_bucket() {
     let cluster = start(3);
     let mut before = cluster[0].resp();
@@ -443,7 +443,7 @@ fn redis_clients_outlast_a_drop_of_their_bucket() {
 
 /// The node that was asked reached both, so it said `moving` for ever.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_move_says_that_its_target_cannot_reach_its_source() {
     let cluster = start(4);
     cluster[0].admin("transfers", PAUSE);
@@ -456,7 +456,7 @@ fn a_move_says_that_its_target_cannot_reach_its_source() {
 
 /// No node had work that the cut held up. So no line said why the change never ended.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_change_says_that_a_node_cannot_reach_the_leader() {
     let cluster = start(3);
     run(&cluster, "cluster apply --expect-nodes 4 --yes");
@@ -466,7 +466,7 @@ fn a_change_says_that_a_node_cannot_reach_the_leader() {
 
 /// It stayed at "2 partitions to clear out", and gave no reason.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_leaver_says_for_whom_it_keeps_records() {
     let mut cluster = start(5);
     cluster[2].kill();
@@ -483,7 +483,7 @@ fn a_leaver_says_for_whom_it_keeps_records() {
 
 /// The command said that the node had left, and ended with 0. A script would have deleted the only copy next.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_leave_fails_if_its_node_is_removed_before_it_has_handed_over() {
     let mut cluster = start(4);
     (0..3).for_each(|at| cluster[at].admin("transfers", PAUSE));
@@ -514,7 +514,7 @@ fn a_leave_fails_if_its_node_is_removed_before_it_has_handed_over() {
 
 /// It never gave, could not be removed while it ran, and nothing said how to go on.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_source_whose_store_has_failed_is_to_be_stopped_and_replaced() {
     let cluster = start(4);
     cluster[3].faults(r#"{"fsync":"fail"}"#);

@@ -69,7 +69,7 @@ fn replace_and_delete(cluster: &Cluster, node: usize, key: &str) {
 
 /// Each node took the others for ahead, by what it remembered of their clocks, and refused writes for up to 40 s.
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn writes_go_on_and_later_ones_win_also_after_restarts() {
     let (mut cluster, lead) = an_hour_ahead();
     let mut strong = cluster[0].database(1);

@@ -42,7 +42,7 @@ fn sorted(text: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn get_prints_hashes_and_sets_of_every_kind_of_bucket() {
     let cluster = one_node();
     cluster.make_bucket("latest", r#"{"conflict":"lww"}"#);
@@ -98,7 +98,7 @@ fn get_prints_hashes_and_sets_of_every_kind_of_bucket() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn get_prints_lists_sorted_sets_and_streams_in_order() {
     let cluster = one_node();
     let mut client = client_of(&cluster, "strong");
@@ -129,7 +129,7 @@ fn get_prints_lists_sorted_sets_and_streams_in_order() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn get_prints_a_list_that_is_longer_than_a_reply_may_be() {
     let cluster = one_node();
     let mut client = client_of(&cluster, "strong");

@@ -76,7 +76,7 @@ pub fn an_export_of_nothing_says_what_can_be_exported(cluster: &Cluster) {
 
 /// A put reads the key's context first: that read has a quorum of its own.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_put_and_a_delete_say_how_many_answers_their_read_waits_for() {
     let cluster = Cluster::with_quick_syncs();
     cluster[0].faults(r#"{"cut":["n2","n3"]}"#);
@@ -161,7 +161,7 @@ pub fn long_work_answers_in_json(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn exit_codes_tell_refused_from_wrong_usage_from_unknown() {
     let mut cluster = Cluster::start(&Settings::default());
     let code = |words: &[&str]| torc(&cluster, words).status.code();
@@ -316,7 +316,7 @@ fn a_command_without_an_address_names_a_mistyped_variable() {
 
 /// A key coloured the terminal, and began a line of its own in the error.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_key_is_escaped_in_errors_quoted_in_commands_and_exact_in_pipes() {
     let cluster = Cluster::with_quick_syncs();
     let key = "-a\x1b[31m\n\u{9b}\u{202e}b";

@@ -40,7 +40,7 @@ fn await_log(node: &Node, words: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn listed_members_form_one_cluster_and_listed_buckets_are_created_once() {
     let mut cluster = Cluster::configure(&Settings::default());
     (0..3).for_each(|at| list_members(&cluster, at, CARTS));
@@ -80,7 +80,7 @@ fn listed_members_form_one_cluster_and_listed_buckets_are_created_once() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_client_that_lets_more_than_output_bytes_max_pile_up_is_closed() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

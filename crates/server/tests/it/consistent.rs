@@ -67,7 +67,7 @@ fn wipe(node: &mut Node) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
     let mut cluster = start(3);
     let mut count = 0;
@@ -120,7 +120,7 @@ fn a_counter_and_a_lock_outlive_cuts_crashes_and_lost_disks() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
     let mut cluster = start(3);
     let mut count = 0;
@@ -173,7 +173,7 @@ fn a_group_moves_with_the_ring_and_is_rescued_when_its_majority_is_lost() {
 
 /// All nodes answered, so the cluster group seemed able to decide. The rescue left it out, and failed.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn one_rescue_is_enough_when_two_of_three_nodes_are_back_with_empty_disks() {
     let mut cluster = start(3);
     cluster[2].ask("PUT", COUNTER, &[], b"7").expect(204);
@@ -192,7 +192,7 @@ fn one_rescue_is_enough_when_two_of_three_nodes_are_back_with_empty_disks() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
     let cluster = start(1);
     let torc = |line: &str| run(&cluster, 0, line);
@@ -265,7 +265,7 @@ fn the_command_line_writes_under_conditions_and_backs_up_every_type() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_follower_answers_stale_reads_by_itself_while_its_records_are_recent() {
     let mut cluster = start(3);
     run(&cluster, 0, "put strong counter 7");

@@ -49,7 +49,7 @@ fn every_node_counts_and_lists_the_keys_that_are_visible() {
 
 /// As `echo DBSIZE | nc -N` asks. The delay lets the node see the end of the stream while it walks.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_client_that_has_closed_its_sending_side_gets_its_count_and_its_keys() {
     let cluster = Cluster::with_quick_syncs();
     done(&mut cluster[0].resp(), "SET k v");

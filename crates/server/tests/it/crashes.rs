@@ -121,7 +121,7 @@ fn killing_one_node_under_load_fails_nothing_elsewhere_and_loses_nothing() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn killing_all_three_nodes_ten_times_under_load_loses_no_acknowledged_write() {
     const ROUNDS: usize = 10;
     let mut cluster = Cluster::of_three();

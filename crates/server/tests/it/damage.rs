@@ -195,7 +195,7 @@ fn a_node_with_a_damaged_log_names_the_command_that_rebuilds_it_and_the_command_
 
 /// The crate that reads the list of tables ends in a panic on some of these bytes, and a panic would end the process.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_whose_list_of_tables_is_damaged_says_so_and_is_rebuilt_by_the_same_command() {
     let mut cluster = Cluster::of_three();
     let keys: Vec<String> = (0..20).map(|at| format!("/v1/kv/default/k{at}")).collect();
@@ -279,7 +279,7 @@ fn a_single_node_has_nobody_to_rebuild_from_and_says_so() {
 
 /// The damaged table stayed for ever: exports failed, nothing was merged, and in the end the node took no writes.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -345,7 +345,7 @@ fn a_single_node_with_a_damaged_block_salvages_the_rest_and_tells_what_is_lost()
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn operators_pause_bound_and_start_background_work() {
     let cluster = Cluster::of_three();
     for work in ["hints", "anti_entropy", "scrub"] {
@@ -370,7 +370,7 @@ fn operators_pause_bound_and_start_background_work() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_busiest_keys_are_shown() {
     let cluster = Cluster::of_three();
     let mut http = cluster[0].http();

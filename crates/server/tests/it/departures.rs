@@ -108,7 +108,7 @@ fn stop_unnoticed<T>(cluster: &mut Cluster, connect: impl Fn(&Cluster) -> T) -> 
 /// What it was running, and what was on its way to it, was `UNKNOWN` to clients of the others. Later one client of its
 /// own was enough for that: it took all the time that the node has to stop.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_stops_in_order_costs_nobody_an_answer() {
     let took = stop_unnoticed(&mut Cluster::of_three(), |cluster| {
         let mut half_sent = TcpStream::connect(cluster[2].http_address()).expect("the node takes clients");
@@ -147,7 +147,7 @@ fn nor_does_it_cost_those_an_answer_that_are_far_away() {
 
 /// Every client waited five seconds for the first key of that replica that it came upon.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn clients_pass_a_node_that_stands_still_before_it_is_suspected() {
     // On a busy machine the other nodes may stand still too: but not three times in a row.
     assert!((0..3).any(|_| is_passed_in_time()), "it held up its peers' clients");
@@ -173,7 +173,7 @@ fn is_passed_in_time() -> bool {
 
 /// It was given up only when the write had ended, and that took until the silence of the peer was 15 seconds long.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_connection_whose_write_is_stuck_is_made_anew_when_that_is_asked_for() {
     let cluster = Cluster::start(&Settings {
         nodes: 2,

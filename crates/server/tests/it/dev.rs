@@ -28,7 +28,7 @@ fn fails(dir: &Path, base_port: u16) -> Output {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_in_a_directory_is_found_again_with_its_data() {
     let turn = Turn::take();
     let parent = folder();
@@ -72,7 +72,7 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
 
 /// A directory kept its storage without a word, and so lost data that were thought to be on disk.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_directory_keeps_its_storage_and_says_so() {
     let turn = Turn::take();
     let parent = folder();
@@ -89,7 +89,7 @@ fn a_directory_keeps_its_storage_and_says_so() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
     let turn = Turn::take();
     let parent = folder();
@@ -119,7 +119,7 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
 
 /// The advice was to ask the cluster that had just stopped, and a node was said to have died.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_database_without_its_bucket_is_refused_with_the_commands_that_make_it() {
     let turn = Turn::take();
     let mut command = Command::new(TORC);
@@ -132,7 +132,7 @@ fn a_database_without_its_bucket_is_refused_with_the_commands_that_make_it() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with() {
     let turn = Turn::take();
     let parent = folder();
@@ -210,7 +210,7 @@ fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_under_load_stops_cleanly() {
     let turn = Turn::take();
     let parent = folder();
@@ -225,7 +225,7 @@ fn a_cluster_under_load_stops_cleanly() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_killed_node_stays_dead_is_started_by_hand_and_comes_back_by_itself_if_asked() {
     let turn = Turn::take();
     let parent = folder();
@@ -286,7 +286,7 @@ fn names(dir: &Path) -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
     let turn = Turn::take();
     let parent = folder();
@@ -351,7 +351,7 @@ fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_in_memory_forgets_everything_when_it_stops() {
     let turn = Turn::take();
     let parent = folder();
@@ -366,7 +366,7 @@ fn a_cluster_in_memory_forgets_everything_when_it_stops() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key() {
     let turn = Turn::take();
     let parent = folder();
@@ -408,7 +408,7 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
     let turn = Turn::take();
     let parent = folder();

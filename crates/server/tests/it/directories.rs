@@ -34,7 +34,7 @@ fn check(node: &Node) -> Output {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_directory_that_knows_its_cluster_ignores_what_is_configured_for_founding_and_joining() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -141,7 +141,7 @@ fn flip_version(node: &Node) {
 /// A head that could not be read was taken for the mark of a copy that is given up. The node deleted the bucket's
 /// records without a word. After a change of release all nodes would have done so.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_log_of_a_consistent_bucket_that_cannot_be_read_is_refused_and_kept() {
     let mut cluster = Cluster::start(&Settings {
         top: "partitions = 8",

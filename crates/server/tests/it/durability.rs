@@ -18,7 +18,7 @@ fn one_node() -> Cluster {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_write_is_acknowledged_no_sooner_than_its_sync_returns() {
     let cluster = one_node();
     let node = &cluster[0];
@@ -51,7 +51,7 @@ fn a_write_is_acknowledged_no_sooner_than_its_sync_returns() {
 
 /// One disk of three that never syncs holds up nobody; with two of them no quorum of two is acknowledged.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_quorum_waits_for_w_disks_and_not_for_all() {
     let cluster = Cluster::with_quick_syncs();
     let put = |target: &str| cluster[0].ask("PUT", target, &[], b"v").status;
@@ -82,7 +82,7 @@ fn a_failed_sync_is_never_acknowledged() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_failing_disk_of_three_costs_no_acknowledgement_at_quorum() {
     let cluster = Cluster::of_three();
     cluster[2].faults(r#"{"fsync":"fail"}"#);

@@ -161,7 +161,7 @@ fn catches_sigterm(pid: u32) -> bool {
 
 /// The older backup was emptied before the node was even asked.
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn an_export_that_fails_leaves_the_older_file_and_nothing_else() {
     let mut cluster = Cluster::of_three();
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);
@@ -220,7 +220,7 @@ fn an_export_that_fails_leaves_the_older_file_and_nothing_else() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn all_buckets_go_out_and_come_back_with_one_command_each() {
     let cluster = Cluster::of_three();
     for at in 0..300 {
@@ -258,7 +258,7 @@ fn all_buckets_go_out_and_come_back_with_one_command_each() {
 
 /// Every record was taken and none was to be seen: what had cleared the bucket stood above them all.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn what_was_deleted_by_mistake_is_back_after_an_import() {
     let cluster = Cluster::of_three();
     let mut resp = cluster[0].resp();
@@ -286,7 +286,7 @@ fn what_was_deleted_by_mistake_is_back_after_an_import() {
 
 /// The head of a hash says what its fields can't: that an expiry was removed, and that a string was there before.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_second_copy_brings_what_was_changed_since_the_first() {
     let from = Cluster::of_three();
     let to = Cluster::of_three();
@@ -310,7 +310,7 @@ fn a_second_copy_brings_what_was_changed_since_the_first() {
 
 /// One bucket that could not be read left the directory empty, and the error did not say which it was.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_bucket_that_cannot_be_read_is_named_and_the_others_are_exported() {
     let mut cluster = Cluster::start(&Settings {
         buckets: &[("cache", r#"{"n":1}"#), ("later", "{}"), ("pair", r#"{"n":2}"#)],
@@ -376,7 +376,7 @@ fn an_import_of_all_names_the_file_that_is_bad_and_every_bucket_that_is_missing(
 /// The operator had to make each bucket by hand. With one flag wrong, half the backup was imported, and the rest was
 /// called damaged.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_of_all_creates_the_buckets_and_refuses_one_of_another_kind_before_it_begins() {
     let cluster = one_node();
     cluster.make_bucket("bank", r#"{"mode":"consistent","n":5}"#);
@@ -440,7 +440,7 @@ fn refusal(output: &std::process::Output) -> String {
 
 /// A backup that had lost half of its lines was restored with exit code 0.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_backup_that_is_not_whole_imports_nothing_unless_a_part_is_asked_for() {
     let cluster = one_node();
     let folder = folder();
@@ -499,7 +499,7 @@ fn a_backup_that_is_not_whole_imports_nothing_unless_a_part_is_asked_for() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_export_through_a_pipe_proves_itself_in_every_kind_of_bucket() {
     let cluster = one_node();
     for bucket in ["default", "redis", "strong"] {

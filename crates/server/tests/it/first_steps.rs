@@ -22,7 +22,7 @@ fn run(cluster: &Cluster, words: &str) -> Output {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_examples_of_the_help_work_twice() {
     let cluster = one_node();
     let help = done(&run(&cluster, "--help"));
@@ -79,7 +79,7 @@ fn only_a_development_build_says_that_it_is_no_measure_of_speed() {
 
 /// The waits end before the first periodic line is due, which is after five seconds.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn commands_that_wait_name_a_missing_socket_at_once() {
     let cluster = Cluster::configure(&Settings {
         nodes: 1,

@@ -49,7 +49,7 @@ fn is_closed(mut stream: &TcpStream) -> bool {
 
 /// With the last file handle gone, the next flush of the store fails, and the store is out of service until a restart.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn idle_clients_leave_the_store_the_files_that_it_needs() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -73,7 +73,7 @@ fn idle_clients_leave_the_store_the_files_that_it_needs() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn half_sent_commands_and_bodies_hold_no_more_than_all_clients_may() {
     let cluster = one_node("[limits]\nin_flight_bytes_max = \"16MiB\"");
     let node = &cluster[0];
@@ -102,7 +102,7 @@ fn half_sent_commands_and_bodies_hold_no_more_than_all_clients_may() {
 
 /// Each held an answer of its own, whatever the others held.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn long_answers_that_nobody_reads_hold_no_more_than_all_clients_may() {
     let cluster = one_node("[limits]\nin_flight_bytes_max = \"16MiB\"");
     let node = &cluster[0];
@@ -155,7 +155,7 @@ fn long_answers_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
 
 /// The replicas' answers to GET and MGET were counted by nobody until all of them had come.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn large_values_that_many_ask_for_at_once_hold_no_more_than_all_clients_may() {
     let cluster = with_little_memory();
     let node = &cluster[0];
@@ -226,7 +226,7 @@ fn has_answered_in_time(node: &Node, count: usize, command: &[u8]) -> bool {
 
 /// Replies that had not come were counted as if they were half as long as the longest value.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn short_commands_that_wait_for_a_slow_disk_take_no_memory_from_others() {
     let cluster = one_node("");
     let node = &cluster[0];
@@ -243,7 +243,7 @@ fn short_commands_that_wait_for_a_slow_disk_take_no_memory_from_others() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn clients_that_never_read_their_answers_are_let_go() {
     let cluster = one_node("[limits]\nin_flight_bytes_max = \"16MiB\"\ntransfer_seconds_max = 3");
     let node = &cluster[0];

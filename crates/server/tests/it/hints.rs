@@ -41,7 +41,7 @@ fn pending(cluster: &Cluster, node: usize) -> u64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn with_two_of_three_replicas_dead_writes_go_on_and_reach_them_when_they_return() {
     let mut cluster = of_five();
     let (replicas, others) = replicas(&cluster);
@@ -113,7 +113,7 @@ fn with_two_of_three_replicas_dead_writes_go_on_and_reach_them_when_they_return(
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn with_all_replicas_dead_the_others_stamp_and_hand_over() {
     let mut cluster = of_five();
     let (replicas, others) = replicas(&cluster);
@@ -163,7 +163,7 @@ fn with_all_replicas_dead_the_others_stamp_and_hand_over() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn paused_hints_wait_until_a_run_is_asked_for() {
     let mut cluster = of_five();
     let (replicas, others) = replicas(&cluster);

@@ -48,7 +48,7 @@ fn throw(address: &str, bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn malformed_bytes_on_every_port_disturb_no_other_client() {
     let cluster = Cluster::of_three();
     let node = &cluster[0];
@@ -136,7 +136,7 @@ pub fn a_cursor_that_no_page_gave_is_refused_and_the_node_lives(cluster: &Cluste
 
 /// One request once moved the clocks of all nodes to the year 10889, or made a node fetch all its data anew.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn forged_contexts_move_no_clock_and_make_no_node_doubt_itself() {
     let cluster = Cluster::of_three();
     let put = |target: &str, context: &str| cluster[0].ask("PUT", target, &[("torc-context", context)], b"forged");
@@ -199,7 +199,7 @@ pub fn a_wrong_command_is_answered_and_the_connection_goes_on_but_a_protocol_err
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_client_that_reads_nothing_holds_up_nobody() {
     let cluster = Cluster::with_quick_syncs();
     let mut resp = cluster[0].resp();
@@ -224,7 +224,7 @@ fn a_client_that_reads_nothing_holds_up_nobody() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn one_connection_too_many_is_told_so() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

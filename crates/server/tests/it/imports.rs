@@ -5,7 +5,7 @@ use crate::harness::{Cluster, Reply, Settings, done, torc, torc_with};
 const KEYS: usize = 2_000;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_takes_far_fewer_requests_than_it_has_lines() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

@@ -57,7 +57,7 @@ fn remove(cluster: &Cluster, name: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn founders_wait_for_one_another_and_say_for_whom() {
     let mut cluster = Cluster::configure(&small(3));
     cluster[0].start();
@@ -81,7 +81,7 @@ fn founders_wait_for_one_another_and_say_for_whom() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_lone_founder_is_joined_by_two_and_can_rebuild_from_them_without_join() {
     let mut cluster = written(1);
     cluster.add().start();
@@ -105,7 +105,7 @@ fn a_lone_founder_is_joined_by_two_and_can_rebuild_from_them_without_join() {
 
 /// It stayed a cluster of its own without a word, and took writes that the others never saw.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_has_founded_alone_says_that_its_join_has_no_effect() {
     let mut cluster = Cluster::configure(&small(2));
     let own = cluster[0].peer_address();
@@ -143,7 +143,7 @@ fn a_node_that_has_founded_alone_says_that_its_join_has_no_effect() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_wiped_first_node_founds_no_second_cluster() {
     let mut cluster = written(3);
     cluster.stop_all();
@@ -157,7 +157,7 @@ fn a_wiped_first_node_founds_no_second_cluster() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_does_not_fit_is_told_why_and_is_no_member() {
     let mut cluster = Cluster::start(&small(1));
     let node = cluster.add();
@@ -183,7 +183,7 @@ fn a_node_that_does_not_fit_is_told_why_and_is_no_member() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_at_another_address_is_found_there() {
     let mut cluster = written(3);
     cluster[1].stop();
@@ -202,7 +202,7 @@ fn a_node_at_another_address_is_found_there() {
 
 /// A node was moved, and its old machine started again. The two took the links from one another many times a second.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_second_process_of_a_member_is_kept_out_while_the_first_is_connected() {
     let mut cluster = written(3);
     cluster[0].stop();
@@ -230,7 +230,7 @@ fn a_second_process_of_a_member_is_kept_out_while_the_first_is_connected() {
 
 /// Only the node that was called looked at the version. So the first node of an upgrade linked to any older one.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_does_not_believe_the_reply_of_a_release_that_is_too_old() {
     let mut cluster = Cluster::configure(&small(2));
     let listener = std::net::TcpListener::bind(cluster[0].peer_address()).expect("a port of this test");
@@ -256,7 +256,7 @@ fn a_node_does_not_believe_the_reply_of_a_release_that_is_too_old() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_removed_node_that_returns_is_told_why_and_can_join_as_a_new_member() {
     let mut cluster = written(4);
     let id = cluster[0].members("id")[3].clone();
@@ -280,7 +280,7 @@ fn a_removed_node_that_returns_is_told_why_and_can_join_as_a_new_member() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_is_removed_while_it_is_cut_off_ends_once_it_hears_the_others() {
     let mut cluster = Cluster::start(&small(4));
     cluster[3].faults(r#"{"cut":["n1","n2","n3"]}"#);
@@ -292,7 +292,7 @@ fn a_node_that_is_removed_while_it_is_cut_off_ends_once_it_hears_the_others() {
 
 /// The others dropped their links to it while it still took requests: those failed, or were left in doubt.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_leaves_answers_every_request_that_it_takes_and_ends_with_0() {
     let mut cluster = Cluster::start(&small(4));
     let clients: Vec<_> = (0..4)
@@ -315,7 +315,7 @@ fn a_node_that_leaves_answers_every_request_that_it_takes_and_ends_with_0() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_leaver_whose_removal_is_not_decided_takes_clients_again() {
     let mut cluster = Cluster::start(&small(4));
     done(&torc(&cluster, &["cluster", "leave", "n4", "--yes", "--no-wait"]));
@@ -329,7 +329,7 @@ fn a_leaver_whose_removal_is_not_decided_takes_clients_again() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_knows_no_present_member_catches_up() {
     let mut cluster = Cluster::start(&small(2));
     // Then two nodes are enough, and n1 may leave.
@@ -365,7 +365,7 @@ fn say(node: &Node, frame: &[u8]) -> Option<Frame> {
 
 /// 64 sockets that said nothing took all places for callers. Members and joining nodes were closed unheard.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn sockets_that_say_nothing_keep_no_caller_out() {
     let mut cluster = Cluster::configure(&small(2));
     let hello = Hello {
@@ -403,7 +403,7 @@ fn sockets_that_say_nothing_keep_no_caller_out() {
 
 /// This caller knows more than an outsider would: the cluster has no secret, so it can get a true snapshot to forge.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
     let mut cluster = Cluster::start(&small(2));
     cluster[1].stop();
@@ -460,7 +460,7 @@ fn a_caller_cannot_end_a_node_by_saying_that_it_was_removed() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn open_redis_connections_of_every_shard_see_buckets_come_and_go() {
     let cluster = Cluster::start(&small(2));
     let mut connections = [cluster[0].resp(), cluster[1].resp()];

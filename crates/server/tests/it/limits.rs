@@ -97,7 +97,7 @@ pub fn keys_up_to_their_limits_are_kept_and_one_byte_more_is_refused_by_name(clu
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn keys_of_any_bytes_are_keys() {
     let cluster = Cluster::of_three();
     let mut keys: Vec<Vec<u8>> = (0..=255).map(|byte| vec![byte]).collect();

@@ -26,7 +26,7 @@ fn await_belief(at: &Node, of: &str, wanted: &[&str], at_most_s: u64) {
 
 /// One cluster for all of it: most of the time goes by until the detector has seen some intervals.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_others_notice_who_is_deafened_stands_still_or_is_killed_and_who_comes_back() {
     let mut cluster = Cluster::with_quick_syncs();
     for at in &cluster.nodes {

@@ -43,7 +43,7 @@ fn a_second_load_replaces_the_first_in_every_kind_of_bucket() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_rest_of_a_row_becomes_json_or_a_hash_that_replaces_its_key() {
     let cluster = Cluster::with_quick_syncs();
     let table = "id;zip;left\n7;007;1000\n8;;\n";
@@ -77,7 +77,7 @@ fn the_rest_of_a_row_becomes_json_or_a_hash_that_replaces_its_key() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_bad_line_or_a_key_with_two_values_loads_nothing() {
     let cluster = Cluster::with_quick_syncs();
     let good = format!(
@@ -141,7 +141,7 @@ fn dump() -> Vec<u8> {
 
 /// Libraries went only into the databases that had keys.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn every_consistent_database_gets_the_functions_of_a_dump() {
     let cluster = one_node();
     let told = done(&torc_with(&cluster, 0, &["load", "-", "--json"], &dump()));
@@ -199,7 +199,7 @@ fn an_append_only_folder_is_loaded_whole_and_once_or_not_at_all() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn functions_go_only_where_the_user_may_import() {
     let cluster = Cluster::secured(&Settings {
         nodes: 1,
@@ -220,7 +220,7 @@ fn functions_go_only_where_the_user_may_import() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_flush_of_functions_spares_those_that_a_bucket_had() {
     let cluster = one_node();
     let mut other = cluster[0].database(7);

@@ -12,7 +12,7 @@ use crate::harness::{Cluster, Settings, eventually, make_fifo};
 
 /// SIGHUP ended the node, and uncleanly.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_hangup_opens_the_log_anew_and_ends_nothing() {
     for target in ["file", "stderr"] {
         let cluster = Cluster::start(&Settings {
@@ -59,7 +59,7 @@ fn a_log_without_space_ends_nothing() {
 
 /// The node stood still at its next line.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_reader_of_the_log_that_stalls_keeps_the_node_neither_from_serving_nor_from_stopping() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -87,7 +87,7 @@ fn a_reader_of_the_log_that_stalls_keeps_the_node_neither_from_serving_nor_from_
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn text_from_outside_stays_within_its_line_of_the_log() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,

@@ -54,7 +54,7 @@ fn holdings(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_machine_may_stop_and_leaves_as_a_whole() {
     // The first node names no machine, and the second shares it by the node's name.
     let cluster = start(&["", "n1", "b", "b", "c"]);
@@ -106,7 +106,7 @@ fn a_machine_may_stop_and_leaves_as_a_whole() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_member_that_is_given_a_machine_hands_over_what_its_neighbour_holds_too() {
     let mut cluster = start(&[""; 4]);
     assert_eq!(holdings(&cluster), [12; 4]);
@@ -118,7 +118,7 @@ fn a_member_that_is_given_a_machine_hands_over_what_its_neighbour_holds_too() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_others_stay_ready_without_the_machine_that_has_half_of_the_nodes() {
     let mut cluster = start(&["a", "b", "c", "c"]);
     done(&run(&cluster, "cluster may-stop --machine c --timeout 120"));

@@ -85,7 +85,7 @@ fn a_binary_client_over_the_connection_limit_gets_a_binary_refusal() {
 
 /// The `set` that shows a key was taken for an ordinary one, and stored the key where every client could read it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_text_client_authenticates_although_anonymous_clients_are_allowed() {
     let mut cluster = Cluster::secured(&Settings {
         nodes: 1,
@@ -184,7 +184,7 @@ fn first_set(node: &Node, value: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_key_with_a_typo_is_no_item_but_a_digest_in_its_place_is() {
     let (cluster, _) = with_anonymous_clients();
     let key = "0123456789abcdef".repeat(4);
@@ -219,7 +219,7 @@ fn a_key_with_a_typo_is_no_item_but_a_digest_in_its_place_is() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_first_set_counts_as_one_wrong_key_at_most() {
     let (cluster, key) = with_anonymous_clients();
     let digest = "5e".repeat(32);
@@ -243,7 +243,7 @@ fn a_first_set_counts_as_one_wrong_key_at_most() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_port_opens_by_a_setting_and_serves_users_by_their_grants() {
     let mut cluster = Cluster::secured(&Settings {
         nodes: 1,

@@ -104,7 +104,7 @@ fn expressions() -> Vec<(String, String)> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn every_metric_and_label_of_the_alerts_and_the_dashboard_exists() {
     let cluster = Cluster::secured(&Settings::default());
     cluster[0].ask("PUT", "/v1/kv/default/k", &[], b"v").expect(204);

@@ -3,7 +3,7 @@
 use crate::harness::{Cluster, Settings, done, torc};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_new_cluster_logs_nothing_alarming() {
     for nodes in [1, 3] {
         let cluster = Cluster::start(&Settings {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::harness::{Cluster, Settings, SmallDisk, done, eventually, torc};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
     let cluster = Cluster::of_three();
     let first = cluster[0].ask("PUT", "/v1/kv/default/k?w=3", &[], b"v").expect(204);
@@ -50,7 +50,7 @@ fn one_full_disk_of_three_costs_no_write_and_three_refuse_by_name_but_delete() {
 /// settings of a configuration that says nothing, the store once failed on all nodes before any of them refused a
 /// write.
 #[test]
-#[ignore = "needs root: cargo xtask ci tests"]
+#[ignore = "needs root, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_small_disk_that_is_full_refuses_writes_and_takes_them_again_and_loses_nothing() {
     let Some(disk) = SmallDisk::mount(1_024) else { return };
     println!("on {}", disk.kind);

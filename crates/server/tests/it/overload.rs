@@ -91,7 +91,7 @@ fn shed(cluster: &Cluster) -> u64 {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn under_overload_each_request_is_done_or_refused_and_afterwards_all_are_done() {
     let cluster = Cluster::of_three();
     cluster.nodes.iter().for_each(|node| node.faults(&faults(SYNC_MS)));

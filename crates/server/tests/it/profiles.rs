@@ -53,7 +53,7 @@ fn write(cluster: &Cluster, name: &str, text: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_saved_profile_reaches_every_member_and_a_revocation_names_those_that_are_away() {
     let mut cluster = Cluster::secured(&Settings::default());
     run(&cluster, "cluster wait");
@@ -91,7 +91,7 @@ fn a_saved_profile_reaches_every_member_and_a_revocation_names_those_that_are_aw
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_leaves_by_its_own_socket_says_that_it_has_left() {
     let cluster = Cluster::secured(&Settings {
         nodes: 4,
@@ -103,7 +103,7 @@ fn a_node_that_leaves_by_its_own_socket_says_that_it_has_left() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn the_grant_of_a_bucket_is_enough_for_every_command_about_its_records() {
     let cluster = one_node();
     write(&cluster, "rows.csv", "id,name\n1,Ana\n2,Bo\n");
@@ -135,7 +135,7 @@ fn the_grant_of_a_bucket_is_enough_for_every_command_about_its_records() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn keys_and_grants_are_added_and_revoked_and_no_profile_is_left_without_a_user() {
     let cluster = one_node();
     write(&cluster, "password", "\u{feff}the old password of the shop\r\n");
@@ -168,7 +168,7 @@ fn keys_and_grants_are_added_and_revoked_and_no_profile_is_left_without_a_user()
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_profile_acts_as_admin_only_if_the_flag_names_the_socket() {
     let cluster = one_node();
     let key = cluster.create_user("ana", &["read:default"]);
@@ -195,7 +195,7 @@ fn a_profile_acts_as_admin_only_if_the_flag_names_the_socket() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_configuration_finds_its_node_before_and_after_the_restart_that_gives_it_a_token() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -215,7 +215,7 @@ fn the_configuration_finds_its_node_before_and_after_the_restart_that_gives_it_a
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn whatever_keeps_a_command_out_is_named_with_its_cure() {
     let cluster = one_node();
     let address = cluster[0].http_address();
@@ -268,7 +268,7 @@ fn whatever_keeps_a_command_out_is_named_with_its_cure() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_running_cluster_is_secured_at_the_socket_and_then_tells_who_lacks_a_key() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 2,

@@ -4,7 +4,7 @@ use crate::harness::{Cluster, eventually};
 use std::time::Duration;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn with_a_node_down_a_strict_write_to_all_is_refused_and_one_answers() {
     let mut cluster = Cluster::of_three();
     cluster[0].ask("PUT", "/v1/kv/default/k?w=3", &[], b"v").expect(204);
@@ -44,7 +44,7 @@ fn with_a_node_down_a_strict_write_to_all_is_refused_and_one_answers() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_write_to_a_cut_off_node_becomes_a_sibling_after_healing() {
     let cluster = Cluster::with_quick_syncs();
     let first = cluster[0]
@@ -83,7 +83,7 @@ fn a_write_to_a_cut_off_node_becomes_a_sibling_after_healing() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cut_off_node_answers_in_time_and_says_that_the_outcome_is_unknown() {
     let cluster = Cluster::with_quick_syncs();
     cluster[0].faults(r#"{"cut":["n2","n3"]}"#);

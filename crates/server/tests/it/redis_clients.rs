@@ -26,7 +26,7 @@ fn python() -> PathBuf {
 }
 
 #[test]
-#[ignore = "needs redis-tools: cargo xtask ci tests"]
+#[ignore = "needs redis-tools, and an optimised build: cargo xtask ci optimised-tests"]
 fn redis_cli_writes_at_one_node_and_reads_at_another() {
     let cluster = Cluster::of_three();
     let cli = |node: usize, words: &[&str]| {
@@ -54,7 +54,7 @@ fn redis_cli_writes_at_one_node_and_reads_at_another() {
 }
 
 #[test]
-#[ignore = "needs redis-tools: cargo xtask ci tests"]
+#[ignore = "needs redis-tools, and an optimised build: cargo xtask ci optimised-tests"]
 fn the_help_of_redis_cli_shows_arguments() {
     let cluster = Cluster::of_three();
     let port = port(&cluster[0]);
@@ -147,7 +147,7 @@ print("done")
 "#;
 
 #[test]
-#[ignore = "needs Python: cargo xtask ci tests"]
+#[ignore = "needs Python, and an optimised build: cargo xtask ci optimised-tests"]
 fn redis_py_works_in_both_protocols_with_its_pipelines() {
     let cluster = Cluster::of_three();
     let python = python();

@@ -12,7 +12,7 @@ fn await_answer(client: &mut Resp, command: &str, expected: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn subscribers_and_connections_of_all_nodes_are_counted_while_they_are_there() {
     let mut cluster = Cluster::of_three();
     let subscribe = |at: usize, command: &str| {
@@ -40,7 +40,7 @@ fn subscribers_and_connections_of_all_nodes_are_counted_while_they_are_there() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn info_shows_the_keys_of_every_database() {
     let cluster = Cluster::of_three();
     for number in [0, 1, 7] {

@@ -49,7 +49,7 @@ fn a_cluster_that_is_founded_for_redis_has_sixteen_separate_consistent_databases
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn by_default_database_0_is_available_and_a_shared_bucket_is_warned_of() {
     let cluster = Cluster::of_three();
     let refused = cluster[0].resp().call("INCR n").text();
@@ -93,7 +93,7 @@ fn flushing_all(nodes: u16) -> Cluster {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn flushall_empties_every_database_if_the_operator_says_so_and_never_answers_ok_for_less() {
     let mut cluster = flushing_all(3);
     cluster.split_strong(2);
@@ -125,7 +125,7 @@ fn flushall_empties_every_database_if_the_operator_says_so_and_never_answers_ok_
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn flushall_of_all_databases_is_refused_whole_where_it_cannot_be_done_whole() {
     let cluster = flushing_all(1);
     let mut clients = [0, 1].map(|number| cluster[0].database(number));

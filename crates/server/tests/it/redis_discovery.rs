@@ -29,7 +29,7 @@ fn primary_of(cluster: &Cluster, nodes: &[usize]) -> usize {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn sentinel_and_cluster_name_the_leader_and_then_its_successor() {
     let mut cluster = Cluster::start(&Settings {
         top: "redis_cluster = true",
@@ -63,7 +63,7 @@ fn sentinel_and_cluster_name_the_leader_and_then_its_successor() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_without_a_majority_fails_its_health_check_and_answers_before_clients_give_up() {
     let cluster = Cluster::start(&Settings {
         top: "client_advertise = \"redis.example.com:6376\"",
@@ -99,7 +99,7 @@ fn a_node_without_a_majority_fails_its_health_check_and_answers_before_clients_g
 
 /// HTTP keeps such a node in service, for the sake of available buckets.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_data_centre_that_is_cut_off_sends_the_clients_of_consistent_databases_away() {
     let mut cluster = Cluster::configure(&Settings {
         top: "redis = \"consistent\"",
@@ -162,7 +162,7 @@ fn only_go_redis_is_redirected_when(cluster: &mut Cluster, goes: impl FnOnce(&mu
 
 /// A plain go-redis client looks like a cluster client at the same address, and would fail on MOVED.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn by_default_no_client_is_redirected() {
     let mut cluster = Cluster::start(&Settings {
         top: "redis_cluster = true",
@@ -180,7 +180,7 @@ fn by_default_no_client_is_redirected() {
 
 /// Without a redirection, go-redis reads the topology again only when it has used up its attempts at the closed port.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_redirects_go_redis_before_it_stops_or_leaves() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 4,

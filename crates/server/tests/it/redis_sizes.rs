@@ -26,7 +26,7 @@ fn get_in_one_pipeline(client: &mut Resp, count: usize) -> Vec<Reply> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_pipeline_that_is_sent_whole_is_answered_whole() {
     let cluster = cluster_with(1, "memory_max = \"1GiB\"");
     for number in [0, 1] {
@@ -37,7 +37,7 @@ fn a_pipeline_that_is_sent_whole_is_answered_whole() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_pipeline_beyond_the_memory_ends_in_errors_that_name_the_limit() {
     let cluster = cluster_with(1, "memory_max = \"32MiB\"");
     let replies = get_in_one_pipeline(&mut cluster[0].resp(), 75_000);
@@ -89,7 +89,7 @@ fn a_transaction_takes_32_mib_of_commands_and_gives_64_mib_of_replies() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_value_above_the_limit_is_refused_by_its_name_and_the_connection_stays() {
     let cluster = cluster_with(1, "");
     for (number, limit) in [(0, 1 << 20), (1, 1 << 20), (2, 8 << 20)] {

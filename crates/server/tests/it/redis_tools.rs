@@ -11,7 +11,7 @@ fn heard(client: &mut Resp) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_cached_key_is_invalidated_by_a_write_at_any_node_and_by_the_loss_of_the_majority() {
     let mut cluster = Cluster::of_three();
     let mut listener = cluster[0].resp();
@@ -34,7 +34,7 @@ fn a_cached_key_is_invalidated_by_a_write_at_any_node_and_by_the_loss_of_the_maj
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn keyspace_notifications_reach_every_node_and_outlast_a_restart() {
     let mut cluster = Cluster::of_three();
     assert!(
@@ -67,7 +67,7 @@ fn keyspace_notifications_reach_every_node_and_outlast_a_restart() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_client_of_any_node_is_unblocked_and_killed() {
     let cluster = Cluster::of_three();
     let mut operator = cluster[0].database(1);
@@ -114,7 +114,7 @@ fn a_client_of_any_node_is_unblocked_and_killed() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn keys_move_between_databases_and_servers_and_databases_swap() {
     let cluster = Cluster::of_three();
     let mut client = cluster[0].database(1);
@@ -236,7 +236,7 @@ fn monitor_shows_each_command_of_every_thread_once_until_reset() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_monitor_that_does_not_read_is_closed_and_holds_up_nobody() {
     let cluster = one_node();
     let mut monitor = cluster[0].resp();
@@ -270,7 +270,7 @@ fn an_open_node_has_one_user_and_no_modules() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_script_sees_its_leader_and_the_subscribers_of_all_nodes_and_stays_in_its_database() {
     let cluster = Cluster::of_three();
     let _listeners = [0, 1, 2].map(|at| {

@@ -44,7 +44,7 @@ fn stop_under_busy_workers(node: &mut Node, producer: &mut Resp) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn waiting_clients_are_served_from_any_node_and_those_that_left_take_nothing() {
     let mut cluster = Cluster::of_three();
     let mut producer = cluster[2].database(1);
@@ -118,7 +118,7 @@ fn by_default_a_quiet_client_has_no_timeout_and_is_probed_by_keepalive() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn waiting_is_not_idling_but_a_subscriber_must_read() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -142,7 +142,7 @@ fn waiting_is_not_idling_but_a_subscriber_must_read() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -172,7 +172,7 @@ fn a_client_that_has_sent_all_gets_its_replies_and_costly_messages_come_in_order
 
 /// A script's messages were slow to match. A subscriber of another channel waited eleven seconds behind them.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn messages_that_have_waited_for_too_much_matching_reach_channels_without_it() {
     const COUNT: usize = 15_000;
     let cluster = Cluster::start(&Settings {
@@ -231,7 +231,7 @@ fn subscribers_left(client: &mut Resp) -> i64 {
 
 /// One message woke all its subscribers, and each copied and wrote mebibytes before any other client was heard.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
     let (cluster, _deaf) = with_deaf_subscribers();
     let mut publisher = cluster[0].resp();
@@ -251,7 +251,7 @@ fn other_clients_are_answered_between_the_subscribers_of_a_long_message() {
 /// Messages of scripts and other nodes came as fast as they could, while subscribers that read well waited for their
 /// turn. These fell behind and were closed.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() {
     let (cluster, _deaf) = with_deaf_subscribers();
     let mut late = cluster[0].database(1);
@@ -268,7 +268,7 @@ fn messages_of_scripts_wait_for_the_subscribers_of_a_long_message_before_them() 
 
 /// Each of them took a whole turn for every message, and did nothing in it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn subscribers_that_do_not_read_hold_up_no_other() {
     let cluster = Cluster::start(&Settings {
         nodes: 1,

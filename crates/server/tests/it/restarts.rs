@@ -140,7 +140,7 @@ fn nodes_that_are_restarted_one_after_another_cost_no_request() {
 
 /// A node that had just started took writes that the others refused: it did not know yet whether they would take them.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_first_clients_of_nodes_that_start_are_never_left_in_doubt() {
     let mut cluster = Cluster::of_three();
     for round in 0..3 {
@@ -189,7 +189,7 @@ fn first_writes(address: &str, key: &str) -> Vec<String> {
 
 /// A node served clients before it had called its peers. It told the first of them that not enough nodes were there.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_first_client_of_a_restarted_node_is_served() {
     let mut cluster = Cluster::with_quick_syncs();
     // A busy machine may make any start too slow.
@@ -210,7 +210,7 @@ fn the_first_client_of_a_restarted_node_is_served() {
 /// A node closed idle connections at once. A command that crossed the close was lost, and redis-py does not resend one
 /// when it came through Sentinel. Ruby's client writes a pipeline in pieces, and does not resend the rest of one.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_stops_answers_the_pipeline_that_is_on_its_way_and_no_later_one() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,

@@ -7,7 +7,7 @@ use crate::harness::{Cluster, Settings, eventually};
 const ID: (&str, &str) = ("torc-request-id", "order-1");
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_repeated_write_is_answered_as_the_first_time_at_any_node_and_after_a_restart() {
     let mut cluster = Cluster::of_three();
     let target = "/v1/kv/default/order?w=3";
@@ -63,7 +63,7 @@ pub fn an_id_stands_for_one_value_of_one_key(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_log_says_whose_slow_request_it_was_and_of_which_key() {
     for top in ["slow_ms = 50\nshards = 1", "slow_ms = 50\nshards = 2"] {
         let cluster = Cluster::start(&Settings {

@@ -11,7 +11,7 @@ const SETTINGS: &str = "partitions = 16\nlog = 'file'\n[scaling]\ngrow_after_sec
                         shrink_after_seconds = 3\nbusy_percent_max = 40\ndisk_percent_max = 100\n";
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_grows_under_load_and_shrinks_without_it() {
     let turn = Turn::take();
     let parent = tempfile::tempdir_in(usual_disk()).expect("a directory");

@@ -34,7 +34,7 @@ fn await_pass_in_time(node: &Node) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_pass_ends_within_its_period_beside_a_client_and_after_a_crash() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,

@@ -48,7 +48,7 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, std::time::SystemTime> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_token_is_private_and_never_overwritten() {
     let dir = folder();
     let file = dir.path().join("token");
@@ -65,7 +65,7 @@ fn a_token_is_private_and_never_overwritten() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn completions_and_man_pages_know_the_commands() {
     let dir = folder();
     for shell in ["bash", "zsh", "fish"] {
@@ -84,7 +84,7 @@ fn completions_and_man_pages_know_the_commands() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
     let turn = Turn::take();
     let dir = folder();
@@ -134,7 +134,7 @@ fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_mistake_is_named_before_anything_is_made() {
     let dir = folder();
     std::fs::write(dir.path().join("short"), "hunter2\n").expect("written");
@@ -174,7 +174,7 @@ fn a_mistake_is_named_before_anything_is_made() {
 
 /// The unit hides /home, and a node does not start without a file that its configuration names.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_configuration_is_written_that_needs_a_home_folder() {
     let dir = folder();
     let root = dir.path();
@@ -210,7 +210,7 @@ fn no_configuration_is_written_that_needs_a_home_folder() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn another_data_directory_is_opened_to_the_packaged_unit() {
     let dir = folder();
     let root = dir.path().join("root");
@@ -227,7 +227,7 @@ fn another_data_directory_is_opened_to_the_packaged_unit() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_with_another_data_directory_starts_by_hand_and_gets_no_new_token_once_it_has_data() {
     let turn = Turn::take();
     let dir = folder();

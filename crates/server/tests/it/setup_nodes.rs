@@ -38,7 +38,7 @@ fn memory_mib(root: &Path, suffix: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_nodes_of_a_machine_form_a_cluster() {
     let turn = Turn::take();
     let dir = folder();
@@ -69,7 +69,7 @@ fn the_nodes_of_a_machine_form_a_cluster() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_larger_number_adds_nodes_with_the_settings_of_the_first() {
     let dir = folder();
     let root = dir.path();
@@ -115,7 +115,7 @@ fn a_larger_number_adds_nodes_with_the_settings_of_the_first() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_mistake_in_any_node_is_named_before_anything_is_made() {
     let dir = folder();
     for (flags, told) in [
@@ -130,7 +130,7 @@ fn a_mistake_in_any_node_is_named_before_anything_is_made() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn each_node_of_a_machine_gets_etcd_ports_of_its_own() {
     let dir = folder();
     let root = dir.path();

@@ -30,7 +30,7 @@ fn open_by_shard(node: &Node) -> Vec<f64> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn connections_are_spread_over_the_shards_and_each_sees_what_others_wrote() {
     for nodes in [1, 3] {
         let cluster = with_three_shards(nodes, "");
@@ -103,7 +103,7 @@ fn replies_of_a_pipeline_come_in_order_through_any_shard() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_limit_of_connections_holds_for_all_shards_together() {
     let cluster = with_three_shards(1, "[limits]\nconnections_max = 5\nidle_seconds_max = 5");
     // The connection that asked whether the node is ready may not have ended yet.
@@ -130,7 +130,7 @@ fn a_limit_of_connections_holds_for_all_shards_together() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_was_asked_before_a_stop_is_answered_on_every_shard() {
     let mut cluster = with_three_shards(1, "");
     let mut clients: Vec<Resp> = (0..20).map(|_| cluster[0].resp()).collect();
@@ -159,7 +159,7 @@ fn what_was_asked_before_a_stop_is_answered_on_every_shard() {
 
 /// Each of them is begun when the one before is answered, and the node reads a part of them at a time.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_client_knows_which_of_its_commands_a_stopped_node_has_run() {
     for shards in ["shards = 1", "shards = 3"] {
         let mut cluster = Cluster::start(&Settings {
@@ -199,7 +199,7 @@ fn a_client_knows_which_of_its_commands_a_stopped_node_has_run() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_of_several_shards_stops_cleanly_under_load_and_keeps_what_it_acknowledged() {
     const WRITERS: usize = 12;
     let mut cluster = with_three_shards(1, "");

@@ -52,7 +52,7 @@ fn refused(cluster: &Cluster, words: &str, cause: &str) {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn every_command_names_the_port_that_it_was_given_by_mistake() {
     let cluster = one_node();
     let node = &cluster[0];
@@ -84,7 +84,7 @@ fn every_command_names_the_port_that_it_was_given_by_mistake() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_ports_of_a_secured_node_are_named_with_tls_and_without() {
     let cluster = Cluster::secured(&Settings {
         nodes: 1,
@@ -130,7 +130,7 @@ fn a_table_is_told_from_a_bucket() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn files_of_redis_that_cannot_be_loaded_are_named() {
     let cluster = one_node();
     let mut of_database_20 = RDB.to_vec();
@@ -148,7 +148,7 @@ fn files_of_redis_that_cannot_be_loaded_are_named() {
 
 /// `put` read all of its input into memory, and `load` copied it to the disk before it looked at it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn endless_input_is_refused() {
     let cluster = one_node();
     for (words, cause) in [
@@ -216,7 +216,7 @@ fn version_is_a_command_and_a_synonym_gets_a_suggestion() {
 
 /// The commands chose the node's TCP port while its socket was not there, and kept to it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn commands_that_wait_find_the_socket_of_a_node_that_starts_later() {
     let mut cluster = Cluster::configure(&Settings {
         nodes: 1,

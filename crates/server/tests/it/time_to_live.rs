@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::harness::{Cluster, Node, Reply, Settings, eventually};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_value_is_gone_at_every_node_once_its_time_is_over_and_stays_gone() {
     let mut cluster = Cluster::of_three();
     for bucket in ["default", "redis"] {
@@ -51,7 +51,7 @@ fn a_value_is_gone_at_every_node_once_its_time_is_over_and_stays_gone() {
 /// If the node let others stamp but counted times to live from its own clock, values would expire before they are
 /// acknowledged.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_whose_clock_is_an_hour_behind_counts_from_its_peers_time() {
     let mut cluster = Cluster::configure(&Settings::default());
     let file = std::fs::read_to_string(&cluster[1].config).expect("its configuration");

@@ -40,7 +40,7 @@ fn tombstone_gc(cluster: &Cluster, node: usize) -> Value {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn what_is_deleted_or_expired_is_forgotten_by_all_replicas_and_what_lives_is_not() {
     let mut cluster = Cluster::of_three();
     make_quick(&cluster, 3);
@@ -110,7 +110,7 @@ fn what_is_deleted_or_expired_is_forgotten_by_all_replicas_and_what_lives_is_not
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn an_old_backup_of_a_node_does_not_bring_back_what_all_replicas_have_forgotten() {
     let mut cluster = Cluster::of_three();
     // The backup of the third node must have it.

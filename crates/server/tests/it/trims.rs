@@ -21,7 +21,7 @@ fn bytes(redis: &mut Resp) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn trims_of_a_list_a_sorted_set_and_a_stream_outlast_their_leader_and_free_their_space() {
     let mut cluster = Cluster::with_quick_syncs();
     // Only a bucket with a size counts its bytes.

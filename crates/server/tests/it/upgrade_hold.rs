@@ -65,7 +65,7 @@ fn only_finalize_ends_the_hold_of_the_setting_and_then_no_hold_is_taken() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_hold_outlasts_a_wiped_disk_and_a_join_and_its_end_waits_for_a_node_that_is_down() {
     let mut cluster = Cluster::start(&held(3));
     cluster.nodes.iter().for_each(await_recorded_hold);
@@ -98,7 +98,7 @@ fn a_hold_outlasts_a_wiped_disk_and_a_join_and_its_end_waits_for_a_node_that_is_
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_backup_carries_no_hold_and_a_restore_ends_none() {
     let target = Target::new();
     let cluster = target.cluster(1, HELD);
@@ -115,7 +115,7 @@ fn a_backup_carries_no_hold_and_a_restore_ends_none() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_marker_in_an_old_backup_or_export_is_left_out() {
     let target = Target::new();
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
@@ -139,7 +139,7 @@ fn the_marker_in_an_old_backup_or_export_is_left_out() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn no_restore_replaces_the_marker() {
     let target = Target::new();
     let source = target.cluster(1, "");
@@ -169,7 +169,7 @@ fn no_restore_replaces_the_marker() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_import_or_load_fills_the_marker() {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
     let dir = folder.path().to_str().expect("UTF-8");
@@ -202,7 +202,7 @@ fn no_import_or_load_fills_the_marker() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn only_an_admin_ends_a_hold_and_an_old_hold_is_a_finding() {
     let cluster = Cluster::secured(&held(1));
     let node = &cluster[0];

@@ -84,7 +84,7 @@ fn dynamo_example(cluster: &mut Cluster, key: &str, mut between: impl FnMut(&mut
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_dynamo_example_of_d1_to_d5_holds_over_http_and_again_after_a_restart_of_all_nodes() {
     let mut cluster = Cluster::with_quick_syncs();
     dynamo_example(&mut cluster, "before", |_| {});
@@ -97,7 +97,7 @@ fn the_dynamo_example_of_d1_to_d5_holds_over_http_and_again_after_a_restart_of_a
 
 /// A node's actor epoch continues after a clean stop: its next dot follows the last one, under the same actor.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_example_goes_on_across_a_clean_restart_of_all_nodes_after_every_step() {
     let mut cluster = Cluster::with_quick_syncs();
     dynamo_example(&mut cluster, "across", |cluster| {

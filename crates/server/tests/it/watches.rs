@@ -105,7 +105,7 @@ pub(crate) fn value_in(commit: &Value) -> Vec<u8> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_watch_of_a_split_bucket_shows_transactions_whole_and_goes_on_across_splits() {
     let cluster = Cluster::start(&small(3, "partitions = 16"));
     cluster.split_strong(2);
@@ -145,7 +145,7 @@ fn a_watch_of_a_split_bucket_shows_transactions_whole_and_goes_on_across_splits(
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_watch_shows_each_command_as_one_commit_at_every_node() {
     let cluster = Cluster::start(&small(3, "partitions = 16"));
     let mut redis = cluster[0].database(1);
@@ -218,7 +218,7 @@ fn a_watch_shows_each_command_as_one_commit_at_every_node() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_read_tells_where_to_watch_from_and_a_cursor_before_the_feed_is_refused() {
     let cluster = Cluster::start(&small(1, "partitions = 16\nfeed_seconds = 2"));
     let node = &cluster[0];
@@ -259,7 +259,7 @@ fn a_read_tells_where_to_watch_from_and_a_cursor_before_the_feed_is_refused() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn torc_watch_misses_nothing_while_its_node_and_the_leader_die() {
     let mut cluster = Cluster::start(&small(3, "partitions = 16"));
     cluster[0].database(1).insist(&[b"SET", b"count", b"0"]);

@@ -69,7 +69,7 @@ fn a_node_whose_directory_is_lost_is_rebuilt_whole_under_a_new_actor_and_shows_h
 
 /// It stood at 0 % and did not say why.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_cannot_be_rebuilt_yet_says_for_whom_it_waits() {
     let mut cluster = Cluster::of_three();
     cluster[0].ask("PUT", "/v1/kv/default/k?w=3", &[], b"v").expect(204);

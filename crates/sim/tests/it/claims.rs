@@ -4,7 +4,7 @@
 use torc_sim::fuzzing::claims::check;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn no_client_and_no_peer_can_hurt_a_node_with_what_it_claims() {
     for seed in 0..300 {
         assert_eq!(check(seed), Ok(()), "seed {seed}");

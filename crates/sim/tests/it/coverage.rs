@@ -32,13 +32,13 @@ fn a_node_that_stays_alone_secures_its_cluster() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_shares_of_a_counter_are_folded() {
     is_met(Situation::Merging(MergingEvent::Fold), RunKind::Merging, |_| true);
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn an_expired_counter_is_collected_in_two_steps() {
     is_met(
         Situation::Merging(MergingEvent::ErasureCollected),
@@ -48,7 +48,7 @@ fn an_expired_counter_is_collected_in_two_steps() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_order_lets_a_member_leave() {
     is_met(Situation::LeaveDecided, RunKind::Consistent, |setup| {
         (setup.ring.as_ref()).is_some_and(|plan| plan.actions.contains(&Action::Leave))
@@ -56,13 +56,13 @@ fn an_order_lets_a_member_leave() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_order_removes_a_node_that_still_runs() {
     is_met(Situation::RunningNodeRemoved, RunKind::Access, |setup| setup.nodes > 3);
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_peer_that_hears_late_of_a_removal_reaches_the_removed_node() {
     is_met(Situation::RemovedNodeReached, RunKind::Consistent, |setup| {
         setup.nodes >= 5 && (setup.ring.as_ref()).is_some_and(|plan| plan.actions.contains(&Action::GiveUp))

@@ -26,7 +26,7 @@ fn all_alive(sim: &GossipSim) -> bool {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_rules_of_liveness_hold_in_every_play() {
     for seed in 0..150 {
         assert_eq!(rules::check(seed), Ok(()));
@@ -81,7 +81,7 @@ fn the_rounds_until_all_know_of_a_death_grow_like_the_logarithm_of_the_nodes() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_death_is_noticed_within_seconds() {
     for (nodes, seconds_max) in [(3, 8.0), (10, 8.0), (100, 15.0)] {
         for seed in 1..=5 {

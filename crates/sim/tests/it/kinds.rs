@@ -35,7 +35,7 @@ fn properties_from(first: u64) -> BTreeSet<(&'static str, bool)> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn every_range_that_the_setup_tells_apart_is_in_the_table() {
     for first in (0..200).map(|block| block * BLOCK_SEEDS) {
         let kind = RunKind::of(first);
@@ -129,7 +129,7 @@ fn the_program_lists_every_kind_in_four_columns() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_sweep_of_a_kind_begins_at_its_first_seed() {
     let swept = String::from_utf8(simulator("sweep --kind consistent --seeds 1").stdout).unwrap();
     let steps = torc_sim::run::run(RunKind::Consistent.seed(0), 0).steps;

@@ -15,7 +15,7 @@ fn hash_in_another_process(seed: u64) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn one_seed_gives_one_trace_in_two_processes() {
     for seed in [
         1,
@@ -40,7 +40,7 @@ fn one_seed_gives_one_trace_in_two_processes() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn keeping_words_changes_nothing() {
     for seed in [3, 12] {
         assert_eq!(run(seed, 60).hash, run(seed, 0).hash, "seed {seed}");
@@ -48,14 +48,14 @@ fn keeping_words_changes_nothing() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn another_seed_gives_another_trace() {
     assert_ne!(run(1, 0).hash, run(2, 0).hash);
 }
 
 /// Nothing else runs this measurement, so a panic in it would go unnoticed.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_rate_of_steps_can_be_measured() {
     let rate = torc_sim::measure::rate::measure(100_000, 1);
     assert!(rate.steps >= 100_000 && rate.requests > 1_000, "{rate:?}");

@@ -10,7 +10,7 @@ const REQUESTS: u64 = 10_000;
 /// Among three nodes each is a replica. Among more, the node that is asked may be none, which costs two steps. A
 /// thousand nodes need 1.7 GB: `torc-sim cost` measures those.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_request_among_a_hundred_nodes_takes_at_most_two_steps_more_than_among_three() {
     let [few, many] = [3, 100].map(|nodes| {
         let mut cluster = FaultFreeCluster::of_size(nodes, 1_024, 1);

@@ -210,7 +210,7 @@ fn a_cached_record_is_not_shown_after_an_entry_has_changed_it() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn wherever_a_crash_cuts_the_log_the_records_are_those_of_some_applied_entry() {
     let mut tested = raised(&Dir::new());
     let mut states = vec![Model::new()];
@@ -239,7 +239,7 @@ fn wherever_a_crash_cuts_the_log_the_records_are_those_of_some_applied_entry() {
 
 /// Batches of entries straddle the ends of segments, so some have both markers and records.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn entries_of_earlier_segments_are_applied_too_and_their_segments_go() {
     let dir = Dir::in_memory();
     let mut tested = raised(&dir);

@@ -99,7 +99,7 @@ fn killed_after(runs: &[u8]) -> Dir {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn acknowledged_commits_survive_a_kill() {
     let runs = [3, 4, 0, 5, 6, 13, ROUNDS];
     check(&killed_after(&runs), &runs);
@@ -164,7 +164,7 @@ fn any_call_may_fail() {
 /// A kill comes after flushes, and before their segments are released. The start flushes them again, so for a while
 /// tables hold old records over newer ones.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_was_flushed_before_a_kill_is_flushed_again_and_nothing_old_comes_back() {
     let mut tested = Dir::new().open();
     // No segment is released while a directory has the name of the spare.

@@ -54,7 +54,7 @@ fn a_store_is_created_beside_foreign_files() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_copy_of_hard_links_stays_as_it_is_and_opens_beside_the_original() {
     // The stop has left one segment, a further one that was never begun, or two.
     for (starts, left) in [(0, "true"), (0, "touch store/log/00000003.log"), (1, "true")] {

@@ -43,7 +43,7 @@ fn logs(tested: &Tested) -> Model {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn wherever_a_crash_cuts_the_log_each_change_is_there_wholly_or_not_at_all() {
     let mut tested = Dir::new().open();
     let mut states = vec![Model::new()];
@@ -110,7 +110,7 @@ fn long_entries_are_read_back_one_batch_at_a_time() {
 
 /// One group is idle while others and records fill segment after segment. Its few entries must not pin them all.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn what_a_resting_group_needs_moves_on_and_its_segments_go() {
     let dir = Dir::new();
     let mut model = Model::new();

@@ -67,7 +67,7 @@ fn a_record_that_is_written_while_it_is_loaded_is_shown_as_written() {
 
 /// If a stop wrote its marker only after all threads had ended, a node killed during a long merge would have none.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_stop_is_clean_before_the_other_threads_have_ended() {
     let mut tested = slow();
     let long = Duration::from_secs(3);

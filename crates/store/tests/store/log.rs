@@ -46,7 +46,7 @@ fn what_a_file_held_before_is_no_part_of_the_log_even_if_another_store_has_writt
 /// Commits of every size, over several segments: whoever opens the store after it was dropped finds what was
 /// acknowledged.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn commits_of_all_sizes_are_kept_while_segments_end_are_flushed_and_used_again() {
     let dir = Dir::new();
     let value = |number: u64| vec![number as u8; [10, 3_000, 70_000, 900_000][number as usize % 4]];

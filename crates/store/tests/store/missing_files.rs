@@ -75,7 +75,7 @@ pub fn checked_state(tested: &Tested) -> Option<FilesState> {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn the_keeper_rests_between_checks_however_often_it_is_asked() {
     let tested = Dir::in_memory().open();
     let begun = Instant::now();
@@ -129,7 +129,7 @@ fn a_stop_right_after_the_harm_saves_the_files_too() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn deletions_amid_flushes_and_merges_lose_nothing_and_those_alone_raise_no_alarm() {
     let mut tested = filled();
     shell(&tested.dir, "chmod 700 store");

@@ -87,7 +87,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci tests"]
+    #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
     fn a_store_holds_what_a_map_would_hold(steps in vec(step(), 1..120)) {
         let mut tested = Dir::in_memory().open();
         let mut model = BTreeMap::new();

@@ -43,7 +43,7 @@ fn a_key_with_few_or_many_sort_keys_is_listed_whole() {
 
 /// With one thread for both, a client's listing would wait behind the scans of moves, Merkle trees and the scrub.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_request_does_not_wait_behind_the_scans_of_background_work() {
     let mut tested = Dir::new().open();
     tested.fill(0..2_000, |_| b"v".to_vec());
@@ -157,7 +157,7 @@ fn facts_and_heads_are_found_at_the_next_boot() {
 
 /// Reads and scans must not walk over every old version of a field, or of a head that FLUSHALL writes.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_record_that_is_written_a_hundred_thousand_times_has_one_name() {
     let mut tested = Dir::new().open();
     let write = write(key(1), record(b"v"));

@@ -73,7 +73,7 @@ pub fn scrub(tested: &mut Tested, bytes_max: u64) -> Result<Scrubbed, StoreError
 
 /// Filters, indexes and trailers count too: a bad filter makes records absent. So do the files of long values.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_byte_flipped_anywhere_in_a_table_is_found_by_the_scrub_or_refused_at_once() {
     let dir = filled();
     let mut refused = 0;
@@ -117,7 +117,7 @@ fn a_table_without_its_end_is_damage() {
 
 /// A node that had forgotten a boot would stamp again what it has stamped.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
     let dir = Dir::new().open().stop().flush();
     let mut refused = Vec::new();
@@ -136,7 +136,7 @@ fn a_flipped_byte_in_the_facts_is_damage_or_harmless() {
 /// If a transient I/O error counted as damage, the file would be discarded, and later writes would replace the only
 /// copy.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
     let mut tested = filled().open();
     let table = tested.dir.table();
@@ -161,7 +161,7 @@ fn what_can_not_be_read_for_a_while_is_neither_damaged_nor_given_up() {
 /// The readable records in a damaged file's range must survive. If another replica has just lost its disk, some may be
 /// the last copies of acknowledged writes.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() {
     let mut tested = with_a_damaged_block();
     let damaged = failing(&mut tested, StoreError::Damaged);
@@ -179,7 +179,7 @@ fn the_records_of_a_damaged_block_are_unknown_and_all_others_outlast_its_file() 
 
 /// Merges stop at the first damaged block. That must not take the store out of service.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn damage_that_a_merge_meets_is_told_of_by_the_next_scrub_and_commits_go_on() {
     let mut tested = with_a_damaged_block();
     let table = tested.dir.table();
@@ -228,7 +228,7 @@ fn a_clear_outlasts_damage_to_the_head_of_its_partition() {
 
 /// Otherwise nothing reads the WAL before the next start, which would then fail.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() {
     let mut tested = Dir::new().open();
     tested.run((0..COUNT).map(|number| put(key(number), record(&value(number)))));
@@ -248,7 +248,7 @@ fn a_damaged_segment_of_the_log_is_found_and_replaced_while_the_store_is_open() 
 
 /// The node's repair reads through the cache. It would take the record for intact, and leave it damaged on the disk.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_damaged_value_that_the_cache_still_has_is_written_again() {
     let mut tested = filled().open();
     tested.holds(0..COUNT, value);

@@ -14,7 +14,7 @@ use crate::harness::{BUCKET, Dir, IN_MEMORY, TIMEOUT, all_of, commit, key, put, 
 use crate::scrub::value;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_caches_keep_their_bounds_and_give_way_to_memory_buckets_until_the_store_is_full() {
     let mut tested = Dir::new().open();
     tested.fill(0..42_000, |_| vec![1; 1_000]);
@@ -53,7 +53,7 @@ fn a_full_store_gives_back_the_space_of_removed_records_by_itself() {
 
 /// A delete fills no segment and makes no merge due. An available bucket deletes by writing a short record.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_space_of_removed_and_replaced_records_comes_back_though_the_disk_is_not_full() {
     let long = |number: u64| value(100 * number).repeat(2);
     let in_tables = |store: &Store| store.stats().disk_bytes - store.stats().log_bytes;
@@ -80,7 +80,7 @@ fn the_space_of_removed_and_replaced_records_comes_back_though_the_disk_is_not_f
 
 /// Otherwise each RANDOMKEY would skip over all names that were ever deleted.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn soon_after_a_large_delete_one_page_reaches_the_end() {
     let mut dir = Dir::in_memory();
     for memory_mib in [8, 256] {
@@ -105,7 +105,7 @@ fn soon_after_a_large_delete_one_page_reaches_the_end() {
 /// A failed flush must not take the store out of service. And while facts can't be written, the records that came with
 /// them must not be rewritten again and again until the disk is full.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn while_tables_can_not_be_written_commits_go_on_and_nothing_is_lost() {
     let value = |number: u64| number.to_le_bytes().to_vec();
     for part in ["records", "facts"] {

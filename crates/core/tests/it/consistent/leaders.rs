@@ -68,7 +68,7 @@ fn so_is_a_leader_of_the_cluster_group_that_hears_nothing() {
 
 /// Guards against split votes, in which both survivors vote for themselves and then wait for up to three seconds.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn each_of_many_groups_elects_its_next_leader_in_one_term() {
     let (mut cluster, _) = Cluster::counting::<3>();
     cluster.consistent_buckets(60);
@@ -86,7 +86,7 @@ fn each_of_many_groups_elects_its_next_leader_in_one_term() {
 
 /// Without balancing, the node that was restarted last would never lead.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
     for nodes in [3, 5] {
         let mut cluster = Cluster::new(nodes);
@@ -121,7 +121,7 @@ fn leaders_spread_evenly_again_after_a_node_was_away_and_no_command_fails() {
 
 /// With only the sum balanced, a few nodes would lead all groups of the one bucket that has the load.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn each_split_bucket_spreads_its_own_leaders() {
     let mut cluster = Cluster::new(3);
     let names = ["first", "second", "third", "fourth"];
@@ -156,7 +156,7 @@ fn each_split_bucket_spreads_its_own_leaders() {
 
 /// The store calls itself slow only beyond half a second.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_leader_with_slow_syncs_hands_over_and_gets_nothing_back_until_they_are_fast() {
     let mut cluster = Cluster::new(3);
     let slow = cluster.names[0];
@@ -193,7 +193,7 @@ fn nobody_hands_over_if_all_disks_are_slow_or_for_one_slow_sync() {
 
 /// The clients of the third node would get errors.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_group_is_handed_to_a_node_that_another_one_cannot_reach() {
     let mut cluster = Cluster::new(3);
     let [a, b, c] = cluster.names[..] else { unreachable!() };

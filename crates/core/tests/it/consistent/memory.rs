@@ -59,7 +59,7 @@ impl Cluster {
 
 /// A follower that accepts entries as fast as it can log them, but applies them more slowly, would grow without bound.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_follower_with_a_slow_disk_falls_behind_and_catches_up_afterwards() {
     let (mut cluster, [leader, slow, _]) = Cluster::counting();
     cluster.limit_groups();
@@ -82,7 +82,7 @@ fn a_single_node_with_a_slow_disk_runs_writes_as_it_stores_them() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn many_groups_on_slow_disks_share_one_budget() {
     let (mut cluster, [node, _, _]) = Cluster::counting();
     let buckets = cluster.consistent_buckets(40);
@@ -97,7 +97,7 @@ fn many_groups_on_slow_disks_share_one_budget() {
 
 /// Guards against each group keeping its last entry, however large.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn many_groups_keep_no_more_than_the_budget_for_a_member_that_is_down() {
     let (mut cluster, [node, down, _]) = Cluster::counting();
     let buckets = cluster.consistent_buckets(60);
@@ -109,7 +109,7 @@ fn many_groups_keep_no_more_than_the_budget_for_a_member_that_is_down() {
 
 /// Guards against all groups requesting a page at the same time.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn snapshot_transfers_of_many_groups_take_turns_with_their_pages() {
     let (mut cluster, [node, slow, _]) = Cluster::counting();
     let buckets = cluster.consistent_buckets(20);
@@ -162,7 +162,7 @@ fn writes_go_on_while_one_follower_is_down_and_the_other_receives_a_snapshot() {
 /// Only the member that receives the snapshot has those writes then. It serves nobody, and sends them to the other from
 /// its disk.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn writes_during_a_snapshot_transfer_outlast_the_loss_of_the_leader() {
     let (mut cluster, [leader, copying, down]) = writing_during_a_snapshot_transfer();
     cluster.run_for_ms(500);

@@ -160,7 +160,7 @@ fn a_quiescent_leader_whose_disk_fills_hands_over() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn so_does_one_that_was_about_to_be_quiescent() {
     for delay_ms in (1_500..2_600).step_by(100) {
         let mut idle = Idle::after("SET a 1");

@@ -70,7 +70,7 @@ fn a_second_rescue_has_the_other_copies_if_the_survivor_dies_before_it_serves() 
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_second_rescue_has_the_other_copies_if_the_survivor_can_read_no_snapshot() {
     let (mut cluster, rescue, nodes @ [survivor, a, b]) = stopped();
     let disk = cluster.disks.get_mut(&survivor).expect("a disk");

@@ -53,7 +53,7 @@ fn lacking(cluster: &Cluster, node: NodeId) -> usize {
 
 /// If each group took the whole rate, no cut of the budget would relieve the clients of a node with many groups.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_groups_of_a_node_share_the_pace_of_transfers() {
     const KEYS: u64 = 3_000;
     let (mut cluster, away) = transferring(4, KEYS, KEYS * RECORD_BYTES);
@@ -63,7 +63,7 @@ fn the_groups_of_a_node_share_the_pace_of_transfers() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_short_transfer_does_not_wait_for_the_end_of_long_ones() {
     // Each page is followed by the longest pause, of two seconds.
     let (mut cluster, away) = transferring(5, 8_000, 1);
@@ -85,7 +85,7 @@ fn a_short_transfer_does_not_wait_for_the_end_of_long_ones() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_snapshot_transfer_reports_what_it_has_left() {
     const KEYS: u64 = 6_000;
     let (mut cluster, away) = transferring(1, KEYS, 1_000 * RECORD_BYTES);
@@ -104,7 +104,7 @@ fn a_snapshot_transfer_reports_what_it_has_left() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn pages_grow_with_what_is_written_between_them() {
     const KEYS: u64 = 8_000;
     const WRITTEN: u64 = 1_500;

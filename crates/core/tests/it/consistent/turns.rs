@@ -24,7 +24,7 @@ fn split_bucket() -> (Cluster, BucketId) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn elements_go_to_the_clients_that_have_waited_longest() {
     let lines = ["BLPOP b a 0", "BLPOP a 0", "BLPOP a b 0", "BLPOP b a 0", "BLPOP a 0"];
     for pushes in [&["0", "1", "2", "3", "4"][..], &["0 1 2 3 4"], &["0 1", "2 3 4"]] {

@@ -184,7 +184,7 @@ fn shares_are_proportional_to_capacity_where_nothing_stands_in_the_way() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn no_node_of_an_even_cluster_holds_five_percent_more_than_its_ideal() {
     for count in 3..=60_usize {
         let members: Vec<RingNode> = (0..count).map(|i| member(i, 0, (i % 3) as u8, 1)).collect();
@@ -228,7 +228,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if cfg!(debug_assertions) { 96 } else { 1_500 }))]
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci tests"]
+    #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
     fn a_new_placement_is_distinct_spread_and_balanced(
         members in clusters(false),
         partitions in partition_counts(),
@@ -238,7 +238,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci tests"]
+    #[ignore = "takes seconds: cargo xtask ci tests"]
     fn the_order_of_members_does_not_matter(members in clusters(false), n in 1..=5_u8, seed in any::<u64>()) {
         let mut shuffled = members.clone();
         let mut random = torc_core::base::random::Random::new(seed);
@@ -250,7 +250,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci tests"]
+    #[ignore = "takes seconds: cargo xtask ci tests"]
     fn a_change_copies_no_more_than_it_must(
         mut members in clusters(false),
         partitions in 1..=8_u32,
@@ -280,7 +280,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci tests"]
+    #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
     fn the_same_members_move_nothing(members in clusters(false), partitions in partition_counts(), n in 1..=5_u8) {
         let before = Placement::new(&members, partitions, &Wanted::Copies(n));
         prop_assert_eq!(Placement::after(&held(&before), &members, &Wanted::Copies(n)), before);

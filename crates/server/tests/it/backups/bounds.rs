@@ -19,7 +19,7 @@ fn files_with(folder: &Path, part: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_feed_that_has_lapsed_costs_no_write_and_no_restore_skips_its_gap() {
     let target = Target::new();
     let cluster = target.cluster(1, "feed_seconds = 2");
@@ -83,7 +83,7 @@ fn when_all_disks_fill_up_a_restore_replaces_nothing_and_a_backup_still_saves_al
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_record_that_no_replica_can_read_makes_the_backup_partial() {
     for bucket in ["redis", "strong"] {
         let target = Target::new();

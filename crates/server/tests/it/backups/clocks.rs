@@ -51,7 +51,7 @@ fn assert_records_yield_to_later_writes(node: &Node, bucket: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn records_from_the_future_are_restored_and_imported_and_later_writes_win() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "");
@@ -79,7 +79,7 @@ fn records_from_the_future_are_restored_and_imported_and_later_writes_win() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_whose_clock_is_off_its_peers_does_its_share_of_a_restore() {
     let target = Target::new();
     let mut cluster = target.cluster(3, "backup.patience_seconds = 20");
@@ -140,7 +140,7 @@ fn wide_moment() -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_moment_after_a_write_under_a_fast_clock_is_found_in_the_feed_and_in_a_later_backup() {
     let target = Target::new();
     let mut cluster = consistent(&target);
@@ -158,7 +158,7 @@ fn a_moment_after_a_write_under_a_fast_clock_is_found_in_the_feed_and_in_a_later
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_moment_after_a_backup_under_a_fast_clock_is_found() {
     let target = Target::new();
     let mut cluster = consistent(&target);
@@ -178,7 +178,7 @@ fn a_moment_after_a_backup_under_a_fast_clock_is_found() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_clock_that_is_behind_now_changes_no_earlier_moment() {
     let target = Target::new();
     let mut cluster = consistent(&target);

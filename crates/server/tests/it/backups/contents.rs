@@ -126,7 +126,7 @@ fn a_later_backup_holds_what_has_changed_and_nothing_deleted_returns() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn users_return_only_from_an_encrypted_backup_and_only_if_asked_for() {
     let target = Target::new();
     let keys = Target::new();
@@ -176,7 +176,7 @@ fn users_return_only_from_an_encrypted_backup_and_only_if_asked_for() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_drill_of_the_manual_passes_only_with_the_right_values() {
     let page = include_str!("../../../../../docs/operations/backup.md");
     let drill = page

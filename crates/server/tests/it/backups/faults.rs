@@ -93,7 +93,7 @@ fn a_cancelled_restore_leaves_nothing_and_a_bucket_without_a_quorum_is_named() {
 }
 
 #[test]
-#[ignore = "needs root: cargo xtask ci tests"]
+#[ignore = "needs root, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_folder_that_is_gone_or_full_costs_no_earlier_backup() {
     let Some(disk) = SmallDisk::mount(16) else { return };
     let folder = disk.path.join("backups");
@@ -114,7 +114,7 @@ fn a_folder_that_is_gone_or_full_costs_no_earlier_backup() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_scheduled_backup_begins_by_itself_and_shows_in_the_metrics() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "backup.every_hours = 6");

@@ -60,7 +60,7 @@ fn a_flipped_cut_swapped_or_missing_file_is_named_and_no_bucket_is_replaced() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn damage_that_is_found_in_an_earlier_backup_makes_the_next_one_full() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -76,7 +76,7 @@ fn damage_that_is_found_in_an_earlier_backup_makes_the_next_one_full() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
     let target = Target::new();
     let mut cluster = target.cluster(1, "");
@@ -115,7 +115,7 @@ fn with_a_key_a_plain_backup_is_refused_and_a_wrong_key_is_named() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_backup_fails_if_its_key_changes_meanwhile() {
     let target = Target::new();
     let keys = Target::new();

@@ -26,7 +26,7 @@ fn begin_slowly(cluster: &Cluster, target: &Target, flags: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_files_of_a_cancelled_backup_go_at_once_and_what_is_left_goes_before_the_next_one() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -55,7 +55,7 @@ fn the_files_of_a_cancelled_backup_go_at_once_and_what_is_left_goes_before_the_n
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_failed_verification_is_listed_and_no_cancelled_backup_hides_it() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -79,7 +79,7 @@ fn a_failed_verification_is_listed_and_no_cancelled_backup_hides_it() {
 
 /// Each write made all folders that were missing, so a backup went on to the node's own disk.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_folder_that_goes_during_a_backup_is_not_made_again() {
     let target = Target::new();
     let away = Target::new();
@@ -106,7 +106,7 @@ fn a_folder_that_goes_during_a_backup_is_not_made_again() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn foreign_files_and_links_disturb_neither_backups_nor_probes() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -140,7 +140,7 @@ impl Drop for Process {
 }
 
 #[test]
-#[ignore = "needs root: cargo xtask ci tests"]
+#[ignore = "needs root, and an optimised build: cargo xtask ci optimised-tests"]
 fn nodes_with_different_uids_share_a_folder_through_its_group_and_say_so_if_they_lack_one() {
     const GROUP: u32 = 60_000;
     if !rustix::process::geteuid().is_root() || Command::new("setpriv").arg("--version").output().is_err() {

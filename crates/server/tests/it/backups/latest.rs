@@ -4,7 +4,7 @@ use super::moments::moment;
 use super::*;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_new_cluster_does_not_take_its_own_first_backup_for_that_of_the_lost_one() {
     let target = Target::new();
     let old = target.cluster(1, "");
@@ -43,7 +43,7 @@ fn a_new_cluster_does_not_take_its_own_first_backup_for_that_of_the_lost_one() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn clusters_that_share_a_target_each_restore_their_own() {
     let target = Target::new();
     let [large, small] = [(); 2].map(|()| target.cluster(1, ""));
@@ -63,7 +63,7 @@ fn clusters_that_share_a_target_each_restore_their_own() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_backup_that_builds_on_a_damaged_file_is_not_verified() {
     let target = Target::new();
     let cluster = target.cluster(1, "");

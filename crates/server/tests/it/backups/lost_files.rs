@@ -27,7 +27,7 @@ fn largest_file_of(target: &Target, id: &str) -> PathBuf {
 
 /// Nodes looked only for the marker of the last backup, so one without its base stayed verified.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_backup_without_its_base_is_found_lost_and_the_next_one_is_full() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -85,7 +85,7 @@ fn the_doctor_finds_at_once_what_s3_has_lost_cut_archived_or_emptied() {
 
 /// Retention counted markers, so a damaged backup took the place of the only earlier one that restored.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_damaged_full_backup_is_not_one_of_the_two_that_always_stay() {
     let target = Target::new();
     let cluster = target.cluster(1, "backup.keep_days = 1\nbackup.full_every_days = 0");

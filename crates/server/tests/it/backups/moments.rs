@@ -64,7 +64,7 @@ fn so_it_does_while_the_bucket_is_split() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_split_bucket_is_restored_while_a_node_is_down() {
     let target = Target::new();
     let mut cluster = target.cluster(3, "");
@@ -127,7 +127,7 @@ fn move_money_and_restore(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_flush_and_a_deleted_table_are_undone_with_until() {
     undo_with_until(|_| {});
 }
@@ -227,7 +227,7 @@ fn undo_with_until(prepare: impl FnOnce(&Cluster)) {
 
 /// The name of an entry derives from its item's, and a restore gives items other names.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_index_of_a_restored_table_follows_its_older_items() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -251,7 +251,7 @@ fn the_index_of_a_restored_table_follows_its_older_items() {
 
 /// Such a transaction once took no revision unless a stream did, and lay at the mark before it.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_later_backup_has_the_transactions_of_a_split_tables_bucket() {
     let target = Target::new();
     let cluster = target.cluster(1, "");

@@ -15,7 +15,7 @@ fn revision_above(cluster: &Cluster, last: i64) -> i64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_back() {
     let target = Target::new();
     let mut cluster = with_ports(target.cluster(1, ""));
@@ -44,7 +44,7 @@ fn the_revisions_of_etcd_rise_over_drops_restores_a_load_and_a_clock_that_goes_b
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_source_far_ahead_of_the_cluster_loads_into_a_new_name_whose_revisions_then_only_rise() {
     let old = crate::etcd::of_nodes(1);
     let create = |from: u64, settings: &str, status| {
@@ -83,7 +83,7 @@ fn a_source_far_ahead_of_the_cluster_loads_into_a_new_name_whose_revisions_then_
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn revisions_rise_at_a_node_that_has_lost_its_list_of_names() {
     let mut cluster = crate::etcd::of_nodes(1);
     let last = Gateway::at(&cluster[0], "k8s").put("k", "v");
@@ -98,7 +98,7 @@ fn revisions_rise_at_a_node_that_has_lost_its_list_of_names() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn revisions_rise_where_a_node_without_its_list_of_names_creates_a_listed_bucket_again() {
     let mut cluster = crate::etcd::of_nodes(1);
     let last = Gateway::at(&cluster[0], "k8s").put("k", "v");
@@ -116,7 +116,7 @@ fn revisions_rise_where_a_node_without_its_list_of_names_creates_a_listed_bucket
 
 /// Release 0.4.0 writes only three fields of the list, so the node forgot how far a restore had raised the revisions.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn revisions_rise_after_the_previous_release_has_rewritten_the_list_of_names() {
     let target = Target::new();
     let mut cluster = with_ports(target.cluster(1, ""));
@@ -138,7 +138,7 @@ fn revisions_rise_after_the_previous_release_has_rewritten_the_list_of_names() {
 
 /// A restore makes the revisions jump, which only the nodes see that know the restored bucket.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn revisions_rise_at_a_node_that_has_joined_after_a_restore_and_a_drop() {
     let target = Target::new();
     let mut cluster = with_ports(target.cluster(1, ""));
@@ -157,7 +157,7 @@ fn revisions_rise_at_a_node_that_has_joined_after_a_restore_and_a_drop() {
 
 /// Under a hold a member may go back to 0.4.0, which ignores base revisions.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_base_revision_is_taken_until_the_upgrade_is_final() {
     let cluster = super::start(1, "partitions = 16\nupgrade_hold = true");
     cluster.make_bucket("k8s", ETCD);
@@ -185,7 +185,7 @@ fn token_above(cluster: &Cluster, last: u64) -> u64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn fencing_tokens_rise_in_a_split_bucket_and_in_each_cluster_that_replaces_a_lost_one() {
     let target = Target::new();
     let cluster = target.cluster(1, "");

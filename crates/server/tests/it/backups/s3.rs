@@ -78,7 +78,7 @@ fn aimed_at_spare_port(nodes: u16, more: &str) -> (Cluster, PathBuf) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_server_that_is_down_or_silent_is_named_and_without_credentials_none_is_asked() {
     let (mut cluster, file) = aimed_at_spare_port(1, "backup.patience_seconds = 1");
     assert_has(&refused(&cluster, "backup now"), "Connection refused");
@@ -110,7 +110,7 @@ fn a_server_that_is_down_or_silent_is_named_and_without_credentials_none_is_aske
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_error_does_not_repeat_the_session_token_that_s3_sends_back() {
     let (cluster, file) = aimed_at_spare_port(1, "");
     write_secret(&file, &format!("{CREDENTIALS}aws_session_token = dummy-token\n"));

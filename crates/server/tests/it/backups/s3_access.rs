@@ -28,7 +28,7 @@ fn heads(s3: &S3) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_private_ca_is_trusted_once_a_setting_names_it() {
     let s3 = S3::start();
     let settings = format!("credentials_file = 's3'\nendpoint = 'https://127.0.0.1:{}'\n", s3.port);
@@ -44,7 +44,7 @@ fn a_private_ca_is_trusted_once_a_setting_names_it() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn requests_take_the_proxy_of_the_variables_unless_their_host_is_excepted() {
     let s3 = S3::start();
     let settings = |endpoint: &str| format!("credentials_file = 's3'\nca_file = 'ca.pem'\nendpoint = '{endpoint}'");
@@ -78,7 +78,7 @@ fn requests_take_the_proxy_of_the_variables_unless_their_host_is_excepted() {
 
 /// `AWS_ENDPOINT_URL_S3` took the backups to another server than the one that was set.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_setting_beats_the_variables_of_aws() {
     let s3 = S3::start();
     let other = S3::start();
@@ -101,7 +101,7 @@ fn a_setting_beats_the_variables_of_aws() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_metadata_service_is_asked_without_a_proxy_and_never_if_it_is_disabled() {
     let s3 = S3::start();
     let metadata = S3::start();

@@ -14,7 +14,7 @@ fn base_of_newest(cluster: &Cluster) -> Value {
 
 /// Retries were counted, and twenty of them were used up after seven seconds.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_request_is_repeated_until_the_timeout() {
     let s3 = S3::start();
     let end = Instant::now() + Duration::from_secs(12);
@@ -28,7 +28,7 @@ fn a_request_is_repeated_until_the_timeout() {
 
 /// A request that hung used up all the time for retries.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_request_that_hangs_is_cut_or_is_refused_for_now_fails_no_backup() {
     let s3 = S3::start();
     let cluster = s3.cluster("backup.patience_seconds = 6");
@@ -52,7 +52,7 @@ fn a_request_that_hangs_is_cut_or_is_refused_for_now_fails_no_backup() {
 
 /// One key that is no path failed every list.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn foreign_keys_disturb_nothing_and_old_backups_go_without_delete_objects() {
     let s3 = S3::start();
     let cluster = s3.cluster("backup.keep_days = 1\nbackup.full_every_days = 0");
@@ -132,7 +132,7 @@ fn files_that_cannot_be_deleted_fail_no_backup_hold_up_no_others_and_are_told_un
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_probe_names_the_step_that_fails_and_its_remedy() {
     let s3 = S3::start();
     let probe = || block_on(s3.archive(SOON).probe()).map_err(|error| error.to_string());

@@ -8,7 +8,7 @@ fn tables_bucket(cluster: &Cluster) -> Value {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_tables_get_their_copies_and_groups_unless_that_would_harm_other_tables() {
     let target = Target::new();
     let old = target.cluster(1, "");
@@ -47,7 +47,7 @@ fn the_tables_get_their_copies_and_groups_unless_that_would_harm_other_tables() 
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_bucket_keeps_its_settings_and_its_quorums_fit_fewer_copies() {
     let target = Target::new();
     let old = target.cluster(3, "");

@@ -20,7 +20,7 @@ fn read(path: impl AsRef<Path>) -> String {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn one_command_makes_a_node_whose_encrypted_backups_begin_by_themselves() {
     let turn = Turn::take();
     let dir = Target::new();
@@ -60,7 +60,7 @@ fn one_command_makes_a_node_whose_encrypted_backups_begin_by_themselves() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_machine_that_is_set_up_keeps_its_comments_its_settings_and_its_key() {
     let dir = Target::new();
     let dir = dir.0.path();
@@ -101,7 +101,7 @@ fn a_machine_that_is_set_up_keeps_its_comments_its_settings_and_its_key() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_mistake_in_the_flags_of_backups_is_named_before_anything_is_made() {
     let dir = Target::new();
     let secret = "0123456789abcdef".repeat(4);
@@ -202,7 +202,7 @@ echo "restarts in the end: $(grep -c restart /run/calls)"
 "#;
 
 #[test]
-#[ignore = "needs root: cargo xtask ci tests"]
+#[ignore = "needs root, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_its_cluster_needs_is_restarted_only_when_the_command_is_repeated_later() {
     let Some(told) = on_own_machine(&format!("{MACHINE}{ADD_BACKUPS_IN_A_CLUSTER}")) else {
         return;

@@ -28,7 +28,7 @@ fn cluster_with_key(target: &Target) -> Cluster {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_backup_of_each_release_restores() {
     for release in RELEASES {
         let target = Target::new();

@@ -41,7 +41,7 @@ fn backup_with_shop(target: &Target) -> (String, String) {
 
 /// The users were left out without a word, and came back only with a second restore of the buckets.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_restore_of_all_says_what_it_leaves_out_and_users_return_later_alone() {
     let target = Target::new();
     let (id, shop) = backup_with_shop(&target);

@@ -17,7 +17,7 @@ fn total(stats: &Value, field: &str) -> u64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_samples_of_another_node_count_each_of_its_requests_once() {
     let mut cluster = Cluster::start(&small(3));
     for _ in 0..20 {
@@ -51,7 +51,7 @@ fn the_samples_of_another_node_count_each_of_its_requests_once() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_last_slow_requests_name_only_keys_that_the_user_may_read() {
     let cluster = Cluster::secured(&Settings {
         top: "partitions = 16\nslow_ms = 5",
@@ -76,7 +76,7 @@ fn the_last_slow_requests_name_only_keys_that_the_user_may_read() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_partitions_are_where_the_ring_says_and_show_their_moves() {
     let mut cluster = Cluster::start(&small(3));
     done(&torc(&cluster, &["cluster", "wait"]));

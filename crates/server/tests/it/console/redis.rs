@@ -17,7 +17,7 @@ fn run(node: &Node, bucket: &str, commands: &Value) -> Value {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn every_kind_of_reply_comes_in_order_and_bytes_and_long_integers_stay_exact() {
     for top in ["partitions = 16\nshards = 1", "partitions = 16\nshards = 2"] {
         let cluster = Cluster::start(&Settings { top, ..small(1) });
@@ -58,7 +58,7 @@ fn every_kind_of_reply_comes_in_order_and_bytes_and_long_integers_stay_exact() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_request_that_could_wait_leave_its_bucket_or_come_from_another_site_runs_nothing() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -95,7 +95,7 @@ fn a_request_that_could_wait_leave_its_bucket_or_come_from_another_site_runs_not
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn commands_have_their_users_grants_are_audited_and_pass_a_gateway() {
     let cluster = Cluster::secured(&small(1));
     let node = &cluster[0];
@@ -132,7 +132,7 @@ fn commands_have_their_users_grants_are_audited_and_pass_a_gateway() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_request_begins_no_further_command_once_its_key_is_revoked() {
     let cluster = Cluster::secured(&small(1));
     let node = &cluster[0];
@@ -160,7 +160,7 @@ fn a_request_begins_no_further_command_once_its_key_is_revoked() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_slow_request_names_its_commands_and_none_of_their_values() {
     let cluster = Cluster::start(&Settings {
         top: "partitions = 16\nslow_ms = 5",

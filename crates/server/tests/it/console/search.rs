@@ -8,7 +8,7 @@ use super::small;
 use crate::harness::{Cluster, done, err, torc};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_search_reads_bounded_pages_and_finds_each_match_once_in_every_kind_of_bucket() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -61,7 +61,7 @@ fn a_search_reads_bounded_pages_and_finds_each_match_once_in_every_kind_of_bucke
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_pattern_that_takes_too_long_is_refused() {
     let cluster = Cluster::start(&small(1));
     for at in 0..10 {

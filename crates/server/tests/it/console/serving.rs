@@ -50,7 +50,7 @@ fn a_setting_turns_the_pages_off() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_gateway_acts_as_its_user_only_for_who_has_its_key_and_outlives_a_node() {
     let mut cluster = Cluster::secured(&small(3));
     let user_key = cluster.create_user("ana", &["write:redis"]);
@@ -90,7 +90,7 @@ fn a_gateway_acts_as_its_user_only_for_who_has_its_key_and_outlives_a_node() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_lab_needs_its_key_and_ends_its_nodes_in_any_state() {
     let lab = Lab::start(&["--secure", "--restart"]);
     let url = &lab.url;

@@ -53,7 +53,7 @@ fn has_consistent_value(cluster: &Cluster, at: usize) -> bool {
 
 /// A bad value must not cost the tables that point to its file: all three nodes would give those up at once.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_reported() {
     let mut cluster = written();
     damage_all(&mut cluster, [&[10, 40], &[20, 40], &[30, 40]]);
@@ -83,7 +83,7 @@ fn bad_values_at_all_nodes_cost_one_fetch_each_and_one_without_a_good_copy_is_re
 
 /// The unreadable key aborted every step of the sweep, so that no other key expired, and no finding said so.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_lost_key_that_cannot_expire_is_a_finding_and_holds_up_no_other_key() {
     let mut cluster = Cluster::start(&Settings {
         nodes: 1,
@@ -134,7 +134,7 @@ fn consistent_values_in_tables(cluster: &Cluster) -> Vec<usize> {
 
 /// The node was healthy after a restart, until its scrub came to the records again.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn lost_records_stay_a_finding_across_a_restart() {
     let mut cluster = written();
     damage_all(&mut cluster, [&[40], &[40], &[40]]);
@@ -163,7 +163,7 @@ fn lost_records_stay_a_finding_across_a_restart() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn bad_blocks_at_all_nodes_lose_nothing() {
     let mut cluster = written();
     // A block that is damaged at all nodes would be lost, so the values lie several blocks apart.

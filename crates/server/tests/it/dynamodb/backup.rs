@@ -111,7 +111,7 @@ pub(super) fn refused(cluster: &Cluster, words: &[&str], cause: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_backup_of_everything_restores_tables_with_indexes_tags_ttl_and_settings() {
     let backup = tempfile::tempdir().expect("a directory");
     let dir = word(backup.path());
@@ -157,7 +157,7 @@ fn a_backup_of_everything_restores_tables_with_indexes_tags_ttl_and_settings() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_adds_what_is_missing_and_leaves_newer_items() {
     let cluster = Cluster::start(&small(1, ""));
     let node = &cluster[0];
@@ -184,7 +184,7 @@ fn an_import_adds_what_is_missing_and_leaves_newer_items() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_file_that_is_cut_or_edited_is_refused_and_one_that_is_saved_anew_is_not() {
     let cluster = Cluster::start(&small(1, ""));
     let node = &cluster[0];

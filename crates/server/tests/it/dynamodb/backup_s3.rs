@@ -111,7 +111,7 @@ fn an_export_to_s3_is_imported_with_the_description_of_its_table_however_that_wa
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_export_to_s3_that_is_damaged_or_of_another_kind_is_refused() {
     let cluster = Cluster::start(&small(1, ""));
     let top = cluster.dir.path().join("s3");

@@ -67,7 +67,7 @@ fn python(script: &str, endpoint: &str, keys: &Signer) -> Command {
 }
 
 #[test]
-#[ignore = "needs Python: cargo xtask ci tests"]
+#[ignore = "needs Python, and an optimised build: cargo xtask ci optimised-tests"]
 fn boto3_counts_exactly_while_it_retries_and_the_leader_is_killed() {
     let mut cluster = with_orders(3, "");
     let [leader, follower, _] = roles(&cluster);
@@ -89,7 +89,7 @@ fn boto3_counts_exactly_while_it_retries_and_the_leader_is_killed() {
 }
 
 #[test]
-#[ignore = "needs Python: cargo xtask ci tests"]
+#[ignore = "needs Python, and an optimised build: cargo xtask ci optimised-tests"]
 fn boto3_signs_over_tls_also_what_it_packs() {
     let cluster = Cluster::secured(&small(1, ""));
     let shop = Signer::of_user(&cluster, "shop", &["admin:ddb.Shop.*"]);

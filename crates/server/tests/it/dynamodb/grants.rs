@@ -123,7 +123,7 @@ fn table() -> Vec<(&'static str, &'static str, Value)> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn every_operation_is_open_to_these_grants_and_to_no_others() {
     let cluster = Cluster::secured(&small(1, "[dynamodb]\nlenient = true"));
     let node = &cluster[0];

@@ -14,7 +14,7 @@ fn names(list: &Value) -> Vec<&str> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn tables_and_indexes_are_listed_shown_and_dropped_and_looking_creates_no_tables_bucket() {
     let cluster = Cluster::start(&small(1, ""));
     let node = &cluster[0];
@@ -87,7 +87,7 @@ fn a_key_sees_only_the_tables_of_its_grants() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn without_a_majority_of_the_tables_bucket_the_other_buckets_are_listed_and_the_gap_is_told() {
     let mut cluster = with_orders(3, "");
     cluster[1].kill();

@@ -34,7 +34,7 @@ fn count(node: &Node) -> Value {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_retry_at_another_node_counts_once_though_the_leader_is_killed_and_all_restart() {
     let mut cluster = with_orders(3, "");
     let [leader, second, third] = roles(&cluster);
@@ -134,7 +134,7 @@ fn read_alone(cluster: &mut Cluster) -> (usize, u64) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn without_a_leader_only_reads_that_may_be_stale_are_answered() {
     let mut cluster = with_orders(3, "");
     let (follower, calls) = read_alone(&mut cluster);
@@ -148,7 +148,7 @@ fn without_a_leader_only_reads_that_may_be_stale_are_answered() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn with_stale_reads_a_follower_does_not_ask_the_leader() {
     let (_, calls) = read_alone(&mut with_orders(3, "[dynamodb]\nstale_reads = true"));
     assert_eq!(calls, 1);

@@ -125,7 +125,7 @@ fn metrics_count_operations_errors_and_the_tables_that_exist() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn only_a_development_cluster_takes_options_that_have_no_effect() {
     let mut encrypted = new_table("Secrets");
     encrypted["SSESpecification"] = json!({ "Enabled": true });

@@ -105,7 +105,7 @@ fn a_key_that_is_revoked_while_a_body_arrives_changes_nothing() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn unverified_bodies_share_a_quarter_of_the_budget_and_their_senders_have_ten_seconds() {
     let (cluster, shop) = secured("[limits]\nin_flight_bytes_max = \"4MiB\"");
     let node = &cluster[0];

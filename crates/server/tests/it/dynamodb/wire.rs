@@ -47,7 +47,7 @@ fn every_answer_has_its_type_an_id_of_its_own_and_its_checksum() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn malformed_and_deep_requests_are_refused_and_the_connection_goes_on() {
     let cluster = with_orders(1, "");
     let mut http = connect(&cluster[0]);
@@ -69,7 +69,7 @@ fn malformed_and_deep_requests_are_refused_and_the_connection_goes_on() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_request_has_sixteen_mebibytes_whether_it_is_whole_chunked_or_packed() {
     let cluster = Cluster::start(&crate::harness::Settings {
         top: "partitions = 16\nmemory_max = \"512MiB\"",
@@ -110,7 +110,7 @@ fn a_request_has_sixteen_mebibytes_whether_it_is_whole_chunked_or_packed() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn what_exceeds_the_memory_budget_of_clients_is_throttled() {
     let cluster = with_orders(1, "[limits]\nin_flight_bytes_max = \"1MiB\"");
     let node = &cluster[0];

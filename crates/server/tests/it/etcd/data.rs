@@ -6,7 +6,7 @@ use super::{ETCD, Gateway, address, all_at, encoded, number, of_nodes, with_port
 use crate::backups::{Target, assert_has, back_up, moment, refused, run};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_again() {
     let target = Target::new();
     let cluster = with_ports(target.cluster(3, ""));
@@ -39,7 +39,7 @@ fn a_restore_to_a_moment_goes_on_above_all_revisions_and_makes_watchers_list_aga
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_load_copies_keys_with_their_revisions_and_leases() {
     let cluster = of_nodes(1);
     let node = &cluster[0];

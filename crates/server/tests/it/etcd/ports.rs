@@ -36,7 +36,7 @@ fn a_port_without_its_bucket_says_so_and_serves_once_that_is_there() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_watch_and_a_lease_outlast_the_leader() {
     let mut cluster = of_nodes(3);
     Gateway::at(&cluster[0], "k8s").pairs(0);
@@ -59,7 +59,7 @@ fn a_watch_and_a_lease_outlast_the_leader() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_members_are_listed_with_their_ports_and_a_status_names_the_leader_while_a_node_is_down() {
     let mut cluster = of_nodes(3);
     Gateway::at(&cluster[0], "k8s").pairs(0);
@@ -95,7 +95,7 @@ fn each_response_of_a_watch_at_the_gateway_is_one_chunk() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn keys_history_and_the_floor_survive_a_crash_of_all_nodes() {
     let mut cluster = of_nodes(3);
     let mut client = Gateway::at(&cluster[0], "k8s");

@@ -90,7 +90,7 @@ fn a_stream_with_too_many_pending_entries_is_left_out() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_logged_write_that_is_too_large_stops_the_load_or_is_left_out() {
     let cluster = one_node();
     std::os::unix::fs::symlink("input.gz", cluster.dir.path().join("appendonly.aof")).expect("linked");
@@ -119,7 +119,7 @@ fn a_logged_write_that_is_too_large_stops_the_load_or_is_left_out() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
     let cluster = one_node();
     for (file, told) in [
@@ -135,7 +135,7 @@ fn a_row_of_countless_cells_is_refused_and_delimiters_in_quotes_do_not_count() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_row_that_escapes_would_inflate_is_refused_before_it_becomes_json() {
     let file = packed("id,text\n1,", "\x01", 31, "\n");
     let told = ["more than 8388608 bytes as JSON"];
@@ -143,7 +143,7 @@ fn a_row_that_escapes_would_inflate_is_refused_before_it_becomes_json() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn an_import_parses_no_json_that_would_fill_its_memory() {
     let cluster = one_node();
     let objects = packed(r#"{"buckets":["#, r#"{"":0},"#, 1, "0]}");

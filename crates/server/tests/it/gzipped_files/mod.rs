@@ -43,7 +43,7 @@ fn refused(outputs: [Output; 2], cause: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn load_takes_all_members_and_nothing_of_a_stream_that_is_cut_or_damaged() {
     let cluster = one_node();
     let load = |bytes: &[u8]| both_ways(&cluster, &["load", "strong", "--json"], bytes);
@@ -74,7 +74,7 @@ fn load_takes_all_members_and_nothing_of_a_stream_that_is_cut_or_damaged() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn import_takes_an_export_and_a_whole_directory_after_gzip() {
     let cluster = one_node();
     let export = cluster.dir.path().join("export");

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci tests"]
+    #[ignore = "takes seconds: cargo xtask ci tests"]
     fn a_failing_and_a_hanging_check_are_named_the_next_one_runs_and_nothing_is_left() {
         let cluster = Cluster::start(&Settings {
             nodes: 1,

@@ -25,7 +25,7 @@ fn fall_behind(node: &Node) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_sweep_that_falls_behind_is_in_the_status_the_metrics_and_the_findings() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];

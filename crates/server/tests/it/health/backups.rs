@@ -16,7 +16,7 @@ fn await_backup(node: &Node) {
 
 /// Only the leader of the cluster group began a backup, and a node that has joined often has no `[backup]`.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_schedule_goes_on_while_a_node_without_it_leads() {
     let mut cluster = Cluster::start(&small(1));
     let target = cluster.dir.path().join("backups");
@@ -31,7 +31,7 @@ fn the_schedule_goes_on_while_a_node_without_it_leads() {
 
 /// The schedule stopped with one line in the log.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_key_that_cannot_be_read_and_backups_that_are_overdue_have_failed_or_are_gone_are_found() {
     let mut cluster = Cluster::configure(&small(1));
     let [target, key, away] = ["backups", "key", "away"].map(|name| cluster.dir.path().join(name));
@@ -82,7 +82,7 @@ fn a_key_that_cannot_be_read_and_backups_that_are_overdue_have_failed_or_are_gon
 
 /// The status went on naming a last good backup.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_backup_whose_key_is_replaced_or_whose_restore_meets_damage_is_found_lost() {
     let mut cluster = Cluster::configure(&small(1));
     let target = cluster.dir.path().join("backups");

@@ -9,7 +9,7 @@ use crate::harness::{Cluster, Settings, done, eventually, torc};
 
 /// Every command failed, and counted as its client's mistake.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_redis_database_whose_bucket_was_dropped_is_found() {
     let cluster = Cluster::start(&Settings {
         top: "partitions = 16\nredis_cluster = true",
@@ -31,7 +31,7 @@ fn a_redis_database_whose_bucket_was_dropped_is_found() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_load_of_an_etcd_bucket_that_has_broken_off_is_found_also_after_a_restart() {
     let mut cluster = etcd::of_nodes(1);
     let load = |cluster: &Cluster, part: serde_json::Value| {
@@ -53,7 +53,7 @@ fn a_load_of_an_etcd_bucket_that_has_broken_off_is_found_also_after_a_restart() 
 
 /// Just above its mark a disk still refuses values. That was blamed on memory buckets, although there were none.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_full_disk_and_full_memory_buckets_are_each_named_only_while_they_are_full() {
     let cluster = Cluster::start(&Settings {
         top: "partitions = 16\nmemory_max = \"32MiB\"",

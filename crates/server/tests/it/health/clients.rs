@@ -19,7 +19,7 @@ impl Drop for Ending<'_> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_overloaded_node_is_found_slow_with_clients_that_wait_and_are_shed() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -47,7 +47,7 @@ fn an_overloaded_node_is_found_slow_with_clients_that_wait_and_are_shed() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn connections_above_the_limit_are_found() {
     let cluster = Cluster::start(&Settings {
         tables: "[limits]\nconnections_max = 8",

@@ -14,7 +14,7 @@ use super::{WAIT, come, come_while, restart_with, small};
 use crate::harness::{Cluster, command, done, eventually, make_fifo, torc};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
     let mut cluster = Cluster::start(&small(1));
     let node = &mut cluster[0];
@@ -40,7 +40,7 @@ fn a_disk_is_found_low_then_full_and_a_store_out_of_service() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_change_feed_that_a_full_disk_has_cost_is_found() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -55,7 +55,7 @@ fn a_change_feed_that_a_full_disk_has_cost_is_found() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn slow_syncs_are_found_at_their_node_and_at_its_peers() {
     let cluster = Cluster::start(&small(3));
     cluster[1].faults(r#"{"fsync":"slow","fsync_ms":700}"#);
@@ -68,7 +68,7 @@ fn slow_syncs_are_found_at_their_node_and_at_its_peers() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_scrub_is_overdue_until_one_has_finished() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -79,7 +79,7 @@ fn a_scrub_is_overdue_until_one_has_finished() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_backlog_is_found_growing_until_it_is_worked_off() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];
@@ -109,7 +109,7 @@ fn a_backlog_is_found_growing_until_it_is_worked_off() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn contexts_are_found_too_long_and_pruned() {
     let mut cluster = Cluster::start(&small(1));
     let node = &mut cluster[0];
@@ -135,7 +135,7 @@ fn contexts_are_found_too_long_and_pruned() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_log_that_nobody_reads_is_found_to_drop_lines() {
     let mut cluster = Cluster::configure(&small(1));
     let node = &mut cluster[0];

@@ -112,7 +112,7 @@ fn it_finds_what_would_keep_a_node_from_starting_or_from_lasting() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
     let mut cluster = Cluster::secured(&small(3));
     causes(&await_healthy(&cluster[0]), &table::NO_BACKUPS);
@@ -168,7 +168,7 @@ fn it_finds_settings_that_differ_and_what_each_node_finds_on_its_machine() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn it_names_the_settings_that_wait_for_a_restart_and_a_file_that_would_prevent_one() {
     let mut cluster = Cluster::configure(&small(1));
     let node = &mut cluster[0];

@@ -6,7 +6,7 @@ use super::{come, restart_with, small};
 use crate::harness::Cluster;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn replicas_on_one_machine_are_found_until_a_node_names_another() {
     let mut cluster = Cluster::start(&small(3));
     restart_with(&mut cluster[2], &[("machine", "\"n2\"")]);

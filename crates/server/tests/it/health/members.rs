@@ -10,7 +10,7 @@ use super::{WAIT, aging, come, come_while, finding_of, restart_with, small};
 use crate::harness::{Cluster, Http, Settings, done, err, eventually, on_a_terminal, torc};
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_has_stopped_cleanly_is_down_and_not_slow() {
     let mut cluster = Cluster::start(&small(3));
     cluster[2].stop();
@@ -22,7 +22,7 @@ fn a_node_that_has_stopped_cleanly_is_down_and_not_slow() {
 
 /// `cluster status` headed such a cluster "settled".
 #[test]
-#[ignore = "needs Python: cargo xtask ci tests"]
+#[ignore = "needs Python, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_dead_node_heads_the_status_of_the_cluster_and_a_second_one_stops_it() {
     let mut cluster = Cluster::start(&small(3));
     cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);
@@ -74,7 +74,7 @@ fn a_dead_node_heads_the_status_of_the_cluster_and_a_second_one_stops_it() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_is_frozen_again_and_again_is_found_to_pause() {
     let cluster = Cluster::start(&small(3));
     let node = &cluster[0];
@@ -90,7 +90,7 @@ fn a_node_that_is_frozen_again_and_again_is_found_to_pause() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_replica_that_is_away_for_a_day_is_found_to_block_tombstone_gc() {
     let mut cluster = Cluster::start(&small(3));
     cluster[2].kill();
@@ -155,7 +155,7 @@ fn a_cluster_is_found_too_small_and_its_growth_blocked_and_aborted() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_clock_that_is_off_is_found_before_it_stops_the_node() {
     let mut cluster = Cluster::start(&small(3));
     restart_with(&mut cluster[1], &[("clock.offset_ms", "-5500")]);
@@ -167,7 +167,7 @@ fn a_clock_that_is_off_is_found_before_it_stops_the_node() {
 
 /// The node with the earlier clock refused these writes, and found only that a member is down.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_refuses_request_ids_is_found() {
     let mut cluster = Cluster::start(&small(3));
     cluster[1].stop();
@@ -187,7 +187,7 @@ fn a_node_that_refuses_request_ids_is_found() {
 
 /// Its supervisor brought it back before any alert fired, and it was called healthy.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_keeps_crashing_is_found_and_clean_stops_are_no_crashes() {
     let mut cluster = Cluster::start(&small(1));
     let node = &mut cluster[0];
@@ -204,7 +204,7 @@ fn a_node_that_keeps_crashing_is_found_and_clean_stops_are_no_crashes() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_ignores_its_join_list_and_an_executor_that_fails_are_found() {
     let mut cluster = Cluster::start(&Settings {
         top: "partitions = 16\nscaling.rest_seconds = 1\nscaling.grow_after_seconds = 1",

@@ -216,7 +216,7 @@ fn every_kind_of_finding_is_provoked_by_a_test() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_healthy_cluster_has_no_finding() {
     let cluster = Cluster::secured(&small(3));
     cluster[0].ask("PUT", "/v1/kv/strong/k", &[], b"v").expect(204);

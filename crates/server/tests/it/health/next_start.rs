@@ -43,7 +43,7 @@ fn is_blocked_between(node: &Node, harm: &str, told: &str, cure: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_without_its_configuration_or_token_may_not_stop_but_one_with_a_later_releases_settings_may() {
     let cluster = Cluster::secured(&small(3));
     let node = &cluster[0];

@@ -20,7 +20,7 @@ fn change(node: &Node, key: &str, bucket_settings: &str) {
 
 /// The nodes disagreed for good, and nothing said so.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn groups_that_have_lost_committed_entries_say_so_and_converge() {
     let mut cluster = Cluster::start(&small(3));
     change(&cluster[0], "before", "{}");
@@ -72,7 +72,7 @@ fn groups_that_have_lost_committed_entries_say_so_and_converge() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_wiped_node_names_the_bucket_of_which_it_had_the_only_copies() {
     let mut cluster = Cluster::start(&small(3));
     cluster.make_bucket("single", r#"{"n": 1}"#);

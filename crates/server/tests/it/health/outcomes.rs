@@ -50,7 +50,7 @@ fn dynamodb(node: &Node, operation: &str, body: &serde_json::Value) -> u16 {
 
 /// With a full disk, the errors of consistent buckets counted as done: their jobs had run.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn writes_that_a_full_disk_refuses_count_as_failed_in_every_protocol() {
     let cluster = Cluster::start(&Settings {
         tables: "[memcached]\nbucket = \"strong\"",
@@ -128,7 +128,7 @@ fn writes_that_a_full_disk_refuses_count_as_failed_in_every_protocol() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_script_that_was_stopped_has_failed_also_among_the_slow_requests() {
     let cluster = Cluster::start(&small(1));
     let node = &cluster[0];

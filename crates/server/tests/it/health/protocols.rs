@@ -100,7 +100,7 @@ fn memcached_stats(node: &Node) -> Vec<String> {
 
 /// All of them said that the node was well while it refused every write.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_full_disk_raises_every_alarm_and_fails_no_probe_of_readiness_or_liveness() {
     let cluster = with_all_ports(1);
     let node = &cluster[0];
@@ -143,7 +143,7 @@ fn a_full_disk_raises_every_alarm_and_fails_no_probe_of_readiness_or_liveness() 
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_failed_store_fails_every_probe_but_those_of_liveness() {
     let mut cluster = with_all_ports(1);
     let node = &mut cluster[0];
@@ -168,7 +168,7 @@ fn a_failed_store_fails_every_probe_but_those_of_liveness() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn grpcs_health_service_refuses_unknown_services_and_bad_requests() {
     let cluster = with_all_ports(1);
     let code =
@@ -185,7 +185,7 @@ fn grpcs_health_service_refuses_unknown_services_and_bad_requests() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_full_disks_of_other_replicas_are_alarms_and_unhealthy_once_they_are_most() {
     let cluster = with_all_ports(3);
     for (count, expected) in [(1, 200), (2, 503), (3, 503)] {
@@ -199,7 +199,7 @@ fn the_full_disks_of_other_replicas_are_alarms_and_unhealthy_once_they_are_most(
 
 /// A node that was ready said `cluster_state:ok`, whatever had become of database 0.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn cluster_info_counts_the_slots_of_stopped_groups_at_a_node_that_is_ready() {
     let mut cluster = with_all_ports(3);
     cluster.make_bucket("jobs", r#"{"mode":"consistent","n":1,"groups":8}"#);
@@ -238,7 +238,7 @@ fn cluster_info_counts_the_slots_of_stopped_groups_at_a_node_that_is_ready() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn info_tells_of_backups_that_fail() {
     let mut cluster = Cluster::start(&small(1));
     let absent = format!("{:?}", cluster.dir.path().join("absent"));

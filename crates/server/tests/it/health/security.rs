@@ -45,7 +45,7 @@ fn handshake(node: &Node, authority: &str) -> bool {
 
 /// Such a node was ready, and its status silent.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_certificate_that_no_client_accepts_is_found_and_stops_no_start() {
     const VALID: [i64; 2] = [-9, 99];
     let mut cluster = Cluster::secured(&small(1));
@@ -72,7 +72,7 @@ fn a_certificate_that_no_client_accepts_is_found_and_stops_no_start() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn clients_that_all_refuse_the_certificate_or_lack_a_key_are_found() {
     let cluster = Cluster::secured(&small(1));
     let node = &cluster[0];
@@ -90,7 +90,7 @@ fn clients_that_all_refuse_the_certificate_or_lack_a_key_are_found() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_open_rotation_an_exception_and_a_broken_file_are_found() {
     let mut cluster = Cluster::secured(&small(1));
     let node = &mut cluster[0];

@@ -8,7 +8,7 @@ use crate::harness::{Cluster, Settings, eventually, torc, torc_with};
 use crate::split_buckets::rescue::voters;
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_split_that_no_other_nodes_can_take_is_blocked() {
     let mut cluster = Cluster::start(&small(3));
     cluster.split_strong(1);
@@ -29,7 +29,7 @@ fn a_split_that_no_other_nodes_can_take_is_blocked() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_tag_that_outgrows_its_group_is_named_by_its_slot() {
     let cluster = Cluster::start(&Settings {
         top: "partitions = 16\ngroup_bytes_max = \"1MiB\"",
@@ -51,7 +51,7 @@ fn a_tag_that_outgrows_its_group_is_named_by_its_slot() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_cache_that_is_too_uneven_to_split_says_so_until_its_size_is_taken_away() {
     let cluster = Cluster::start(&Settings {
         top: "partitions = 16\ngroup_bytes_max = \"1MiB\"",
@@ -80,7 +80,7 @@ fn a_cache_that_is_too_uneven_to_split_says_so_until_its_size_is_taken_away() {
 
 /// Seven nodes: the two groups share none, and the cluster group keeps its majority throughout.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_rescued_group_waits_for_one_that_is_down() {
     let mut cluster = Cluster::start(&small(7));
     cluster.split_strong(2);

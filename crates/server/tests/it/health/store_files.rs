@@ -31,7 +31,7 @@ fn read(node: &Node, suffix: &str) {
 
 /// The nodes went on writing into their deleted logs, and never started again.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn files_that_all_nodes_lose_at_once_are_found_and_saved() {
     let mut cluster = Cluster::start(&small(3));
     write(&cluster[0], "1");
@@ -57,7 +57,7 @@ fn files_that_all_nodes_lose_at_once_are_found_and_saved() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_may_stop_right_after_a_deletion_survives_a_kill() {
     let mut cluster = Cluster::start(&small(3));
     write(&cluster[0], "1");
@@ -140,7 +140,7 @@ fn a_copy_of_hard_links_is_no_finding_and_stays_as_it_is() {
 }
 
 #[test]
-#[ignore = "needs Linux: cargo xtask ci tests"]
+#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn nodes_whose_metadata_are_all_corrupt_refuse_to_stop_and_are_rebuilt_in_turn() {
     let mut cluster = Cluster::start(&small(3));
     write(&cluster[0], "1");

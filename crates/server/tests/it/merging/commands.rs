@@ -22,7 +22,7 @@ fn with_votes() -> Cluster {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn pipelines_at_all_nodes_count_exactly_and_the_counts_outlast_a_crash() {
     const EACH: i64 = 300;
     let mut cluster = with_votes();
@@ -58,7 +58,7 @@ fn pipelines_at_all_nodes_count_exactly_and_the_counts_outlast_a_crash() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn http_runs_counters_and_sets_in_a_merging_bucket_only() {
     let cluster = with_votes();
     let commands = json!({"commands": [["INCRBY", "n", 2], ["SADD", "s", "a", "b"], ["SMEMBERS", "s"], ["SPOP", "s"]]});

@@ -117,7 +117,7 @@ fn a_merging_bucket_is_created_by_the_command_and_by_the_configuration() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn over_http_a_counter_is_a_string_and_a_set_is_listed_like_a_hash() {
     let cluster = with_votes(3);
     let node = &cluster[1];
@@ -173,7 +173,7 @@ fn the_fold_of_old_shares_is_counted_and_shown() {
 /// Nothing told of such a counter until it refused increments. There are more of them than a node remembers, and
 /// some are folded in the end by the node that was away.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn counters_that_cannot_be_folded_are_found() {
     let mut cluster = with_votes(3);
     let keys = Vec::from_iter((0..70).map(|number| format!("n{number}")));
@@ -194,7 +194,7 @@ fn counters_that_cannot_be_folded_are_found() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_import_counts_once_and_brings_whole_totals_back() {
     let cluster = with_votes(3);
     let mut redis = using(&cluster[0], "votes");
@@ -226,7 +226,7 @@ fn an_import_counts_once_and_brings_whole_totals_back() {
 
 /// The same node coordinates both keys. If it extended the imported share, each import would replace its increments.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_counter_and_its_imported_copy_count_on_and_add_up() {
     let cluster = with_votes(1);
     cluster.make_bucket("copy", MERGE);
@@ -243,7 +243,7 @@ fn a_counter_and_its_imported_copy_count_on_and_add_up() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_lww_export_goes_into_a_merging_bucket_but_counters_and_sets_not_the_other_way() {
     let cluster = with_votes(1);
     let mut lww = cluster[0].resp();
@@ -280,7 +280,7 @@ fn an_lww_export_goes_into_a_merging_bucket_but_counters_and_sets_not_the_other_
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn an_import_of_all_creates_a_merging_bucket_or_converts_one() {
     let old = with_votes(1);
     let dir = tempfile::tempdir().expect("a directory");
@@ -311,7 +311,7 @@ fn an_import_of_all_creates_a_merging_bucket_or_converts_one() {
 /// A node that has not heard of a clear adds its share beside the hidden ones. The clear itself is in no export and no
 /// backup.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn shares_that_a_flush_or_a_deletion_has_hidden_stay_gone() {
     let target = Target::new();
     let cluster = target.cluster(1, "");
@@ -339,7 +339,7 @@ fn shares_that_a_flush_or_a_deletion_has_hidden_stay_gone() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn full_and_incremental_backups_are_restored_and_count_on() {
     let target = Target::new();
     let old = target.cluster(3, "");
@@ -375,7 +375,7 @@ fn full_and_incremental_backups_are_restored_and_count_on() {
 
 /// Their sort keys have one byte more.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_longest_field_and_member_are_imported_and_restored() {
     let target = Target::new();
     let cluster = target.cluster(1, "");

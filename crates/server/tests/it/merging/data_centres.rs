@@ -24,7 +24,7 @@ const WAIT: Duration = Duration::from_secs(120);
 const FIVE_MINUTES: Duration = Duration::from_secs(5 * 60);
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn an_increment_at_local_quorum_is_answered_while_nothing_crosses_the_link() {
     let (cluster, wan) = start();
     let keys = Vec::from_iter((0..KEYS).map(|number| format!("counter-{number}")));

@@ -81,7 +81,7 @@ fn is_closed(client: &mut Resp) -> bool {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_unauthenticated_client_has_three_tries_and_sixteen_kibibytes_but_any_pipeline_behind_its_key() {
     let cluster = Secured::start(1);
     let key = cluster.user("write:redis");
@@ -140,7 +140,7 @@ fn each_command_of_a_pipeline_has_the_rights_of_its_time() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_transaction_is_checked_against_the_buckets_that_it_reaches() {
     let cluster = Secured::start(1);
     cluster.make_bucket("other", r#"{"conflict": "lww"}"#);
@@ -180,7 +180,7 @@ fn a_transaction_is_checked_against_the_buckets_that_it_reaches() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_database_that_moves_needs_a_grant_on_its_new_bucket() {
     let cluster = Secured::start(1);
     cluster.make_bucket("other", r#"{"conflict": "lww"}"#);
@@ -221,7 +221,7 @@ fn a_forbidden_bucket_answers_the_same_whether_it_exists_or_not() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_script_publishes_only_where_its_caller_may_whichever_node_leads() {
     let cluster = Secured::start(3);
     let key = cluster.user("write:strong channels:shop.*");
@@ -274,7 +274,7 @@ fn a_script_publishes_only_where_its_caller_may_whichever_node_leads() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_reader_changes_nothing_through_scripts_or_sort() {
     let cluster = Secured::start(1);
     let mut writer = cluster.client(0, &cluster.user("write:strong"), 1);
@@ -326,7 +326,7 @@ fn every_user_follows_sentinel_and_hears_nothing_else_that_way() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn lists_show_only_what_is_granted() {
     let cluster = Secured::start(3);
     let keys = ["write:redis channels:a*", "write:strong channels:b*", "monitor"].map(|grants| cluster.user(grants));
@@ -376,7 +376,7 @@ fn lists_show_only_what_is_granted() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn config_needs_a_grant_only_where_it_changes_something() {
     let cluster = Secured::start(1);
     tell(
@@ -390,7 +390,7 @@ fn config_needs_a_grant_only_where_it_changes_something() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_cursor_tells_nothing_of_a_hash_in_another_bucket() {
     let cluster = Secured::start(1);
     cluster.make_bucket("other", r#"{"conflict": "lww"}"#);

@@ -75,7 +75,7 @@ fn only_an_administrator_lists_users_and_sees_nothing_of_their_keys() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn flushall_of_all_databases_empties_none_unless_it_may_empty_each() {
     let cluster = Secured {
         cluster: Cluster::secured(&Settings {

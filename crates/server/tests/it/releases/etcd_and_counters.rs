@@ -141,7 +141,7 @@ fn new_node(fixture: &TempDir) -> (Cluster, Client) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_killed_cluster_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     let (dir, expected) = unpack();
@@ -167,7 +167,7 @@ fn the_killed_cluster_opens_whole_and_goes_on() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn its_incremental_backup_restores_into_a_new_cluster() {
     let (dir, expected) = unpack();
     let (cluster, mut client) = new_node(&dir);
@@ -182,7 +182,7 @@ fn its_incremental_backup_restores_into_a_new_cluster() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn its_export_imports() {
     let (dir, expected) = unpack();
     let (cluster, mut client) = new_node(&dir);

@@ -100,7 +100,7 @@ fn the_export_of_a_merging_bucket_imports() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_incremental_backup_of_a_merging_bucket_restores() {
     let cluster = with_fixture(&["backups"]);
     let id = listed(&cluster)[0]["id"].take();

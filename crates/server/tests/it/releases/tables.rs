@@ -109,7 +109,7 @@ fn check_table(client: &mut Client) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     RELEASES.into_iter().for_each(open_and_write_on);
@@ -131,7 +131,7 @@ fn open_and_write_on(release: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn its_backup_restores_into_a_new_cluster() {
     RELEASES.into_iter().for_each(restore);
 }

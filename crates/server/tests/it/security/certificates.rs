@@ -75,7 +75,7 @@ fn long_values_and_pipelines_that_are_read_late_pass_through_tls() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_client_that_hangs_up_over_tls_while_it_blocks_takes_no_element() {
     let cluster = Cluster::secured(&small(1));
     let node = &cluster[0];
@@ -97,7 +97,7 @@ fn a_client_that_hangs_up_over_tls_while_it_blocks_takes_no_element() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn clients_with_the_bundle_connect_all_through_a_rotation_of_the_authority() {
     let cluster = Cluster::secured(&small(2));
     let connects = |ca: &str| {
@@ -123,7 +123,7 @@ fn clients_with_the_bundle_connect_all_through_a_rotation_of_the_authority() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_own_certificate_is_read_again_and_a_bad_pair_leaves_the_old_one_in_use() {
     let mut cluster = Cluster::configure(&small(1));
     let [first, second] = ["first", "second"].map(|name| Authority::new(cluster.dir.path(), name));
@@ -154,7 +154,7 @@ fn an_own_certificate_is_read_again_and_a_bad_pair_leaves_the_old_one_in_use() {
 }
 
 #[test]
-#[ignore = "needs curl: cargo xtask ci tests"]
+#[ignore = "needs curl, and an optimised build: cargo xtask ci optimised-tests"]
 fn links_and_clients_go_on_when_the_clocks_move_on_by_a_year() {
     let mut cluster = Cluster::configure(&small(2));
     let offset = cluster.dir.path().join("offset");

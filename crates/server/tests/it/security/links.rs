@@ -50,7 +50,7 @@ fn stays_out(cluster: &mut Cluster, prepare: impl Fn(&Node), its_words: &str, me
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_with_another_token_or_none_stays_out_and_both_ends_say_why() {
     let mut cluster = Cluster::secured(&small(1));
     let theirs = "comes from another token than this node's";
@@ -77,7 +77,7 @@ fn a_node_with_another_token_or_none_stays_out_and_both_ends_say_why() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_secured_node_tells_nothing_to_a_node_that_it_calls_without_trusting_it() {
     let mut cluster = Cluster::start(&small(1));
     stays_out(
@@ -247,7 +247,7 @@ fn the_token_is_rotated_under_load_and_the_old_one_then_makes_no_link() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_removed_node_is_told_so_and_gets_none_of_the_later_secrets() {
     let mut cluster = Cluster::secured(&small(4));
     cluster[3].kill();
@@ -277,7 +277,7 @@ fn a_removed_node_is_told_so_and_gets_none_of_the_later_secrets() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn clients_authenticate_without_a_majority_and_two_wiped_nodes_of_three_return() {
     let mut cluster = Cluster::secured(&small(3));
     let key = cluster.create_user("shop", &["write:default", "write:redis"]);

@@ -20,7 +20,7 @@ fn replies_until_closed(client: &mut Resp) -> usize {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_revoked_key_ends_a_wait_a_subscription_and_a_pipeline_at_every_node() {
     let cluster = Cluster::secured(&small(3));
     let ca = cluster.ca();
@@ -72,7 +72,7 @@ fn a_revoked_key_ends_a_wait_a_subscription_and_a_pipeline_at_every_node() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_connection_gains_a_grant_and_ends_with_one_and_a_node_that_is_cut_off_is_named_and_learns_later() {
     let cluster = Cluster::secured(&small(3));
     let key = cluster.create_user("shop", &["read:redis"]);
@@ -95,7 +95,7 @@ fn a_connection_gains_a_grant_and_ends_with_one_and_a_node_that_is_cut_off_is_na
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_password_file_is_read_again_and_a_password_that_is_gone_ends_its_connections() {
     let old = "the first long password";
     let new = "the second long password";

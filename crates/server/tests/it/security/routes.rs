@@ -76,7 +76,7 @@ fn operations(node: &Node) -> Vec<(String, String, String)> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn every_route_is_open_to_these_grants_and_to_no_others() {
     let cluster = with_buckets(1);
     let node = &cluster[0];
@@ -165,7 +165,7 @@ fn a_user_learns_nothing_of_other_buckets_and_a_batch_is_checked_operation_by_op
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_request_is_relayed_to_the_node_that_it_names_with_the_rights_of_its_client() {
     let mut cluster = with_buckets(2);
     let watcher = cluster.create_user("watcher", &["monitor", "read:carts"]);

@@ -105,7 +105,7 @@ fn has_authority(path: &Path) -> bool {
 
 /// The entry with the CA's key is sent before any node has applied it, and so went over any link.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_secret() {
     let mut cluster = Cluster::start(&small(3));
     cluster.stop_all();
@@ -147,7 +147,7 @@ fn a_node_that_goes_back_to_plain_links_while_the_cluster_is_secured_gets_no_sec
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_is_alone_needs_one_restart_with_a_password_and_a_token_to_grow() {
     let password = "a long enough password";
     let mut cluster = Cluster::start(&small(1));
@@ -173,7 +173,7 @@ fn a_node_that_is_alone_needs_one_restart_with_a_password_and_a_token_to_grow() 
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_that_waits_to_join_tells_systemd_and_its_socket_for_whom_and_unauthenticated_clients_nothing() {
     let mut cluster = Cluster::configure(&small(2));
     cluster.nodes.iter().for_each(|node| node.give_token(TOKEN));
@@ -206,7 +206,7 @@ fn a_node_that_waits_to_join_tells_systemd_and_its_socket_for_whom_and_unauthent
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_node_that_is_left_alone_half_way_secures_itself() {
     let mut cluster = Cluster::start(&small(2));
     for allow in [&["plain_peers", "anonymous"][..], &["anonymous"]] {

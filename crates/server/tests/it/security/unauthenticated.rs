@@ -13,7 +13,7 @@ use crate::harness::{Cluster, Reply, Settings, eventually, resident_kib, wire};
 const HALF_A_HANDSHAKE: &[u8] = &[0x16, 3, 1, 0x3f, 0, 1, 0, 0xf0];
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn idle_slow_and_oversized_unauthenticated_clients_are_closed_and_users_are_served_meanwhile() {
     let tables = "[limits]\nconnections_max = 200";
     let cluster = Cluster::secured(&Settings { tables, ..small(1) });
@@ -77,7 +77,7 @@ fn idle_slow_and_oversized_unauthenticated_clients_are_closed_and_users_are_serv
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_unauthenticated_client_gets_the_probes_without_details_and_metrics_only_where_they_are_public() {
     let mut cluster = Cluster::secured(&small(2));
     cluster.stop_all();
@@ -100,7 +100,7 @@ fn an_unauthenticated_client_gets_the_probes_without_details_and_metrics_only_wh
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn an_anonymous_client_may_say_nothing_for_longer_than_an_unauthenticated_one() {
     let mut cluster = Cluster::secured(&small(1));
     cluster[0].stop();

@@ -10,7 +10,7 @@ fn size_bytes(redis: &mut Resp) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cache_keeps_to_its_size_while_its_groups_split_and_when_the_size_is_lowered() {
     let cluster = start(1, 2, "");
     run(

@@ -99,7 +99,7 @@ fn random_pipelines_and_transactions_answer_as_in_a_whole_bucket_while_groups_sp
 
 /// Of two groups, `b` is in the first and `a` in the second.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn watch_blocking_pops_and_expiry_work_across_groups() {
     let cluster = start(3, 2, "");
     let [mut first, mut second] = [0, 1].map(|at| cluster[at].database(1));
@@ -132,7 +132,7 @@ fn watch_blocking_pops_and_expiry_work_across_groups() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_script_is_known_in_every_group_also_in_later_ones() {
     let cluster = start(1, 2, "");
     let mut redis = cluster[0].database(1);
@@ -147,7 +147,7 @@ fn a_script_is_known_in_every_group_also_in_later_ones() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn http_lists_exports_and_imports_all_groups() {
     let cluster = start(1, 4, "");
     let mut redis = cluster[0].database(1);

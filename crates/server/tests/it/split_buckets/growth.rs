@@ -52,7 +52,7 @@ impl Drop for Ending<'_> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
     let cluster = start(3, 1, "group_bytes_max = \"4MiB\"");
     let [mut redis, mut scanner] = [0, 1].map(|at| cluster[at].database(1));
@@ -89,7 +89,7 @@ fn a_bucket_splits_by_its_size_under_load_and_a_scan_outlasts_that() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
     let mut cluster = start(3, 4, "");
     open_accounts(&mut cluster[0].database(1));
@@ -120,7 +120,7 @@ fn no_transfer_is_torn_and_no_lock_stays_when_coordinators_and_leaders_die() {
 
 /// Without that node the new group would have two voters, and the loss of either would need a rescue.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_split_waits_for_a_replica_that_is_down() {
     let mut cluster = start(3, 1, "");
     let mut redis = cluster[0].database(1);
@@ -152,7 +152,7 @@ fn a_split_waits_for_a_replica_that_is_down() {
 
 /// A group that has read all its records asks for its split. The ring's epoch is an index in the log of such requests.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn no_group_is_measured_again_and_again_while_splits_wait() {
     let mut cluster = start(3, 8, "group_bytes_max = \"1MiB\"");
     cluster[2].kill();
@@ -172,7 +172,7 @@ fn no_group_is_measured_again_and_again_while_splits_wait() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn every_lost_group_is_rescued_and_tokens_rise() {
     let mut cluster = start(3, 4, "");
     let mut redis = cluster[0].database(1);

@@ -9,7 +9,7 @@ use crate::harness::quick_disk;
 const TRIALS_TIME: Duration = Duration::from_secs(180);
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_follower_answers_the_first_stale_read_by_itself() {
     let cluster = start(3, 1, "");
     cluster[0].database(1).insist(&[b"SET", b"a", b"1"]);
@@ -24,7 +24,7 @@ fn a_follower_answers_the_first_stale_read_by_itself() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_time_before_a_crash_counts_for_a_ttl() {
     // A node whose syncs are slow saves no time.
     let mut cluster = Cluster::start(&Settings {

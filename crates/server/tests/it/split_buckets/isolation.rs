@@ -50,7 +50,7 @@ fn transactions(node: &Node) -> f64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn new_scripts_work_while_the_first_group_is_down_and_it_gets_them_later() {
     let (mut cluster, first, others) = start_unreplicated();
     let mut redis = cluster[(first + 1) % 3].database(1);
@@ -93,7 +93,7 @@ fn new_scripts_work_while_the_first_group_is_down_and_it_gets_them_later() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn info_scan_and_tracking_do_without_a_group_that_is_down() {
     let (mut cluster, first, others) = start_unreplicated();
     let mut redis = cluster[(first + 1) % 3].database(1);
@@ -129,7 +129,7 @@ fn info_scan_and_tracking_do_without_a_group_that_is_down() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_flush_in_a_transaction_spares_only_the_scripts_after_it() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -159,7 +159,7 @@ fn a_flush_in_a_transaction_spares_only_the_scripts_after_it() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_export_and_a_repeated_load_run_within_single_groups() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -181,7 +181,7 @@ fn an_export_and_a_repeated_load_run_within_single_groups() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_count_after_a_write_in_one_pipeline_logs_nothing_in_other_groups() {
     let cluster = start(1, 2, "");
     let node = &cluster[0];
@@ -200,7 +200,7 @@ fn a_count_after_a_write_in_one_pipeline_logs_nothing_in_other_groups() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn keys_and_randomkey_show_no_expired_key() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -215,7 +215,7 @@ fn keys_and_randomkey_show_no_expired_key() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn scripts_need_no_transaction_in_a_bucket_of_one_group() {
     let cluster = start(1, 1, "");
     let mut redis = cluster[0].database(1);
@@ -231,7 +231,7 @@ fn scripts_need_no_transaction_in_a_bucket_of_one_group() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn new_texts_of_eval_log_nothing_in_other_groups() {
     let cluster = start(1, 2, "");
     let node = &cluster[0];

@@ -49,7 +49,7 @@ fn await_leaders(cluster: &Cluster, groups: usize) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn with_the_order_key_cluster_slots_follow_the_leaders_through_splits_and_a_death() {
     let mut cluster = start(4, 4, "redis_cluster = true");
     run(&cluster, "cluster set-database 0 strong");

@@ -14,7 +14,7 @@ fn entries(cluster: &Cluster) -> u64 {
 /// Each of the eight batches is a transaction. In the file's order it would have two entries in each of the four
 /// groups, and wait for the locks of all others.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn hashes_load_in_the_order_of_their_slots_and_an_export_of_them_comes_back_whole() {
     let cluster = start(1, 4, "");
     let rows = String::from_iter((0..ROWS).map(|number| format!("user:{number},{number}\n")));

@@ -54,7 +54,7 @@ fn lock_b_and_d(cluster: &Cluster, coordinator: usize) -> Option<Resp> {
 
 /// They would expire after 1.5 s at the earliest.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn locks_end_with_the_process_of_their_node() {
     succeeds("a locked key is written", |cluster, coordinator, other| {
         let _script = lock_b_and_d(cluster, coordinator)?;
@@ -65,7 +65,7 @@ fn locks_end_with_the_process_of_their_node() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_blocked_client_keeps_its_turn_while_a_lock_holds_it_up() {
     succeeds(
         "the first client gets the first element",

@@ -55,7 +55,7 @@ fn scanned(redis: &mut Resp, mut between: impl FnMut()) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn only_a_new_consistent_bucket_is_split() {
     let cluster = start(1, 2, "");
     run(&cluster, "bucket create whole --mode consistent");
@@ -82,7 +82,7 @@ fn only_a_new_consistent_bucket_is_split() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn status_has_one_line_for_all_groups_that_miss_a_node() {
     let mut cluster = start(3, 4, "");
     cluster[2].kill();

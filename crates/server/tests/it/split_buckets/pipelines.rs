@@ -28,7 +28,7 @@ fn entries(cluster: &Cluster) -> f64 {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_pipeline_takes_a_few_commits_in_each_group_and_keeps_the_order_of_each_key() {
     let cluster = ordered_by_key();
     let mut redis = cluster[0].database(1);
@@ -43,7 +43,7 @@ fn a_pipeline_takes_a_few_commits_in_each_group_and_keeps_the_order_of_each_key(
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn barriers_see_all_commands_before_them_and_none_after() {
     let cluster = ordered_by_key();
     let mut redis = cluster[0].database(1);
@@ -69,7 +69,7 @@ fn barriers_see_all_commands_before_them_and_none_after() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn long_replies_come_in_order_and_no_write_between_them_runs_twice() {
     let cluster = ordered_by_key();
     let mut redis = cluster[0].database(1);

@@ -37,7 +37,7 @@ fn rescue_upper_group(cluster: &Cluster, asked: usize, lost: &[usize]) -> String
 
 /// The survivor is cut off as soon as the new group is founded. If it has all keys by then, they must be there too.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn keys_from_before_a_split_outlast_all_replicas_that_have_got_them() {
     let mut cluster = start(5, 1, "");
     write_keys(&mut cluster[0].database(1));
@@ -89,7 +89,7 @@ fn keys_from_before_a_split_outlast_all_replicas_that_have_got_them() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_rescued_group_gets_the_changes_of_libraries_that_it_has_lost() {
     let mut cluster = start(5, 2, "");
     run(&cluster, "cluster wait --timeout 60");

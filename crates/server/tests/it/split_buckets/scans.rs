@@ -43,7 +43,7 @@ fn fill(redis: &mut Resp, keys: usize) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_scan_takes_about_as_many_pages_as_in_a_whole_bucket() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);
@@ -69,7 +69,7 @@ fn a_scan_takes_about_as_many_pages_as_in_a_whole_bucket() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_scan_over_several_groups_shows_no_expired_key() {
     let cluster = start(1, 8, "");
     let mut redis = cluster[0].database(1);

@@ -42,7 +42,7 @@ fn is_created((status, text): &(u16, String)) -> bool {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn splits_go_on_without_a_dead_node_and_its_new_groups_have_all_their_voters() {
     let mut cluster = start(4, 1, "");
     let mut redis = cluster[0].database(1);
@@ -65,7 +65,7 @@ fn splits_go_on_without_a_dead_node_and_its_new_groups_have_all_their_voters() {
 
 /// Flink skips to the end of a shard whose id is older than itself.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_ids_of_a_splits_shards_tell_when_they_began() {
     let cluster = start(1, 1, "");
     tables::create(&cluster[0]);
@@ -96,7 +96,7 @@ fn the_ids_of_a_splits_shards_tell_when_they_began() {
 
 /// Together they take longer than other requests may. A busy machine may still refuse one, but not that early.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn changes_of_tables_wait_for_their_turn_over_slow_links() {
     let cluster = start(3, 1, "");
     eventually("the pool is made", SOON, || {

@@ -45,7 +45,7 @@ fn one_node() -> Cluster {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_split_bucket_of_each_release_opens_and_so_does_its_backup() {
     for release in RELEASES {
         let mut cluster = one_node();

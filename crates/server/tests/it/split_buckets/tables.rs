@@ -211,7 +211,7 @@ fn tables_split_by_their_size_with_their_indexes_and_streams() {
 
 /// It was refused after the quarter of a second that a read within one group gives a silent leader.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_default_scan_of_several_groups_waits_for_a_leader_that_stalls() {
     let cluster = Cluster::start(&Settings {
         top: "partitions = 32",

@@ -48,7 +48,7 @@ fn values_until(events: &mut Events, last: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_watch_from_any_revision_shows_what_follows_in_a_group_that_counts_behind() {
     let cluster = start(1, 2, "");
     let node = &cluster[0];
@@ -72,7 +72,7 @@ fn a_watch_from_any_revision_shows_what_follows_in_a_group_that_counts_behind() 
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn an_id_goes_on_exactly_and_a_revision_soon_shows_nothing_old() {
     let cluster = start(1, 2, "");
     let node = &cluster[0];
@@ -99,7 +99,7 @@ fn an_id_goes_on_exactly_and_a_revision_soon_shows_nothing_old() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn watches_and_listings_of_an_idle_bucket_log_next_to_nothing() {
     let cluster = start(1, 2, "");
     let node = &cluster[0];
@@ -125,7 +125,7 @@ fn watches_and_listings_of_an_idle_bucket_log_next_to_nothing() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn torc_watch_says_when_its_node_is_gone_and_when_it_is_back() {
     let mut cluster = start(1, 2, "");
     drop(watch(&cluster[0], "", &[]));
