@@ -8,15 +8,13 @@ use torc_core::cluster::{Answer, Command};
 use torc_core::model::outcome::Certainty;
 use torc_core::node::Node;
 use torc_core::orders::{
-    Action, ChangeEvent, ChangeOrder, DECISION_MS_MAX, Failure, MajorityWait, Order, OrderContext, PROPOSE_EVERY_MS,
-    Proposal, Step,
+    Action, ChangeEvent, ChangeOrder, DECISION_MS_MAX, Failure, MajorityWait, Order, OrderContext, Proposal, Step,
 };
 use torc_frontends::http::{Code, Problem};
 
 use crate::shell::state::Shell;
 
 pub const DECISION_TIME_MAX: Duration = Duration::from_millis(DECISION_MS_MAX);
-pub const PROPOSE_EVERY: Duration = Duration::from_millis(PROPOSE_EVERY_MS);
 const POLL_EVERY: Duration = Duration::from_millis(5);
 const RING_POLL_EVERY: Duration = Duration::from_millis(100);
 

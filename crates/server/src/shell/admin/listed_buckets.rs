@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize};
 use torc_core::cluster::ring::Wanted;
 use torc_core::cluster::{BucketHistory, Cluster, Command, NameUse, RevisionClock};
 use torc_core::model::bucket::Bucket;
+use torc_core::orders::{PROPOSE_EVERY_MS, RepeatedProposal};
 use torc_host::files::durable::replace_file;
 
-use crate::shell::admin::decisions::{PROPOSE_EVERY, decide, need_majority};
+use crate::shell::admin::decisions::{drive_by_ring, need_majority};
 use crate::shell::admin::orders::revision_stamp;
 use crate::shell::state::Shell;
 
@@ -129,14 +130,9 @@ pub async fn keep(shell: Rc<Shell>, synchronize_clock: impl AsyncFn(&Shell, &str
             }
         }
         let attempt = async {
-            match creation {
-                Some(command) => {
-                    // The next pass sees in the cluster's state whether the bucket was created.
-                    drop(decide(&shell, command).await);
-                    tokio::time::sleep(PROPOSE_EVERY).await;
-                }
-                None => tokio::time::sleep(RECHECK_EVERY).await,
-            }
+            // A creation is proposed until the cluster changes. The next pass sees whether the bucket exists.
+            drive_by_ring(&shell, RepeatedProposal::new(PROPOSE_EVERY_MS, || creation.clone())).await;
+            tokio::time::sleep(RECHECK_EVERY).await;
         };
         // Any change of the cluster makes the command stale, and is due to enter the history.
         tokio::select! {
