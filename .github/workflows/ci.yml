@@ -16,6 +16,12 @@ jobs:
   ci:
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run, cargo xtask ci optimised-tests large-commands]
+    env:
+      COMMAND: ${{ matrix.command }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -27,8 +33,8 @@ jobs:
           docker run --rm --entrypoint cat mambaorg/micromamba:2 /bin/micromamba > "$RUNNER_TEMP/micromamba"
           chmod +x "$RUNNER_TEMP/micromamba"
           docker run --rm --init --privileged --shm-size 2g --volume "$PWD:/src" --workdir /src \
-            --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" rust:1-bookworm \
-            sh -c 'git config --global safe.directory /src && rustup component add clippy rustfmt && .ci/run'
+            --volume "$RUNNER_TEMP/micromamba:/usr/local/bin/micromamba" --env CI rust:1-bookworm \
+            sh -c "git config --global safe.directory /src && rustup component add clippy rustfmt && $COMMAND"
 
   # The README's commands, with nothing but Rust and a C compiler.
   macos:

@@ -42,7 +42,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check everything that must hold before a change lands.
+    /// Run the checks of CI, or the named steps.
     Ci(ci::Options),
     /// After an edit: run the tests whose programs have changed since they passed, the quick ones first.
     Test,

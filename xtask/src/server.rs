@@ -129,7 +129,7 @@ pub fn build_as_shipped(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "dist").map(|()| root.join("target/dist/torc"))
 }
 
-/// Builds `torc` as CI's process tests do: optimised a little, with checks kept on.
+/// Builds `torc` as the long checks do: optimised a little, with checks kept on.
 pub fn build_quickly(root: &Path) -> anyhow::Result<PathBuf> {
     build_with(root, "checked").map(|()| root.join("target/checked/torc"))
 }

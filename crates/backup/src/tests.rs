@@ -69,7 +69,7 @@ fn no_flipped_bit_and_no_cut_gives_another_content() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_file_that_unpacks_beyond_the_limit_is_refused() {
     let bomb = keys(&[]).seal("a", &vec![0; (256 << 20) + 1]);
     assert!(bomb.len() < 100_000 && keys(&[]).open("a", &bomb).is_err());
@@ -200,7 +200,7 @@ async fn verify_record_of(bytes: usize) -> Result<(), Error> {
 }
 
 #[tokio::test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 async fn the_largest_import_is_verified_and_a_record_above_a_frame_is_refused_with_its_key() {
     assert_eq!(verify_record_of(IMPORT_BYTES_MAX).await, Ok(()));
     let refusal = verify_record_of(FRAME_BYTES_MAX).await.unwrap_err().to_string();

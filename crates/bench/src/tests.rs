@@ -161,7 +161,7 @@ fn a_stall_shows_in_the_open_loop_and_hides_in_the_closed_one() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_rate_that_the_server_cannot_take_leaves_a_backlog_that_counts() {
     let resp = Resp::new(b"key:", None, None, None);
     let values = values();
@@ -274,7 +274,7 @@ fn a_server_that_hangs_up_is_reconnected_and_a_fill_still_writes_every_key() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_server_that_never_answers_times_out_and_a_closed_port_is_an_error() {
     let resp = Resp::new(b"key:", None, None, None);
     let values = values();

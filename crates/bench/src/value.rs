@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn documents_are_json_of_about_the_size_asked_for() {
         let mut random = Random::new(2);
         for size in [400, 2_000, 10_000] {

@@ -175,7 +175,7 @@ mod tests {
 
     proptest! {
         #[test]
-        #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+        #[ignore = "slow: cargo xtask ci slow-tests"]
         fn no_changed_request_panics(bytes in vec(any::<u8>(), 0..150)) {
             take_untrusted(&bytes);
         }

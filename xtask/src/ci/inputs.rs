@@ -21,8 +21,9 @@ const BUILD_SETTINGS: [&str; 5] = [
     ".cargo",
 ];
 /// The files that give the simulator's steps their arguments.
-const STEP_FILES: [&str; 4] = [
+const STEP_FILES: [&str; 5] = [
     "xtask/src/ci/aside.rs",
+    "xtask/src/ci/builds.rs",
     "xtask/src/ci/test_steps.rs",
     "xtask/src/ci/simulation.rs",
     "xtask/src/simulator.rs",

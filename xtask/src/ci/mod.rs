@@ -1,4 +1,4 @@
-//! `cargo xtask ci`: everything that must hold before a change lands, in one command. `--all` adds the long checks,
+//! `cargo xtask ci`: the checks that every change must pass, in one command. `--all` adds the long checks,
 //! which must pass before a capability is called done. They take hours, so it runs only the steps that have not yet
 //! passed on their present inputs.
 //!

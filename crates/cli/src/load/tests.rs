@@ -152,7 +152,7 @@ fn what_is_ambiguous_is_refused_with_its_line_and_cause() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn lines_are_counted_across_buffers() {
     let rows = format!("key,value\r\n{}", "a,\"1\r\n2 and some more text\"\r\n".repeat(40_000));
     assert_eq!(read("", &rows).map(|rows| rows.len()), Ok(40_000));
@@ -163,7 +163,7 @@ fn lines_are_counted_across_buffers() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn any_byte_at_any_place_gives_rows_or_a_flaw_in_a_line_of_the_file() {
     for file in [
         "sep=;\r\nT\r\nkey; value\r\né; \"1\"\"\r\n\";\r\nb;2",

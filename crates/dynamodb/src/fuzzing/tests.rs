@@ -30,7 +30,7 @@ fn edited_expressions_are_answered() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn edited_statements_are_answered() {
     survives(super::statement);
 }

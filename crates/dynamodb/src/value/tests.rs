@@ -133,7 +133,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn a_sum_is_exact_or_refused(pairs in vec((number(), number()), 8)) {
         for (one, other) in pairs {
             let exact = Some(big(one) + big(other)).filter(is_storable);
@@ -143,7 +143,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn numbers_and_their_keys_have_the_order_of_decimals(numbers in vec(number(), 8)) {
         for (one, other) in numbers.iter().flat_map(|one| numbers.iter().map(move |other| (one, other))) {
             let order = big(one).cmp(&big(other));

@@ -407,19 +407,19 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn a_hash_follows_its_model(steps in steps()) {
         follow(steps, Kind::Hash, hash_step);
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn a_set_follows_its_model(steps in steps()) {
         follow(steps, Kind::Set, set_step);
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn a_sorted_set_follows_its_model(steps in steps()) {
         follow(steps, Kind::SortedSet, sorted_set_step);
     }
@@ -430,7 +430,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn damaged_records_cause_no_panic(damages in vec(any::<(usize, usize, u8)>(), 200)) {
         for (has_row_nodes, damages) in [(false, &damages[..20]), (true, &damages[..])] {
             survive(damages, has_row_nodes);

@@ -12,7 +12,7 @@ proptest! {
 
     /// A separator without a key sorts like the empty member. In the end all scores are equal, for a search by name.
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn searches_are_right_where_separators_have_no_keys(steps in vec((0..4u8, 0..12i64, 0..40usize), 300)) {
         let mut bucket = Bucket::new();
         let mut scores = BTreeMap::new();

@@ -40,7 +40,7 @@ fn await_log(node: &Node, words: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn listed_members_form_one_cluster_and_listed_buckets_are_created_once() {
     let mut cluster = Cluster::configure(&Settings::default());
     (0..3).for_each(|at| list_members(&cluster, at, CARTS));

@@ -8,7 +8,7 @@ use crate::{commands, curl, hostile, limits, retries};
 
 /// These only read or are refused, so each finds the cluster as it was founded.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn checks_that_change_nothing_pass() {
     Cluster::of_three().run_checks([
         Check::new(commands::an_export_of_nothing_says_what_can_be_exported),
@@ -22,7 +22,7 @@ fn checks_that_change_nothing_pass() {
 
 /// A check that lists or counts keys makes a bucket for them.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn checks_that_write_only_their_own_keys_pass() {
     Cluster::of_three().run_checks([
         Check::new(commands::put_get_delete_and_list_do_what_a_person_expects),

@@ -145,7 +145,7 @@ fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, Pat
 }
 
 #[test]
-#[ignore = "needs curl and redis-cli, and an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "needs curl and redis-cli: cargo xtask ci tests"]
 fn the_tour_works_as_documented() {
     let turn = Turn::take();
     let base_port = turn.base_port();

@@ -40,7 +40,7 @@ fn turn_feed_on(group: &mut Memory) -> bool {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn effects_that_no_entry_could_hold_twice_never_meet_the_feed() {
     let mut one = group(SlotRange::ALL);
     assert_eq!(prepare_large(&mut one, |_| {}), Reply::Done);

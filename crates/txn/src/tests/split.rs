@@ -71,7 +71,7 @@ fn rewritten_records_beyond_one_piece_hold_up_the_handover_until_the_next() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_parent_that_cannot_track_all_writes_abandons_the_attempt_and_keeps_its_slots() {
     let (parent, reply) = hand_over_after(1_100_000, 0);
     let mut state = parent.database.tx.state();

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn no_mixture_of_its_words_panics_or_shows_a_password() {
         let words = Vec::from_iter("http :// : @ / [ ] * . , % 1 999 é ::1 10.0.0.0".split(' '));
         let mut random = torc_core::base::random::Random::new(1);

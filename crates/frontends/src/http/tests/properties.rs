@@ -82,7 +82,7 @@ fn survive(bytes: &[u8]) {
 
 proptest! {
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn keys_and_values_of_any_bytes_come_back(
         key in prop::collection::vec(any::<u8>(), 1..60),
         sort in prop::collection::vec(any::<u8>(), 0..20),

@@ -382,7 +382,7 @@ mod tests {
 
     proptest! {
         #[test]
-        #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+        #[ignore = "slow: cargo xtask ci slow-tests"]
         fn any_changes_of_a_peer_add_no_line_and_leave_nothing_behind(
             changes in vec((vec(0_u8..6, 0..10),
                 proptest::option::of(vec(prop_oneof![0_u8..3, 9_u8..12, 32_u8..35], 0..10))), 0..200),

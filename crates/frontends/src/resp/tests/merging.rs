@@ -266,7 +266,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn a_pipeline_answers_as_a_consistent_bucket_does(runs in prop::collection::vec((line(), 1..4_usize), 1..30)) {
         let lines = Vec::from_iter(runs.iter().flat_map(|(line, times)| vec![line.as_str(); *times]));
         let mut client = merging(None);

@@ -165,7 +165,7 @@ fn too_much_in_flight_stops_the_input_and_goes_on_later() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn large_values_in_flight_stop_the_input_too() {
     let mut client = Client::new();
     let value = vec![b'v'; 1 << 20];
@@ -179,7 +179,7 @@ fn large_values_in_flight_stop_the_input_too() {
 
 /// Otherwise a pipeline of 1 MiB reads would have 1,024 of them in flight at once, and their replies in memory.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn reads_of_large_values_in_flight_stop_the_input_before_the_values_are_known() {
     let mut client = Client::new();
     client.world.answers_now = false;

@@ -46,7 +46,7 @@ fn names(command: &Command) -> usize {
 
 /// Run at once, a command of half a million fields would stall all clients for seconds.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_command_of_many_fields_or_keys_asks_for_a_part_at_a_time_and_answers_as_one() {
     let mut client = Client::new();
     let strings = |reply: &str| format!("*{COUNT}\r\n{}", reply.repeat(COUNT));
@@ -150,7 +150,7 @@ fn all_fields_and_all_keys_are_read_in_parts() {
 
 /// The keys are more than the first page counts.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn dbsize_counts_the_slices_of_a_large_bucket_side_by_side() {
     const KEYS: usize = 20_000;
     let mut client = Client::new();

@@ -148,7 +148,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn no_bytes_panic(bytes in proptest::collection::vec(prop_oneof![
         Just(b'*'), Just(b'$'), Just(b'\r'), Just(b'\n'), Just(b'"'), Just(b'-'), b'0'..=b'3', any::<u8>()
     ], 0..200)) {
@@ -163,7 +163,7 @@ proptest! {
     }
 
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn no_words_panic_and_every_command_is_answered(commands in proptest::collection::vec(
         (any::<prop::sample::Index>(), proptest::collection::vec(prop_oneof![
             Just("k"), Just("h"), Just("0"), Just("-1"), Just("9223372036854775807"), Just("EX"), Just("GET"),

@@ -172,7 +172,7 @@ fn when_all_messages_together_are_too_many_the_subscriber_of_the_oldest_is_close
 
 /// A short message takes an entry in each of thousands of inboxes, so it can't count only once.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn the_places_of_a_message_in_all_inboxes_count() {
     let channels = Arc::new(Channels::new(2 << 20));
     let stuck = (0..1_000).map(|id| {

@@ -405,7 +405,7 @@ fn what_needs_agreement_is_refused_by_name() {
 
 /// The core sees only the parts of KEYS and DBSIZE, each of them short, so the server must be told of the whole.
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn the_shell_is_told_of_commands_that_ran_in_parts() {
     let mut client = Client::new();
     // More than the first page of DBSIZE counts.

@@ -141,7 +141,7 @@ fn new_node(fixture: &TempDir) -> (Cluster, Client) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_killed_cluster_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     let (dir, expected) = unpack();

@@ -91,7 +91,7 @@ pub(super) fn assert_nothing_was_repaired(http: &mut Http) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_cluster_of_each_format_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     for release in FIXTURES {
@@ -132,7 +132,7 @@ fn a_cluster_of_each_format_opens_whole_and_goes_on() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_export_of_each_imports() {
     for release in FIXTURES {
         let (dir, expected) = unpack(release);

@@ -61,7 +61,7 @@ fn check(redis: &mut Resp, half: &str) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_directory_of_format_8_opens_whole_and_goes_on() {
     let mut cluster = one_node();
     unpack_into(cluster.dir.path(), "0.4.0", "node", &[]);

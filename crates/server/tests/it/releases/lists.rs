@@ -45,7 +45,7 @@ fn faults(listed: &Lines, exemptions: &Exemptions, offered: &Lines) -> Vec<Strin
 }
 
 #[test]
-#[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "needs Linux: cargo xtask ci tests"]
 fn the_surface_of_every_release_is_offered_and_ours_is_listed() {
     let offered = offered();
     let mut told = Vec::new();

@@ -109,7 +109,7 @@ fn check_table(client: &mut Client) {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
+#[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_cluster_with_a_table_and_a_split_bucket_opens_whole_and_goes_on() {
     let _ports = claim_ports();
     RELEASES.into_iter().for_each(open_and_write_on);

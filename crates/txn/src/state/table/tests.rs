@@ -50,7 +50,7 @@ fn apply(records: &mut BTreeMap<Name, Bytes>, (name, value): Write) {
 
 proptest! {
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn reads_and_scans_show_the_latest_writes_however_far_the_store_lags(
         actions in vec(action(), 0..200),
         bytes_max in prop_oneof![Just(0_u64), 200..20_000_u64],
@@ -142,7 +142,7 @@ fn the_records_of_an_ended_term_go_although_the_limit_is_not_reached() {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn the_limit_holds_for_short_and_long_values_and_for_values_that_grow() {
     const BYTES_MAX: u64 = 4 << 20;
     let cache = limited(BYTES_MAX);

@@ -127,7 +127,7 @@ fn ask(client: &mut Client, requests: &[Vec<u8>]) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+#[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_pipeline_is_answered_in_order_wherever_it_is_cut() {
     let count = [&2_u64.to_be_bytes()[..], &9_u64.to_be_bytes(), &[0; 4]].concat();
     let input = pipeline(&[
@@ -327,7 +327,7 @@ fn requests() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    #[ignore = "needs an optimised build: cargo xtask ci slow-tests"]
+    #[ignore = "slow: cargo xtask ci slow-tests"]
     fn any_input_gets_whole_responses(
         inputs in vec((requests(), any::<u8>(), any::<u8>()), 50),
         is_secured in any::<bool>(),
