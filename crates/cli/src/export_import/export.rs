@@ -52,8 +52,8 @@ pub struct ExportArgs {
     /// Where to write a table's schema and the check of its items [default: NAME.table.json beside the file of -o]
     #[arg(long, value_name = "FILE", conflicts_with = "all", value_parser = home::parser())]
     pub table: Option<PathBuf>,
-    /// Export every table and every bucket but those for etcd, each into a file of its name in this directory, and their
-    /// settings
+    /// Export every table and every bucket but those for etcd, each into a file of its name in this directory, and
+    /// their settings
     #[arg(long, value_name = "DIR", value_parser = home::parser())]
     pub all: Option<PathBuf>,
     /// Replicas to read of each record. Only `quorum` reads strictly, and fewer may miss writes and deletions; a

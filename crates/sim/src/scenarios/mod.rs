@@ -42,6 +42,8 @@ mod trims;
 mod upgrade_hold;
 
 use std::panic::catch_unwind;
+use std::sync::Mutex;
+use std::thread;
 
 use crate::checkers::Violation;
 
@@ -142,6 +144,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     old_disks::a_peer_returns_that_remembers_a_wiped_disk,
     old_disks::the_cluster_group_loses_an_entry,
     orders::a_member_hears_late_of_the_decision,
+    orders::a_voter_of_three_is_removed_just_after_its_death,
     orders::another_decision_comes_first,
     orders::only_a_repeat_gets_a_verdict,
     orders::the_first_proposal_is_lost,
@@ -222,7 +225,8 @@ pub fn play(scenario: Scenario, seed: u64) -> Result<(), Violation> {
     catch_unwind(|| scenario(seed)).or_else(|panic| Violation::new("scenario", Violation::of_panic(&*panic).what))
 }
 
-/// Runs the scenarios whose names begin with `prefix`, with so many seeds; returns the first failure of each, as text.
+/// Runs the scenarios whose names begin with `prefix`, with so many seeds and on all processors. Returns the first
+/// failure of each, as text.
 #[must_use]
 pub fn failures(prefix: &str, seeds: u64) -> Vec<String> {
     let first_failure = |&(name, scenario): &(&str, Scenario)| {
@@ -235,5 +239,15 @@ pub fn failures(prefix: &str, seeds: u64) -> Vec<String> {
     if chosen.is_empty() {
         return vec![format!("no scenario's name begins with `{prefix}`")];
     }
-    chosen.into_iter().filter_map(first_failure).collect()
+    let queue = Mutex::new(chosen.into_iter());
+    let next = || queue.lock().expect("no holder panics").next();
+    let work = || Vec::from_iter(std::iter::from_fn(next).filter_map(first_failure));
+    let processors = thread::available_parallelism().map_or(2, usize::from);
+    thread::scope(|scope| {
+        let workers = Vec::from_iter((0..processors).map(|_| scope.spawn(work)));
+        let results = workers
+            .into_iter()
+            .map(|worker| worker.join().expect("`play` catches panics"));
+        results.flatten().collect()
+    })
 }

@@ -3,6 +3,7 @@
 //! result. Here the command gives the first of three members another address.
 
 use torc_core::access::Change;
+use torc_core::cluster::backups::JobChange;
 use torc_core::cluster::{Answer, Command, Member};
 use torc_core::orders::{ChangeEvent, ChangeOrder, Failure, Order, Proposal};
 
@@ -85,6 +86,20 @@ pub(crate) fn the_first_proposal_is_lost(seed: u64) {
     lose_proposal(&mut order, &mut fixture);
     assert_eq!(next_event(&mut order, &mut fixture), Ok(Answer::Done));
     assert_eq!(address(&fixture), "new");
+}
+
+/// Two members need only one voter. The leader has just heard from the removed node, and must not count on its vote.
+pub(crate) fn a_voter_of_three_is_removed_just_after_its_death(seed: u64) {
+    for step in [1, 2] {
+        let (mut fixture, leader, _) = three(seed);
+        fixture.lose((leader + step) % 3);
+        fixture.pass_ms(5_000);
+        let command = Command::Job {
+            number: fixture.cluster().backups().last_number,
+            change: JobChange::NeedFull,
+        };
+        fixture.decide(|_| command);
+    }
 }
 
 /// A script may send its next request to any node, so the order must not report success before a slow member knows of

@@ -1,5 +1,5 @@
-//! A scenario about a background task of DynamoDB tables whose bucket has several Raft groups. Each group does its share
-//! of the task, and reports that to the first group. The last report ends the task in all groups.
+//! A scenario about a background task of DynamoDB tables whose bucket has several Raft groups. Each group does its
+//! share of the task, and reports that to the first group. The last report ends the task in all groups.
 
 use serde_json::{Value, json};
 use torc_core::base::id::GroupId;
@@ -17,7 +17,7 @@ const NODES: usize = 3;
 /// Every item's key begins with this.
 const ITEM: &str = "item-";
 /// The name of the record that lists the reported slots contains this.
-const COMPLETION: &[u8] = b"\0\x01Y";
+const COMPLETION: &[u8] = b"\0\x01Y\0\0\0\0\0";
 
 /// The leaders of all groups but the first delete a dropped table's items, and can't commit that. They must not report
 /// their shares: the task could end before the next leaders have done them again, and leave the items for ever.
@@ -101,8 +101,9 @@ fn run(fixture: &mut Fixture, operation: &str, body: &Value) {
 }
 
 fn has_items(fixture: &Fixture, group: GroupId) -> bool {
-    let mut names = fixture.world.hosts[0].disk.applied().keys();
-    names.any(|name| Some(name.bucket()) == group.bucket() && contains(name.as_bytes(), ITEM.as_bytes()))
+    let stored = fixture.world.hosts[0].disk.applied().iter();
+    let mut of_group = stored.filter(|(name, _)| Some(name.bucket()) == group.bucket());
+    of_group.any(|(_, record)| contains(&records::value_of(record), ITEM.as_bytes()))
 }
 
 /// The ranges of slots whose share is reported; `None` before the first report, and after the task's end.

@@ -7,15 +7,16 @@ use bytes::Bytes;
 use crate::database::languages::Languages;
 use crate::database::memory::Memory;
 use crate::language::Language;
+use crate::model::context::Split;
 use crate::model::error::{Error, Result};
 use crate::model::head::Kind;
 use crate::model::job::{Job, LanguageId};
 use crate::model::names::{self, Name};
 use crate::model::root::Root;
+use crate::model::size_limit::{Eviction, Size};
 use crate::model::slots::SlotRange;
 use crate::tests::sweep::{failing, sweep_for};
 use crate::tx::Tx;
-use crate::{Eviction, Size, Split};
 
 const DELETE: u8 = b'd';
 const FLUSH: u8 = b'f';
