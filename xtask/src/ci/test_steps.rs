@@ -32,7 +32,14 @@ const LONG: Limits = Limits {
 
 /// The steps that an ignored test may name.
 pub const STEPS: [(&str, Limits); 11] = [
-    ("tests", ORDINARY),
+    // Unoptimised nodes take about four times the CPU time.
+    (
+        "tests",
+        Limits {
+            time_max: Duration::from_secs(8 * 60),
+            ..ORDINARY
+        },
+    ),
     ("optimised-tests", ORDINARY),
     // These tests compute more than they wait.
     (
