@@ -82,7 +82,7 @@ pub(crate) async fn open(tx: &Tx) -> Result<()> {
     let mut state = tx.state();
     state.follow_map();
     state.root.revision = state.root.revision.max(state.revision_min());
-    state.context.time_ms = state.context.time_ms.wrapping_add(state.root.restored.time_shift_ms);
+    state.context.time_ms = state.root.restored.shifted_ms(state.context.time_ms);
     state.write_set.feed_buffer.is_on = state.root.feed.is_on();
     state.write_set.feed_buffer.revision = state.root.revision;
     state.stored_root = Some(state.root);

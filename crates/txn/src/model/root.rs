@@ -65,8 +65,8 @@ pub(crate) struct Restored {
     /// The first revision after the restore, or the base revision of a new bucket. `JobContext::revision_min`, which
     /// rises when a group that has lost its majority is refounded, is added to it.
     pub revision_min: u64,
-    /// Added to the group's time, modulo 2^64: the records hold times of the group that they came from. A split sets it
-    /// too.
+    /// Added to the group's time, as a signed number: the records hold times of the group that they came from. A split
+    /// sets it too.
     pub time_shift_ms: u64,
 }
 
@@ -87,6 +87,13 @@ impl Feed {
 }
 
 impl Restored {
+    /// The time by which the records expire. A new leader's time may be a little behind that of the leader which set
+    /// the shift. In a young bucket the sum is then negative, and must not wrap around to the end of time.
+    #[inline]
+    pub(crate) fn shifted_ms(&self, group_time_ms: u64) -> u64 {
+        group_time_ms.saturating_add_signed(self.time_shift_ms.cast_signed())
+    }
+
     pub(crate) const FINISHED: u64 = u64::MAX;
 
     /// True during a restore. The records don't match the root then, so nothing may be swept or evicted.
@@ -214,5 +221,16 @@ mod tests {
             [4, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 9][..]
         );
         assert_eq!(Root::decode(&root.encode()), Some(root));
+    }
+
+    /// The time wrapped around to 2^64 here, at which every key with a ttl had expired.
+    #[test]
+    fn a_time_before_the_shift_was_set_stops_at_zero() {
+        let restored = Restored {
+            time_shift_ms: 300_u64.wrapping_sub(5_000),
+            ..Restored::default()
+        };
+        let shifted = [6_000, 5_000, 4_699, 0].map(|time_ms| restored.shifted_ms(time_ms));
+        assert_eq!(shifted, [1_300, 300, 0, 0]);
     }
 }

@@ -76,7 +76,7 @@ impl State {
     /// Switches to the root of a finished restore, and forgets all that the leader has derived from the records.
     pub(crate) fn begin_anew(&mut self, root: Root) {
         let mut context = self.context;
-        context.time_ms = context.time_ms.wrapping_add(root.restored.time_shift_ms);
+        context.time_ms = root.restored.shifted_ms(context.time_ms);
         *self = Self {
             root,
             stored_root: self.stored_root,
