@@ -4,8 +4,8 @@
 //!
 //! A full backup and the later ones that build on it share a folder at the *target*, the directory or S3 bucket. An
 //! available bucket is saved as records. A consistent bucket is saved as *pages* of records plus its change *feed*, up
-//! to a *mark*: a revision with its time. DynamoDB's tables all lie in one consistent bucket, the *tables' bucket*.
-//! `docs/internals/backups.md` has the formats.
+//! to a *backup point*: a revision with its time. DynamoDB's tables all lie in one consistent bucket, the *tables'
+//! bucket*. `docs/internals/backups.md` has the formats.
 
 #![warn(unreachable_pub)]
 

@@ -1,8 +1,8 @@
 //! The manifest: a JSON file with all that a restore needs to know of a backup. It also names the files of the earlier
 //! backups that this one builds on, so a restore needs no other manifest.
 //!
-//! A consistent bucket is saved as *pages* (its records) and its *feed* (the log of its writes). A *mark* is a point in
-//! that log: a revision of the bucket, with its times. The *tables' bucket* holds all of DynamoDB's tables.
+//! A consistent bucket is saved as *pages* (its records) and its *feed* (the log of its writes). A *backup point* is a
+//! position in that log: a revision of the bucket, with its times. The *tables' bucket* holds all of DynamoDB's tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,10 +79,10 @@ pub struct SavedRange {
 pub struct SavedGroup {
     pub(crate) pages: Vec<SavedFile>,
     pub(crate) feed: Vec<SavedFile>,
-    /// The bucket can be restored as of any moment from this mark to `last`.
+    /// The bucket can be restored as of any moment from this backup point to `last`.
     pub(crate) first: SavedMark,
     pub(crate) last: SavedMark,
-    /// In the tables' bucket: the names of the DynamoDB tables at the last mark.
+    /// In the tables' bucket: the names of the DynamoDB tables at the last backup point.
     pub tables: Vec<String>,
 }
 
@@ -96,7 +96,8 @@ pub(crate) struct SavedMark {
     pub wall_ms: u64,
     /// The bucket's root record, which holds its counters.
     pub root: Binary,
-    /// The date by the clock of the node that saved the mark. It is set only if `wall_ms` was far ahead of that clock.
+    /// The date by the clock of the node that saved the backup point. It is set only if `wall_ms` was far ahead of that
+    /// clock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_ms: Option<u64>,
     /// In a bucket that is split into Raft groups by hash slots: the first slot and the time of each group, ordered by
@@ -265,7 +266,8 @@ impl Content {
 }
 
 impl SavedMark {
-    /// The mark's date: by the saving node's clock if the leader's was far ahead, and otherwise by the leader's.
+    /// The backup point's date: by the saving node's clock if the leader's was far ahead, and otherwise by the
+    /// leader's.
     pub(crate) fn date_ms(&self) -> u64 {
         self.clock_ms.unwrap_or(self.wall_ms)
     }
@@ -299,12 +301,12 @@ pub(crate) fn sum(numbers: impl IntoIterator<Item = u64>) -> u64 {
 }
 
 impl From<BackupPoint> for SavedMark {
-    fn from(mark: BackupPoint) -> Self {
+    fn from(point: BackupPoint) -> Self {
         Self {
-            revision: mark.revision,
-            time_ms: mark.time_ms,
-            wall_ms: mark.wall_ms,
-            root: Binary(mark.root),
+            revision: point.revision,
+            time_ms: point.time_ms,
+            wall_ms: point.wall_ms,
+            root: Binary(point.root),
             clock_ms: None,
             group_times: Vec::new(),
         }
@@ -312,12 +314,12 @@ impl From<BackupPoint> for SavedMark {
 }
 
 impl From<&SavedMark> for BackupPoint {
-    fn from(mark: &SavedMark) -> Self {
+    fn from(point: &SavedMark) -> Self {
         Self {
-            revision: mark.revision,
-            time_ms: mark.time_ms,
-            wall_ms: mark.date_ms(),
-            root: mark.root.0.clone(),
+            revision: point.revision,
+            time_ms: point.time_ms,
+            wall_ms: point.date_ms(),
+            root: point.root.0.clone(),
         }
     }
 }
@@ -385,10 +387,10 @@ mod tests {
         let plain = r#"{"revision":1,"time_ms":2,"wall_ms":9,"root":""}"#;
         let held = r#"{"revision":1,"time_ms":2,"wall_ms":9,"root":"","clock_ms":5,"group_times":[[0,2],[100,1]]}"#;
         for (json, date_ms, times) in [(plain, 9, [None; 2]), (held, 5, [Some(2), Some(1)])] {
-            let mark: SavedMark = serde_json::from_str(json).unwrap();
-            assert_eq!(mark.date_ms(), date_ms);
-            assert_eq!([99, 100].map(|slot| mark.time_at(slot)), times);
-            assert_eq!(serde_json::to_string(&mark).unwrap(), json);
+            let point: SavedMark = serde_json::from_str(json).unwrap();
+            assert_eq!(point.date_ms(), date_ms);
+            assert_eq!([99, 100].map(|slot| point.time_at(slot)), times);
+            assert_eq!(serde_json::to_string(&point).unwrap(), json);
         }
     }
 }

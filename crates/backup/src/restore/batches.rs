@@ -50,7 +50,7 @@ impl<'a> Batches<'a> {
             until_ms,
         } = point;
         let saved = source.saved(manifest)?;
-        let dated = |mark: &SavedMark| cut.as_ref().map_or_else(|| mark.into(), |cut| cut.dated(mark));
+        let dated = |point: &SavedMark| cut.as_ref().map_or_else(|| point.into(), |cut| cut.dated(point));
         let live = if until_ms.is_some() { source.live() } else { None };
         let mut loader = Loader::new(dated(&saved.first), until_ms);
         loader.is_split = source.is_split;

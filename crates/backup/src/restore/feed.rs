@@ -55,10 +55,10 @@ impl LiveFeed {
             return Ok(None);
         };
         let replies = worker.call_feed(self.bucket, copier.job()).await?;
-        let Copied::Feed(records, mark) = copier.on_replies(&replies).map_err(refused)? else {
+        let Copied::Feed(records, point) = copier.on_replies(&replies).map_err(refused)? else {
             return Ok(Some(Vec::new()));
         };
-        if mark.is_some() {
+        if point.is_some() {
             self.copier = None;
         }
         Ok(Some(records))

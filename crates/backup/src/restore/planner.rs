@@ -1,6 +1,6 @@
 //! Plans a restore, and refuses what can't work before anything is loaded. A consistent bucket can be restored as of
-//! any moment (`--until`) that its *feed*, the log of its writes, covers. A backup has the feed between two *marks*,
-//! `first` and `last`; the live bucket may have the rest.
+//! any moment (`--until`) that its *feed*, the log of its writes, covers. A backup has the feed between two *backup
+//! points*, `first` and `last`; the live bucket may have the rest.
 
 use torc_core::access::TABLE_PREFIX;
 use torc_core::base::id::BucketId;
@@ -129,7 +129,7 @@ impl Backups<'_> {
     }
 
     /// The revision above which a restored bucket begins. The original may have gone on after `last`, its last saved
-    /// mark, in a cluster of which this one knows nothing.
+    /// backup point, in a cluster of which this one knows nothing.
     fn base_revision(&self, bucket: &Bucket, last: &SavedMark) -> u64 {
         let now = Wall(self.now_ms);
         let of_cluster = self.revision_clock.base_for(bucket, self.cluster, now);
@@ -157,11 +157,11 @@ fn source<'a>(
     let manifest = &chosen.manifest;
     let later = chosen.later.as_ref();
     let is_live = manifest.path.starts_with(&folder_of(cluster)) && cluster.wanted_by(BucketId(id)).is_some();
-    // Compare only these fields of the mark: a node of release 0.3.0 that writes the next manifest drops the newer
-    // ones.
+    // Compare only these fields of the backup point: a node of release 0.3.0 that writes the next manifest drops the
+    // newer ones.
     let first = |content: &Content| {
-        let mark = &content.group()?.first;
-        Some((mark.revision, mark.time_ms, mark.root.clone()))
+        let point = &content.group()?.first;
+        Some((point.revision, point.time_ms, point.root.clone()))
     };
     let is_continuation =
         |(_, content): &(_, &Content)| first(content).is_some() && first(content) == first(&saved.content);

@@ -1,6 +1,7 @@
 //! Saves a consistent bucket. If its *change feed*, the log of its recent writes, still reaches back to the last
-//! backup, only that feed is saved. Otherwise all its records are saved too, as *pages*. The copy ends at a *mark*, a
-//! revision of the bucket with its time. `feed_ms` is how long the bucket is to keep its feed for the next backup.
+//! backup, only that feed is saved. Otherwise all its records are saved too, as *pages*. The copy ends at a *backup
+//! point*, a revision of the bucket with its time. `feed_ms` is how long the bucket is to keep its feed for the next
+//! backup.
 
 use torc_core::base::id::BucketId;
 use torc_core::model::bucket::TABLES_BUCKET_ID;
@@ -10,7 +11,7 @@ use torc_txn::feed::{BackupPoint, Call, Copied, Copier, Loader, Record, writes_i
 use crate::error::{Error, Result};
 use crate::format::manifest::SavedGroup;
 use crate::save::destination::Destination;
-use crate::task::marks;
+use crate::task::backup_points;
 use crate::task::record_files::RecordWriter;
 use crate::task::worker::refused;
 
@@ -37,9 +38,10 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
     let mut schemas = Schemas(saved.tables.drain(..).map(|name| (name, Default::default())).collect());
     loop {
         let replies;
-        // The request for the mark goes through `marks::take`, which also dates it by this node's clock.
+        // The request for the backup point goes through `backup_points::take`, which also dates it by this node's
+        // clock.
         if copier.job() == (Call::Mark { kept_ms: feed_ms }).job() {
-            (saved.last, replies) = marks::take(to.worker, bucket, copier.job()).await?;
+            (saved.last, replies) = backup_points::take(to.worker, bucket, copier.job()).await?;
         } else {
             replies = to.worker.call_feed(bucket, copier.job()).await?;
         }
@@ -57,7 +59,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
                 }
                 to.worker.count(records.len(), replies.0.len()).await;
             }
-            Copied::Feed(records, mark) => {
+            Copied::Feed(records, point) => {
                 for record in &records {
                     let (name, value) = record.stored();
                     feed.push(&name, Some(&value)).await?;
@@ -66,7 +68,7 @@ async fn copy(to: &Destination<'_>, bucket: BucketId, feed_ms: u64, base: Option
                     }
                 }
                 to.worker.count(records.len(), replies.0.len()).await;
-                if mark.is_some() {
+                if point.is_some() {
                     break;
                 }
             }

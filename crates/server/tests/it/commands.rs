@@ -4,7 +4,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::harness::{Cluster, Settings, TORC, Turn, done, err, torc, torc_with, usual_disk};
+use crate::harness::{Cluster, PortBlock, Settings, TORC, done, err, torc, torc_with, usual_disk};
 
 pub fn put_get_delete_and_list_do_what_a_person_expects(cluster: &Cluster) {
     cluster.make_bucket("basics", "{}");
@@ -308,8 +308,8 @@ fn a_command_without_an_address_names_a_mistyped_variable() {
     let mut command = Command::new(TORC);
     command.arg("status").env_clear().env("TORC_ADR", "localhost:1");
     // Without a port of its own, the command would ask a `torc dev` that runs on this machine.
-    let turn = Turn::take();
-    command.env("TORC_BASE_PORT", turn.base_port().to_string());
+    let port_block = PortBlock::take();
+    command.env("TORC_BASE_PORT", port_block.base_port().to_string());
     let told = err(&command.output().expect("torc starts"));
     assert!(told.contains("TORC_ADR (did you mean TORC_ADDR?)"), "{told}");
 }

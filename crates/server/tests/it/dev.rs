@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::harness::{Dev, Http, TORC, Turn, done, err, eventually, quick_disk, usual_disk};
+use crate::harness::{Dev, Http, PortBlock, TORC, done, err, eventually, quick_disk, usual_disk};
 
 fn folder() -> tempfile::TempDir {
     tempfile::Builder::new()
@@ -30,9 +30,9 @@ fn fails(dir: &Path, base_port: u16) -> Output {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_in_a_directory_is_found_again_with_its_data() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
-    let base = turn.base_port();
+    let base = port_block.base_port();
     let dir: PathBuf = parent.path().join("cluster");
     let dev = Dev::start(&dir, base, &[]);
     assert_eq!(dev.nodes.len(), 3);
@@ -74,11 +74,11 @@ fn a_cluster_in_a_directory_is_found_again_with_its_data() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_directory_keeps_its_storage_and_says_so() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     let told = |name: &str, flags: &[&str]| {
         let dir = parent.path().join(name);
-        Dev::start(&dir, turn.base_port(), &[&["--nodes", "1"], flags].concat()).end(Signal::TERM);
+        Dev::start(&dir, port_block.base_port(), &[&["--nodes", "1"], flags].concat()).end(Signal::TERM);
         std::fs::read_to_string(dir.with_extension("stderr")).expect("a file")
     };
     assert!(!told("m", &["--memory"]).contains("--memory"));
@@ -91,11 +91,11 @@ fn a_directory_keeps_its_storage_and_says_so() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     let dir = parent.path().join("cluster");
     let told = |flags: &[&str]| {
-        let dev = Dev::start(&dir, turn.base_port(), &[&["--nodes", "1"], flags].concat());
+        let dev = Dev::start(&dir, port_block.base_port(), &[&["--nodes", "1"], flags].concat());
         let text = dev.lines.join("\n");
         dev.end(Signal::TERM);
         text
@@ -107,7 +107,7 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
     assert!(text.contains("Redis database 1: available"), "{text}");
     assert!(text.contains("Redis databases 0, 2-15: consistent"), "{text}");
 
-    let dev = Dev::start(&dir, turn.base_port(), &["--nodes", "1"]);
+    let dev = Dev::start(&dir, port_block.base_port(), &["--nodes", "1"]);
     let created = dev
         .http(0)
         .send("PUT", "/v1/buckets/votes", &[], br#"{"conflict":"merge"}"#);
@@ -121,10 +121,13 @@ fn it_prints_the_modes_that_the_redis_databases_have_whatever_the_flags_say() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_database_without_its_bucket_is_refused_with_the_commands_that_make_it() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let mut command = Command::new(TORC);
     command.args(["dev", "--nodes", "1", "--database", "2=votes", "--base-port"]);
-    let output = command.arg(turn.base_port().to_string()).output().expect("torc starts");
+    let output = command
+        .arg(port_block.base_port().to_string())
+        .output()
+        .expect("torc starts");
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let text = err(&output);
     assert!(text.contains("'votes'; start without --database"), "{text}");
@@ -134,10 +137,10 @@ fn a_database_without_its_bucket_is_refused_with_the_commands_that_make_it() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     let dir = parent.path().join("c");
-    let base = turn.base_port();
+    let base = port_block.base_port();
     let run = |flags: &[&str]| {
         let mut command = Command::new(TORC);
         command.args(["dev", "--base-port", &base.to_string(), "--dir"]);
@@ -163,9 +166,13 @@ fn nodes_take_turns_among_the_data_centres_that_the_directory_was_founded_with()
 /// It printed its table for people all the same.
 #[test]
 fn in_json_it_prints_its_nodes_and_then_ready() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
-    let dev = Dev::start(&parent.path().join("c"), turn.base_port(), &["--nodes", "1", "--json"]);
+    let dev = Dev::start(
+        &parent.path().join("c"),
+        port_block.base_port(),
+        &["--nodes", "1", "--json"],
+    );
     let nodes = serde_json::from_str::<Value>(&dev.lines[0]).expect("JSON")["nodes"].take();
     assert_eq!((nodes.as_array(), dev.lines.len()), (Some(&dev.nodes), 2));
 }
@@ -200,10 +207,10 @@ impl Drop for Load {
 #[test]
 #[ignore = "needs Linux: cargo xtask ci tests"]
 fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     // The last syncs count for the time in which the nodes must be gone.
     let parent = tempfile::tempdir_in(quick_disk()).expect("a directory");
-    let dev = Dev::start(&parent.path().join("cluster"), turn.base_port(), &[]);
+    let dev = Dev::start(&parent.path().join("cluster"), port_block.base_port(), &[]);
     let _load = Load::on(&dev);
     // `end` waits two seconds at most for the nodes to be gone.
     assert_eq!(dev.end(Signal::KILL), None);
@@ -212,10 +219,10 @@ fn nodes_do_not_outlive_a_killed_supervisor_whatever_clients_do() {
 #[test]
 #[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_under_load_stops_cleanly() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     let dir = parent.path().join("cluster");
-    let dev = Dev::start(&dir, turn.base_port(), &[]);
+    let dev = Dev::start(&dir, port_block.base_port(), &[]);
     let _load = Load::on(&dev);
     assert_eq!(dev.end(Signal::TERM), Some(0));
     for node in ["n1", "n2", "n3"] {
@@ -227,9 +234,9 @@ fn a_cluster_under_load_stops_cleanly() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_killed_node_stays_dead_is_started_by_hand_and_comes_back_by_itself_if_asked() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
-    let base = turn.base_port();
+    let base = port_block.base_port();
     let dir = parent.path().join("cluster");
     let dev = Dev::start(&dir, base, &[]);
     let put = dev.http(0).send("PUT", "/v1/kv/default/k?w=3", &[], b"v");
@@ -288,9 +295,9 @@ fn names(dir: &Path) -> Vec<Value> {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
-    let base = turn.base_port();
+    let base = port_block.base_port();
     let dir = parent.path().join("cluster");
     let torc = |words: &[&str]| Command::new(TORC).args(words).output().expect("torc starts");
     let add = ["dev", "--add", "--dir", dir.to_str().expect("text")];
@@ -353,10 +360,10 @@ fn a_cluster_grows_from_one_node_loses_one_and_is_found_again_at_other_ports() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_in_memory_forgets_everything_when_it_stops() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     for _ in 0..2 {
-        let dev = Dev::start(&parent.path().join("cluster"), turn.base_port(), &["--memory"]);
+        let dev = Dev::start(&parent.path().join("cluster"), port_block.base_port(), &["--memory"]);
         for (method, status) in [("GET", 404), ("PUT", 204), ("GET", 200)] {
             let answer = dev.http(0).send(method, "/v1/kv/default/k", &[], b"");
             answer.expect("an answer").expect(status);
@@ -368,7 +375,7 @@ fn a_cluster_in_memory_forgets_everything_when_it_stops() {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     let dir = parent.path().join("cluster");
     let with_profile = |words: &[&str]| {
@@ -379,7 +386,7 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
             .env("TORC_PROFILE", dir.join("profile.toml"));
         done(&command.output().expect("torc starts"))
     };
-    let dev = Dev::start(&dir, turn.base_port(), &["--secure", "--nodes", "2"]);
+    let dev = Dev::start(&dir, port_block.base_port(), &["--secure", "--nodes", "2"]);
     let key = std::fs::read_to_string(dir.join("key")).expect("a key");
     let told = dev.lines.join("\n");
     assert!(
@@ -387,11 +394,11 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
         "{told}"
     );
     with_profile(&["put", "default", "cart", "bread"]);
-    with_profile(&["dev", "--add", "--base-port", &turn.base_port().to_string()]);
+    with_profile(&["dev", "--add", "--base-port", &port_block.base_port().to_string()]);
     with_profile(&["cluster", "wait"]);
     assert_eq!(dev.end(Signal::INT), Some(0));
 
-    let dev = Dev::start(&dir, turn.base_port(), &[]);
+    let dev = Dev::start(&dir, port_block.base_port(), &[]);
     assert_eq!(
         dev.http(2)
             .send("GET", "/v1/kv/default/cart", &[], b"")
@@ -404,19 +411,19 @@ fn a_secured_cluster_prints_how_to_connect_and_stays_secured_with_the_same_key()
 
     assert_eq!(dev.end(Signal::INT), Some(0));
     std::fs::remove_file(dir.join("token")).expect("removed");
-    assert!(err(&fails(&dir, turn.base_port())).contains("is missing; put it back"));
+    assert!(err(&fails(&dir, port_block.base_port())).contains("is missing; put it back"));
 }
 
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = folder();
     let dir = parent.path().join("cluster");
     let refusal = |flags: &[&str]| {
         let mut command = Command::new(TORC);
         command
-            .args(["dev", "--base-port", &turn.base_port().to_string(), "--dir"])
+            .args(["dev", "--base-port", &port_block.base_port().to_string(), "--dir"])
             .arg(&dir)
             .args(flags);
         err(&command.stdin(Stdio::null()).output().expect("torc starts"))
@@ -425,7 +432,7 @@ fn no_cluster_is_opened_to_others_or_called_secured_by_mistake() {
     // Neither a new cluster nor an old one is secured by a file that only has the token's name.
     std::fs::write(dir.join("token"), "5a".repeat(32)).expect("written");
     for _ in 0..2 {
-        let dev = Dev::start(&dir, turn.base_port(), &["--nodes", "1"]);
+        let dev = Dev::start(&dir, port_block.base_port(), &["--nodes", "1"]);
         dev.http(0)
             .send("GET", "/v1/buckets", &[], b"")
             .expect("an answer")

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use crate::harness::{Dev, TORC, Turn, eventually, usual_disk};
+use crate::harness::{Dev, PortBlock, TORC, eventually, usual_disk};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The disk's share depends on the machine.
@@ -13,14 +13,14 @@ const SETTINGS: &str = "partitions = 16\nlog = 'file'\n[scaling]\ngrow_after_sec
 #[test]
 #[ignore = "needs Linux, and an optimised build: cargo xtask ci optimised-tests"]
 fn a_cluster_grows_under_load_and_shrinks_without_it() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = tempfile::tempdir_in(usual_disk()).expect("a directory");
     let dir = parent.path().join("cluster");
     for name in ["n1", "n2", "n3"] {
         std::fs::create_dir_all(dir.join(name)).expect("made");
         std::fs::write(dir.join(name).join("torc.toml"), SETTINGS).expect("written");
     }
-    let dev = Dev::start(&dir, turn.base_port(), &["--scale", "3..4"]);
+    let dev = Dev::start(&dir, port_block.base_port(), &["--scale", "3..4"]);
     let ask =
         |node, method, target: &str, body: &[u8]| dev.http(node).send(method, target, &[], body).expect("an answer");
     let keys = (0..50).map(|number| format!("/v1/kv/default/kept-{number}?strict=true"));

@@ -11,7 +11,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::{Node, TORC, Turn, done, err, usual_disk};
+use crate::harness::{Node, PortBlock, TORC, done, err, usual_disk};
 
 const TOKEN: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 const JOIN: &str = "127.0.0.1:7001,127.0.0.1:7011";
@@ -86,10 +86,10 @@ fn completions_and_man_pages_know_the_commands() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn nodes_that_were_set_up_with_one_token_found_a_secured_cluster() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let dir = folder();
     let dir = dir.path();
-    let ports = [turn.base_port(), turn.base_port() + 10];
+    let ports = [port_block.base_port(), port_block.base_port() + 10];
     let join = format!("127.0.0.1:{},127.0.0.1:{}", ports[0] + 1, ports[1] + 1);
     let mut nodes = Vec::new();
     for (name, port, token) in [
@@ -229,10 +229,10 @@ fn another_data_directory_is_opened_to_the_packaged_unit() {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn a_node_with_another_data_directory_starts_by_hand_and_gets_no_new_token_once_it_has_data() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let dir = folder();
     let dir = dir.path();
-    let port = turn.base_port();
+    let port = port_block.base_port();
     let words = format!("setup --root root --name a --base-port {port} --dir /srv/data");
     done(&torc(dir, &words));
     let mut node = Node::new("a", port, dir);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::Value;
 use toml::Table;
 
-use crate::harness::{Node, TORC, Turn, done, err, eventually, usual_disk};
+use crate::harness::{Node, PortBlock, TORC, done, err, eventually, usual_disk};
 
 fn folder() -> tempfile::TempDir {
     tempfile::tempdir_in(usual_disk()).expect("a directory")
@@ -40,10 +40,10 @@ fn memory_mib(root: &Path, suffix: &str) -> u64 {
 #[test]
 #[ignore = "takes seconds: cargo xtask ci tests"]
 fn the_nodes_of_a_machine_form_a_cluster() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let dir = folder();
     let root = dir.path();
-    let port = turn.base_port();
+    let port = port_block.base_port();
     done(&setup(
         root,
         &format!("--name big --nodes 3 --base-port {port} --insecure"),

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::harness::{Dev, TORC, Turn, eventually, usual_disk};
+use crate::harness::{Dev, PortBlock, TORC, eventually, usual_disk};
 
 const PAGE: &str = include_str!("../../../../docs/tour.md");
 const START: &str = "cargo run -- dev --dir ";
@@ -147,8 +147,8 @@ fn follow(steps: &[Step], export: &str, dir: &Path, base_port: u16) -> (Dev, Pat
 #[test]
 #[ignore = "needs curl and redis-cli: cargo xtask ci tests"]
 fn the_tour_works_as_documented() {
-    let turn = Turn::take();
-    let base_port = turn.base_port();
+    let port_block = PortBlock::take();
+    let base_port = port_block.base_port();
     let parent = tempfile::Builder::new()
         .prefix("tour-")
         .tempdir_in(usual_disk())

@@ -1,7 +1,8 @@
 //! The *cut* of a point-in-time restore: which records of a consistent bucket's *feed*, the log of its writes, lie
 //! before the moment of `--until`. The loader stops by the records' dates, which wrong clocks may have written, so a
-//! cut corrects them with the Raft group's own clock, which never jumps (`mod.rs` says how). A *mark* is a point in the
-//! feed: a revision with its times. A bucket is *whole* if it is one Raft group, and *split* if it is several.
+//! cut corrects them with the Raft group's own clock, which never jumps (`mod.rs` says how). A *backup point* is a
+//! position in the feed: a revision with its times. A bucket is *whole* if it is one Raft group, and *split* if it is
+//! several.
 
 use torc_core::base::id::BucketId;
 use torc_txn::feed::{BackupPoint, Call, Record};
@@ -13,8 +14,8 @@ use crate::restore::source::RestorePoint;
 use crate::restore::until::offsets::Outside;
 use crate::restore::until::split::SplitCut;
 use crate::restore::until::whole::{Timeline, WholeCut};
+use crate::task::backup_points;
 use crate::task::clock::SKEW_MS_MAX;
-use crate::task::marks;
 use crate::task::worker::Worker;
 
 #[derive(Clone, Debug)]
@@ -40,7 +41,8 @@ impl Cut {
             last.clock_ms = Some(manifest.ended_ms);
         }
         let found = if source.is_split {
-            // The live bucket is not asked if the backup's last mark is after the moment, and not in the future.
+            // The live bucket is not asked if the backup's last point is after the moment, and not in the
+            // future.
             let is_enough = (until_ms..=worker.clock.now_ms() + SKEW_MS_MAX).contains(&last.date_ms());
             let live = match source.live() {
                 Some(bucket) if !is_enough => live_mark(worker, bucket).await.map(Some),
@@ -60,7 +62,7 @@ impl Cut {
             while let Some(records) = feed.next().await? {
                 records.iter().for_each(|record| timeline.on_record(record));
             }
-            timeline.on_mark(&last);
+            timeline.on_point(&last);
             // Read on in the live bucket. Its failure matters only if the moment can't be placed without it.
             if let Some(bucket) = source.live()
                 && !timeline.has_the_moment()
@@ -92,13 +94,16 @@ impl Cut {
         }
     }
 
-    /// A mark with its date corrected in the same way.
-    pub(in crate::restore) fn dated(&self, mark: &SavedMark) -> BackupPoint {
+    /// A backup point with its date corrected in the same way.
+    pub(in crate::restore) fn dated(&self, point: &SavedMark) -> BackupPoint {
         let wall_ms = match self {
-            Self::Whole(cut) => cut.date_at(mark.revision, mark.time_ms),
-            Self::Split(cut) => cut.date_of_mark(mark),
+            Self::Whole(cut) => cut.date_at(point.revision, point.time_ms),
+            Self::Split(cut) => cut.date_of_point(point),
         };
-        BackupPoint { wall_ms, ..mark.into() }
+        BackupPoint {
+            wall_ms,
+            ..point.into()
+        }
     }
 }
 
@@ -113,6 +118,6 @@ async fn follow(timeline: &mut Timeline, worker: &Worker, saved: &SavedGroup, bu
 }
 
 async fn live_mark(worker: &Worker, bucket: BucketId) -> Result<SavedMark> {
-    let (mark, _) = marks::take(worker, bucket, Call::Mark { kept_ms: 0 }.job()).await?;
-    Ok(mark)
+    let (point, _) = backup_points::take(worker, bucket, Call::Mark { kept_ms: 0 }.job()).await?;
+    Ok(point)
 }

@@ -1,11 +1,11 @@
 //! Finds the moment of `--until` in a bucket of several Raft groups. Its *feed* (its log of writes) is not ordered by
 //! time, so each change is judged by its own *date*, the leader's wall clock. An *offset* is a date minus the group's
-//! own clock, which never jumps. A *mark* is a point in the feed with both times.
+//! own clock, which never jumps. A *backup point* is a position in the feed with both times.
 //!
 //! In such a bucket, dates never go back: after a clock was ahead they stay in the future, and while one is behind they
-//! stand still. A mark before the moment and one after it bound each group's offset, and a date outside these bounds is
-//! replaced. Replaced dates may be out of order. So a change is also left out if an earlier one in its hash slots is,
-//! and the parts of a transaction stay together.
+//! stand still. A backup point before the moment and one after it bound each group's offset, and a date outside these
+//! bounds is replaced. Replaced dates may be out of order. So a change is also left out if an earlier one in its hash
+//! slots is, and the parts of a transaction stay together.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ use crate::task::clock::SKEW_MS_MAX;
 #[derive(Clone, Debug)]
 pub(in crate::restore) struct SplitCut {
     until_ms: u64,
-    /// The revision of the last mark before the moment.
+    /// The revision of the last backup point before the moment.
     early_to: u64,
     /// The lowest offset that a change after `early_to` can have.
     floor: Option<i128>,
-    /// A mark after the moment. It bounds offsets from above: no earlier change has a higher offset than its group had
-    /// at this mark.
+    /// A backup point after the moment. It bounds offsets from above: no earlier change has a higher offset than its
+    /// group had at this backup point.
     ceiling: Option<SavedMark>,
     /// For each hash slot, whether a change in it was left out of the restore.
     is_stopped: Vec<bool>,
@@ -33,12 +33,13 @@ pub(in crate::restore) struct SplitCut {
     has_replaced_dates: bool,
 }
 
-fn offset_of(mark: &SavedMark) -> i128 {
-    offset(mark.date_ms(), mark.time_ms)
+fn offset_of(point: &SavedMark) -> i128 {
+    offset(point.date_ms(), point.time_ms)
 }
 
 impl SplitCut {
-    /// `first` and `last` are the backup's marks. `live` is a mark that was just taken of the live bucket.
+    /// `first` and `last` are the backup's points. `live` is a backup point that was just taken of the live
+    /// bucket.
     pub(super) fn new(
         until_ms: u64,
         first: &SavedMark,
@@ -51,35 +52,37 @@ impl SplitCut {
             until_ms,
             early_to: first.revision,
             floor: None,
-            // A mark dated before the moment comes from a clock that is behind, so it bounds nothing.
+            // A backup point dated before the moment comes from a clock that is behind, so it bounds nothing.
             ceiling: Some(end.clone()).filter(|end| until_ms <= end.date_ms().saturating_add(slack_ms)),
             is_stopped: vec![false; SLOTS.into()],
             is_any_stopped: false,
             has_replaced_dates: false,
         };
-        if cut.date_of_mark(first) > until_ms {
+        if cut.date_of_point(first) > until_ms {
             return Err(Outside::Before);
         }
-        for mark in [first, last] {
-            if cut.date_of_mark(mark) <= until_ms {
+        for point in [first, last] {
+            if cut.date_of_point(point) <= until_ms {
                 let highest = (cut.ceiling.as_ref()).map_or(i128::MAX, |end| offset_of(end) + i128::from(JITTER_MS));
-                cut.floor = cut.floor.max(Some(offset_of(mark)).filter(|offset| *offset <= highest));
-                cut.early_to = mark.revision;
+                cut.floor = cut
+                    .floor
+                    .max(Some(offset_of(point)).filter(|offset| *offset <= highest));
+                cut.early_to = point.revision;
             }
         }
-        if until_ms > cut.date_of_mark(&end).saturating_add(slack_ms) {
+        if until_ms > cut.date_of_point(&end).saturating_add(slack_ms) {
             return Err(Outside::After);
         }
         Ok(cut)
     }
 
-    /// The mark's date, corrected if its offset lies outside the bounds.
-    pub(super) fn date_of_mark(&self, mark: &SavedMark) -> u64 {
-        let highest_ms = (self.ceiling.as_ref()).map_or(LATE, |end| date(mark.time_ms, offset_of(end)));
-        if mark.date_ms() > highest_ms.saturating_add(SKEW_MS_MAX) {
+    /// The backup point's date, corrected if its offset lies outside the bounds.
+    pub(super) fn date_of_point(&self, point: &SavedMark) -> u64 {
+        let highest_ms = (self.ceiling.as_ref()).map_or(LATE, |end| date(point.time_ms, offset_of(end)));
+        if point.date_ms() > highest_ms.saturating_add(SKEW_MS_MAX) {
             highest_ms
         } else {
-            self.raised(mark.date_ms(), mark.time_ms)
+            self.raised(point.date_ms(), point.time_ms)
         }
     }
 

@@ -1,6 +1,6 @@
 //! Tests of a restore to a moment (`--until`), with feeds (logs of writes) that were written under wrong clocks. A
 //! record has a *date* by the wall clock and a *time* by its Raft group's own clock, both in seconds here. A correct
-//! date is the time plus `RIGHT`. A *mark* is a point in the feed with both.
+//! date is the time plus `RIGHT`. A *backup point* is a position in the feed with both.
 
 use torc_txn::feed::{Position, Record, put_write};
 
@@ -14,7 +14,7 @@ const RIGHT: u64 = 1_700_000_000;
 const HOUR: u64 = 3_600;
 const DAY: u64 = 86_400;
 
-fn mark(revision: u64, time: u64, date: u64) -> SavedMark {
+fn point(revision: u64, time: u64, date: u64) -> SavedMark {
     SavedMark {
         revision,
         time_ms: time * 1_000,
@@ -23,12 +23,12 @@ fn mark(revision: u64, time: u64, date: u64) -> SavedMark {
     }
 }
 
-/// A mark whose date is stuck a day ahead, because dates never go back after a clock was ahead. It also has the right
-/// date of the node that saved it.
+/// A backup point whose date is stuck a day ahead, because dates never go back after a clock was ahead. It also has the
+/// right date of the node that saved it.
 fn held(revision: u64, time: u64) -> SavedMark {
     SavedMark {
         clock_ms: Some((RIGHT + time) * 1_000),
-        ..mark(revision, time, RIGHT + DAY)
+        ..point(revision, time, RIGHT + DAY)
     }
 }
 
@@ -46,13 +46,14 @@ fn record(revision: u64, slot: u16, time: u64, date: u64) -> Record {
     }
 }
 
-/// How many changes a restore loads. Each reading is a time and a date; the first and the last are those of marks.
+/// How many changes a restore loads. Each reading is a time and a date; the first and the last are those of backup
+/// points.
 fn loaded(readings: &[(u64, u64)], until: u64) -> std::result::Result<usize, Outside> {
-    let first = mark(0, readings[0].0, readings[0].1);
+    let first = point(0, readings[0].0, readings[0].1);
     let (end_time, now) = readings[readings.len() - 1];
     let changes = (1..).zip(&readings[1..readings.len() - 1]);
     let records = Vec::from_iter(changes.map(|(revision, (time, date))| record(revision, 0, *time, *date)));
-    loaded_of(&first, &records, &mark(records.len() as u64, end_time, now), until)
+    loaded_of(&first, &records, &point(records.len() as u64, end_time, now), until)
 }
 
 fn loaded_of(
@@ -144,10 +145,10 @@ fn a_wrong_clock_beyond_the_most_runs_refuses_the_moments_that_it_could_misplace
 fn a_clock_that_stays_ahead_beyond_the_most_runs_refuses_the_moments_that_it_could_misplace() {
     let readings = too_many_runs();
     let [(_, until), (_, now)] = [readings[RUNS_MAX + 5], readings[RUNS_MAX + 9]];
-    let mut timeline = Timeline::new(until * 1_000, &mark(0, 0, RIGHT));
+    let mut timeline = Timeline::new(until * 1_000, &point(0, 0, RIGHT));
     for (at, (time, date)) in readings.into_iter().enumerate() {
         let error = if at > RUNS_MAX { DAY } else { 0 };
-        timeline.on_mark(&mark(at as u64, time, date + error));
+        timeline.on_point(&point(at as u64, time, date + error));
     }
     assert_eq!(timeline.cut(now * 1_000).err(), Some(Outside::Untracked));
 }
@@ -211,8 +212,8 @@ fn a_split_bucket_keeps_right_dates_and_raises_those_that_a_slow_clock_held_stil
         record(2, 0, 1_010, RIGHT + 1_010),
         record(3, 1, 1_025, RIGHT + 1_010),
     ];
-    let first = mark(0, 1_000, RIGHT + 1_000);
-    let end = mark(3, 1_040, RIGHT + 1_040);
+    let first = point(0, 1_000, RIGHT + 1_000);
+    let end = point(3, 1_040, RIGHT + 1_040);
     assert_eq!(
         loaded_if_split(&first, end, &records, RIGHT + 1_020),
         [false, true, false]

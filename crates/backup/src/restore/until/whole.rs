@@ -1,6 +1,6 @@
 //! Finds the moment of `--until` in a bucket of one Raft group. Its *feed* (its log of writes) is ordered by time, so a
 //! restore stops at one record. A record's *date* is the leader's wall clock, and its *offset* is the date minus the
-//! group's own clock, which never jumps. A *mark* is a point in the feed with both times.
+//! group's own clock, which never jumps. A *backup point* is a position in the feed with both times.
 //!
 //! The feed is divided into *runs* of equal offset: a new run begins where the group was down, or a wall clock has
 //! jumped. The moment is looked up in the run whose dates span it. If there is none, the runs of wrong clocks borrow
@@ -15,13 +15,13 @@ use crate::task::clock::SKEW_MS_MAX;
 /// Bounds the memory for runs. Beyond it, all later records join the last run, where wrong dates can't be corrected.
 pub(super) const RUNS_MAX: usize = 1 << 16;
 
-/// Collects the runs of a feed, from its records and marks in order.
+/// Collects the runs of a feed, from its records and backup points in order.
 pub(super) struct Timeline {
     until_ms: u64,
     /// Never empty.
     runs: Vec<Run>,
-    /// The revision of the backup's first mark. The feed up to it only completes the copy of the bucket's records, and
-    /// is always loaded.
+    /// The revision of the backup's first point. The feed up to it only completes the copy of the bucket's
+    /// records, and is always loaded.
     first_revision: u64,
     last_wall_ms: u64,
     /// How far the moment may lie after the last run and still count as within it.
@@ -42,7 +42,7 @@ pub(in crate::restore) struct WholeCut {
     offset: i128,
 }
 
-/// A reading of both clocks, from a mark or from a record whose date differs from the previous one.
+/// A reading of both clocks, from a backup point or from a record whose date differs from the previous one.
 #[derive(Clone, Copy)]
 struct Reading {
     /// The last revision that is no later than this reading.
@@ -62,12 +62,12 @@ struct Run {
 }
 
 impl Reading {
-    fn of_mark(mark: &SavedMark) -> Self {
+    fn of_point(point: &SavedMark) -> Self {
         Self {
-            revision_before: mark.revision,
-            revision_after: mark.revision.saturating_add(1),
-            time_ms: mark.time_ms,
-            date_ms: mark.date_ms(),
+            revision_before: point.revision,
+            revision_after: point.revision.saturating_add(1),
+            time_ms: point.time_ms,
+            date_ms: point.date_ms(),
         }
     }
 
@@ -93,7 +93,7 @@ impl Timeline {
             has_fallen: false,
             joined_date_min_ms: None,
         };
-        timeline.on_mark(first);
+        timeline.on_point(first);
         timeline
     }
 
@@ -112,15 +112,15 @@ impl Timeline {
         }
     }
 
-    pub(super) fn on_mark(&mut self, mark: &SavedMark) {
-        self.last_wall_ms = mark.wall_ms;
-        self.add(Reading::of_mark(mark));
+    pub(super) fn on_point(&mut self, point: &SavedMark) {
+        self.last_wall_ms = point.wall_ms;
+        self.add(Reading::of_point(point));
     }
 
-    /// Adds a mark that was just taken. The moment may lie a little after it, since the node that took the request may
-    /// have a faster clock than the leader.
-    pub(super) fn on_present(&mut self, mark: &SavedMark) {
-        self.on_mark(mark);
+    /// Adds a backup point that was just taken. The moment may lie a little after it, since the node that took the
+    /// request may have a faster clock than the leader.
+    pub(super) fn on_present(&mut self, point: &SavedMark) {
+        self.on_point(point);
         self.slack_ms = SKEW_MS_MAX;
     }
 

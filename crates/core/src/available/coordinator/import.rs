@@ -354,8 +354,8 @@ fn check_limits(bucket: &Bucket, merged: &Record, held: Option<&Record>) -> Resu
         let text = format!("the key would {what}; write it anew where it comes from, and export it again");
         Err(Failure::refused(Cause::BadRequest(text)))
     };
-    // A record has a mark for each request id that it remembers. A sibling may have two, if two replicas coordinated
-    // its request.
+    // A record has a request record for each request id that it remembers. A sibling may have two, if two replicas
+    // coordinated its request.
     let most = REQUEST_RECORDS_MAX + 2 * bucket.siblings_max as usize;
     let marks = merged.marks().as_slice().len();
     if marks > most.max(held.map_or(0, |held| held.marks().as_slice().len())) {

@@ -88,7 +88,7 @@ pub(crate) fn request_id() -> impl Strategy<Value = ClientRequestId> {
     "[a-c]|[A-Za-z0-9_-]{1,64}".prop_map(|text| ClientRequestId::parse(&text).expect("legal"))
 }
 
-/// Up to `count` marks, and sometimes as many requests without one.
+/// Up to `count` request records, and sometimes as many requests without one.
 pub(crate) fn marks(count: usize) -> impl Strategy<Value = RequestRecords> {
     let ahead_ms = prop_oneof![Just(0), 0_u64..4, any::<u64>()];
     let mark = (hlc(), ahead_ms, request_id(), any::<u64>(), dot());

@@ -3,8 +3,8 @@
 //! timestamp wins. In a merging bucket a record may also have the shares of a [counter](super::counter).
 //!
 //! A *head* is the record under a key's empty sort key; the fields of a Redis hash are records of their own. A
-//! partition has a head too, for FLUSHDB. A *mark* remembers a client's request id, so that a retry is not applied
-//! twice.
+//! partition has a head too, for FLUSHDB. A *request record* remembers a client's request id, so that a retry is not
+//! applied twice.
 
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -200,7 +200,8 @@ impl LwwRecord {
         self.trim_marks();
     }
 
-    /// Drops the oldest marks. None needs protecting: the winning write has the newest mark, if it has one.
+    /// Drops the oldest request records. None needs protecting: the winning write has the newest request record, if it
+    /// has one.
     fn trim_marks(&mut self) {
         self.marks.trim(|_| false);
     }

@@ -1,5 +1,6 @@
 //! Records: what a replica holds for one key, under either conflict policy: concurrent versions (*siblings*), or the
-//! last writer's (`lww`). Both kinds carry *marks*, which remember clients' request ids so that retries are recognised.
+//! last writer's (`lww`). Both kinds carry *request records*, which remember clients' request ids so that retries are
+//! recognised.
 
 use bytes::Bytes;
 
@@ -75,7 +76,8 @@ impl Record {
         let replaced = marks.replaced().iter().map(ReplacedRequest::at);
         let stamped = marks.as_slice().iter();
         match self {
-            // A retried request is answered with the clock reading in its mark (`order`), so the marks count too.
+            // A retried request is answered with the clock reading in its request record (`order`), so the request
+            // records count too.
             Self::Lww(record) => stamped
                 .map(|mark| mark.order.wall())
                 .chain(replaced)

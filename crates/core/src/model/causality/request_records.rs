@@ -1,6 +1,7 @@
-//! Request deduplication: a record carries a mark for each client request id that it has answered, and the marks
-//! replicate with it. So a retried put is answered rather than applied twice, and versions that one request left at
-//! replicas that had not heard from each other are recognized as one write with several dots (its "names").
+//! Request deduplication: a record carries a request record for each client request id that it has answered, and the
+//! request records replicate with it. So a retried put is answered rather than applied twice, and versions that one
+//! request left at replicas that had not heard from each other are recognized as one write with several dots (its
+//! "names").
 //!
 //! A replica *stamps* a write by giving it a [`Dot`], its unique id. A write is *live* until another one replaces it.
 
@@ -15,9 +16,9 @@ use crate::model::causality::Dot;
 /// One answered request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct RequestRecord {
-    /// The mark's rank: above all marks that the record had, whatever clocks say, so the last one answered is forgotten
-    /// last. It is the first field so that marks sort by it. In an lww record it is the clock of the write's timestamp,
-    /// with which a retry is answered.
+    /// The request's rank: above all requests that the record remembered, whatever clocks say, so the last one answered
+    /// is forgotten last. It is the first field so that request records sort by it. In an lww record it is the clock of
+    /// the write's timestamp, with which a retry is answered.
     pub order: Hlc,
     /// By how much `order` was ahead of the clock of the replica that stamped, in milliseconds.
     pub ahead_ms: u64,
@@ -30,8 +31,8 @@ pub struct RequestRecord {
 }
 
 impl RequestRecord {
-    /// A mark that is made when the wall clock says `wall`. That time is kept too, since one fast clock can drag
-    /// `order` ahead by more than a request id stays valid.
+    /// A request record that is made when the wall clock says `wall`. That time is kept too, since one fast clock can
+    /// drag `order` ahead by more than a request id stays valid.
     #[must_use]
     pub fn new(order: Hlc, wall: Wall, (id, body): (ClientRequestId, u64), dot: Dot) -> Self {
         Self {
@@ -50,12 +51,12 @@ impl RequestRecord {
     }
 }
 
-/// A request whose write was replaced and whose mark was evicted: just enough to recognize a retry.
+/// A request whose write was replaced and whose request record was evicted: just enough to recognize a retry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ReplacedRequest {
-    /// Copied from the request's mark. It is the first field, so that the last one answered is forgotten last here too.
+    /// Copied from its request record. It is the first field, so that the last one answered is forgotten last here too.
     pub order: Hlc,
-    /// Copied from its mark.
+    /// Copied from its request record.
     pub ahead_ms: u64,
     /// The hash of its id and what it asked for.
     pub hash: u64,
@@ -72,7 +73,7 @@ impl ReplacedRequest {
 /// What a record knows of an incoming request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Earlier<'a> {
-    /// The request was answered. If several replicas stamped it, this is the last mark.
+    /// The request was answered. If several replicas stamped it, this is the last request record.
     Answered(&'a RequestRecord),
     /// The request was answered, and what it wrote was replaced long ago.
     Replaced,
@@ -91,12 +92,12 @@ pub(crate) struct Stampings {
     pub is_replaced: bool,
 }
 
-/// The last `REQUEST_RECORDS_MAX` marks and those of live writes; older ones shrink to a `ReplacedRequest`. Most
-/// records have none and pay one machine word, since the lists are allocated only when not empty.
+/// The last `REQUEST_RECORDS_MAX` request records and those of live writes; older ones shrink to a `ReplacedRequest`.
+/// Most records have none and pay one machine word, since the lists are allocated only when not empty.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct RequestRecords(Option<Box<Lists>>);
 
-/// The marks and the replaced requests, both oldest first.
+/// The request records and the replaced requests, both oldest first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Lists {
     marks: Vec<RequestRecord>,
@@ -104,14 +105,14 @@ struct Lists {
 }
 
 impl RequestRecords {
-    /// No marks.
+    /// No request records.
     #[must_use]
     pub const fn new() -> Self {
         Self(None)
     }
 
-    /// Marks and replaced requests that are already sorted and unique, the latter within their bound; `None` if they
-    /// are not.
+    /// Request records and replaced requests that are already sorted and unique, the latter within their bound; `None`
+    /// if they are not.
     #[must_use]
     pub(crate) fn from_sorted(marks: Vec<RequestRecord>, replaced: Vec<ReplacedRequest>) -> Option<Self> {
         let fits = replaced.len() <= REPLACED_REQUESTS_MAX;
@@ -122,13 +123,13 @@ impl RequestRecords {
         Some(Self((!is_empty).then(|| Box::new(Lists { marks, replaced }))))
     }
 
-    /// All marks, oldest first.
+    /// All request records, oldest first.
     #[must_use]
     pub fn as_slice(&self) -> &[RequestRecord] {
         self.0.as_ref().map_or(&[], |lists| &lists.marks)
     }
 
-    /// Requests without a mark, oldest first.
+    /// Requests without a request record, oldest first.
     #[must_use]
     pub fn replaced(&self) -> &[ReplacedRequest] {
         self.0.as_ref().map_or(&[], |lists| &lists.replaced)
@@ -147,10 +148,10 @@ impl RequestRecords {
     pub fn find(&self, id: &ClientRequestId, body: u64, wall: Wall) -> Option<Earlier<'_>> {
         let of_id = || {
             let marks = self.as_slice().iter();
-            marks.filter(|mark| mark.id == *id && counts(mark.at(), wall))
+            marks.filter(|request| request.id == *id && counts(request.at(), wall))
         };
-        if let Some(mark) = of_id().rfind(|mark| mark.body == body) {
-            return Some(Earlier::Answered(mark));
+        if let Some(request) = of_id().rfind(|request| request.body == body) {
+            return Some(Earlier::Answered(request));
         }
         let hash = request_hash(id, body);
         let mut replaced = self.replaced().iter().filter(|old| old.hash == hash);
@@ -163,14 +164,14 @@ impl RequestRecords {
     /// True if a request that is known here may still be repeated.
     #[must_use]
     pub(crate) fn may_be_asked_for(&self, wall: Wall) -> bool {
-        let marked = self.as_slice().iter().any(|mark| counts(mark.at(), wall));
+        let marked = self.as_slice().iter().any(|request| counts(request.at(), wall));
         marked || self.replaced().iter().any(|old| counts(old.at(), wall))
     }
 
     /// All stampings of the request that was stamped as `dot`. For a write without a request id, that is only `dot`.
     #[must_use]
     pub(crate) fn stampings_of(&self, dot: Dot) -> Stampings {
-        let Some(own) = self.as_slice().iter().find(|mark| mark.dot == dot) else {
+        let Some(own) = self.as_slice().iter().find(|request| request.dot == dot) else {
             return Stampings {
                 dots: smallvec![dot],
                 is_replaced: false,
@@ -178,10 +179,10 @@ impl RequestRecords {
         };
         let hash = request_hash(&own.id, own.body);
         let marks = self.as_slice().iter();
-        let stamped = marks.filter(|mark| mark.id == own.id && mark.body == own.body);
+        let stamped = marks.filter(|request| request.id == own.id && request.body == own.body);
         let replaced = self.replaced().iter().filter(|old| old.hash == hash);
         let mut uses: SmallVec<[(Wall, Option<Dot>); 4]> = stamped
-            .map(|mark| (mark.at(), Some(mark.dot)))
+            .map(|request| (request.at(), Some(request.dot)))
             .chain(replaced.map(|old| (old.at(), None)))
             .collect();
         uses.sort_unstable();
@@ -195,38 +196,38 @@ impl RequestRecords {
         }
     }
 
-    /// The `order` of a mark that is made now.
+    /// The `order` of a request record that is made now.
     #[must_use]
     pub(crate) fn next_order(&self, wall: Wall) -> Hlc {
-        let last = self.as_slice().last().map_or(Hlc::ZERO, |mark| mark.order.next());
+        let last = self.as_slice().last().map_or(Hlc::ZERO, |request| request.order.next());
         Hlc::at(wall).max(last)
     }
 
-    /// Drops all marks if one has an impossibly high order: no new mark could be put above it.
+    /// Drops all request records if one has an impossibly high order: no new request record could be put above it.
     #[must_use]
     pub fn healed(self) -> Self {
-        let last = self.as_slice().last().map(|mark| mark.order);
+        let last = self.as_slice().last().map(|request| request.order);
         let is_possible = last.max(self.replaced().last().map(|old| old.order)) < Some(Hlc::IMPOSSIBLE);
         if is_possible { self } else { Self::new() }
     }
 
-    pub fn insert(&mut self, mark: RequestRecord) {
-        insert_sorted(&mut self.0.get_or_insert_default().marks, mark);
+    pub fn insert(&mut self, request: RequestRecord) {
+        insert_sorted(&mut self.0.get_or_insert_default().marks, request);
     }
 
     /// Adds all that another record knows.
     pub fn merge(&mut self, other: &Self) {
         let Some(theirs) = &other.0 else { return };
         let mine = self.0.get_or_insert_default();
-        for mark in &theirs.marks {
-            insert_sorted(&mut mine.marks, mark.clone());
+        for request in &theirs.marks {
+            insert_sorted(&mut mine.marks, request.clone());
         }
         for &old in &theirs.replaced {
             insert_sorted(&mut mine.replaced, old);
         }
     }
 
-    /// True if there are no more marks than a record keeps, whichever writes are live.
+    /// True if there are no more request records than a record keeps, whichever writes are live.
     #[must_use]
     pub(crate) fn fit(&self) -> bool {
         self.as_slice().len() <= REQUEST_RECORDS_MAX && self.replaced().len() <= REPLACED_REQUESTS_MAX
@@ -237,25 +238,25 @@ impl RequestRecords {
     pub(crate) fn has_surplus(&self, stands: impl Fn(Dot) -> bool) -> bool {
         let marks = self.as_slice();
         let old = &marks[..marks.len().saturating_sub(REQUEST_RECORDS_MAX)];
-        self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|mark| !stands(mark.dot))
+        self.replaced().len() > REPLACED_REQUESTS_MAX || old.iter().any(|request| !stands(request.dot))
     }
 
-    /// Trims the excess. `stands` says whether a write is live: the oldest marks shrink to replaced requests unless
-    /// their write is live, and the oldest replaced requests are dropped. Whatever a subset of the marks drops, their
-    /// union would drop too, so merging stays associative.
+    /// Trims the excess. `stands` says whether a write is live: the oldest request records shrink to replaced requests
+    /// unless their write is live, and the oldest replaced requests are dropped. Whatever a subset of the request
+    /// records drops, their union would drop too, so merging stays associative.
     pub fn trim(&mut self, stands: impl Fn(Dot) -> bool) {
         let Some(lists) = &mut self.0 else { return };
         let mut surplus = lists.marks.len().saturating_sub(REQUEST_RECORDS_MAX);
         let Lists { marks, replaced } = &mut **lists;
-        marks.retain(|mark| {
+        marks.retain(|request| {
             let is_old = surplus > 0;
             surplus = surplus.saturating_sub(1);
-            let stays = !is_old || stands(mark.dot);
+            let stays = !is_old || stands(request.dot);
             if !stays {
                 let replaced_request = ReplacedRequest {
-                    order: mark.order,
-                    ahead_ms: mark.ahead_ms,
-                    hash: request_hash(&mark.id, mark.body),
+                    order: request.order,
+                    ahead_ms: request.ahead_ms,
+                    hash: request_hash(&request.id, request.body),
                 };
                 insert_sorted(replaced, replaced_request);
             }

@@ -3,7 +3,7 @@
 //! that the replica has seen.
 //!
 //! A [`Dot`] identifies one write, and a replica *stamps* a write by giving it one. A retried request may be stamped at
-//! several replicas; its dots are then the *names* of one write, which the record's request *marks* tie together.
+//! several replicas; its dots are then the *names* of one write, which the record's *request records* tie together.
 
 use smallvec::SmallVec;
 
@@ -85,7 +85,7 @@ impl SiblingsRecord {
     /// Merges a replica's record. A sibling stays unless one side has seen it, under any of its dots, and no longer
     /// holds it. If the sides hold one write under different dots, the version with the smallest stays.
     pub fn merge(&mut self, other: &Self) {
-        // Judge each side by its own marks: it may learn only in this merge that two dots are one write.
+        // Judge each side by its own request records: it may learn only in this merge that two dots are one write.
         let mine = self.names();
         let theirs = other.names();
         for (dot, version) in &other.siblings {
@@ -151,7 +151,7 @@ impl SiblingsRecord {
         names
     }
 
-    /// Keeps the marks of live siblings, which could otherwise be taken for replaced.
+    /// Keeps the request records of live siblings, which could otherwise be taken for replaced.
     fn trim_marks(&mut self) {
         if self.has_surplus_marks() {
             let names = self.names();
@@ -159,7 +159,7 @@ impl SiblingsRecord {
         }
     }
 
-    /// True if it has more marks than a record keeps.
+    /// True if it has more request records than a record keeps.
     pub(super) fn has_surplus_marks(&self) -> bool {
         if self.marks.fit() {
             return false;
@@ -324,8 +324,8 @@ mod tests {
         }
     }
 
-    /// A replica whose clock is 300 ms ahead has answered sixteen requests. If marks were sorted by time, the next
-    /// request, answered by another replica, would be evicted first.
+    /// A replica whose clock is 300 ms ahead has answered sixteen requests. If request records were sorted by time, the
+    /// next request, answered by another replica, would be evicted first.
     #[test]
     fn the_request_that_was_answered_last_is_remembered_whatever_clocks_say() {
         let id = |number: u64| ClientRequestId::parse(&format!("r{number}")).expect("legal");

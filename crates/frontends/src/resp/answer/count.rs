@@ -8,7 +8,7 @@ use torc_core::model::command::{Command, CommandBatch, Keys, KeysStart, KeysWant
 use torc_core::model::key::RecordKey;
 use torc_core::model::outcome::{Cause, Outcome};
 
-use crate::resp::answer::turn::Turn;
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::{Answer, Next, misfit};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::of_failure;
@@ -58,7 +58,11 @@ impl Count {
     }
 
     /// Handles the next page of each slice.
-    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(
+        mut self: Box<Self>,
+        outcome: Outcome,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),
             one => vec![one; self.slices.len()].into_iter(),
@@ -81,13 +85,13 @@ impl Count {
             self.slices.extend(start.map(|start| Slice::new(start, slice.end)));
         }
         if self.slices.is_empty() {
-            turn.reply.integer(i64::try_from(self.keys).unwrap_or(i64::MAX));
+            cx.reply.integer(i64::try_from(self.keys).unwrap_or(i64::MAX));
             return Ok(Next::Done);
         }
         if !std::mem::replace(&mut self.is_divided, true) {
             // With three replicas, a node then has about two ranges to read: one is being read, and the other is
             // queued.
-            let nodes = turn.host.discovery().nodes.len() as u64;
+            let nodes = cx.host.discovery().nodes.len() as u64;
             self.divide((nodes * 2 / 3).clamp(2, SLICES_MAX));
         }
         Ok(Next::Ask(self.pages(), Answer::Count(self)))

@@ -9,7 +9,7 @@ use torc_core::model::command::{Call, Clear, Command, CommandBatch, Options};
 use torc_core::model::outcome::Outcome;
 use torc_redis::{Job, RedisJob, RedisReplies as _, Reply};
 
-use crate::resp::answer::turn::Turn;
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::{Answer, Next};
 use crate::resp::wire::refused::of_failure;
 
@@ -51,7 +51,11 @@ impl FlushAll {
     }
 
     /// Handles the outcome of the submitted command.
-    pub(super) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(super) fn on(
+        mut self: Box<Self>,
+        outcome: Outcome,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
         let outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes,
             one => vec![one],
@@ -81,8 +85,8 @@ impl FlushAll {
             )
             .into());
         }
-        turn.session.last_written_at = self.copies_min;
-        turn.reply.ok();
+        cx.session.last_written_at = self.copies_min;
+        cx.reply.ok();
         Ok(Next::Done)
     }
 

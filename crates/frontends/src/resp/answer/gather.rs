@@ -10,9 +10,9 @@ use torc_core::model::command::{Command, CommandBatch, Ttl};
 use torc_core::model::keyspace::{KeyKind, KeyView, Update, UpdateReply, Want};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Found, Outcome};
 
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::items::Items;
 use crate::resp::answer::named_fields::{FieldPart, Named};
-use crate::resp::answer::turn::Turn;
 use crate::resp::answer::{Answer, Next, delete_found, record_written};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::args::{Args, OwnedArgs};
@@ -186,7 +186,11 @@ impl Gather {
     }
 
     /// Handles the outcome of a part.
-    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(
+        mut self: Box<Self>,
+        outcome: Outcome,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
         let items = self.part.len() / self.what.words();
         match outcome {
             // The fields hold more than replicas send at once, and nothing was done. Retry with half as many.
@@ -201,13 +205,13 @@ impl Gather {
             Outcome::Batch(outcomes) => {
                 if self.what == Gathering::Get {
                     let found: usize = outcomes.iter().map(Outcome::found_bytes).sum();
-                    turn.check_length(self.held_bytes() + found)?;
+                    cx.check_length(self.held_bytes() + found)?;
                 }
                 for (index, outcome) in outcomes.into_iter().enumerate() {
-                    self.item(index, outcome, turn)?;
+                    self.item(index, outcome, cx)?;
                 }
             }
-            outcome => self.item(0, outcome, turn)?,
+            outcome => self.item(0, outcome, cx)?,
         }
         // Nothing after a failure is tried, since its outcome could not be reported.
         if let Some(failure) = &self.failure {
@@ -219,23 +223,23 @@ impl Gather {
         } else if self.part.end < self.words.args().len() {
             self.ask_next()
         } else {
-            self.finish(turn);
+            self.finish(cx);
             return Ok(Next::Done);
         };
         Ok(Next::Ask(next, Answer::Gather(self)))
     }
 
-    fn finish(self: Box<Self>, turn: &mut Turn<'_>) {
+    fn finish(self: Box<Self>, cx: &mut AnswerContext<'_>) {
         match self.what {
-            Gathering::Get | Gathering::GetFields | Gathering::FindMembers => self.reply.write(false, &mut turn.reply),
-            Gathering::Set | Gathering::SetFieldsOk => turn.reply.ok(),
+            Gathering::Get | Gathering::GetFields | Gathering::FindMembers => self.reply.write(false, &mut cx.reply),
+            Gathering::Set | Gathering::SetFieldsOk => cx.reply.ok(),
             Gathering::Delete
             | Gathering::Exists
             | Gathering::SetFields
             | Gathering::DeleteFields
             | Gathering::AddMembers
             | Gathering::RemoveMembers => {
-                turn.reply.integer(self.sum);
+                cx.reply.integer(self.sum);
             }
         }
     }
@@ -260,16 +264,16 @@ impl Gather {
         format!("{}; {written} of {items} {named} were written", of_failure(&unknown)).into()
     }
 
-    fn item(&mut self, index: usize, outcome: Outcome, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    fn item(&mut self, index: usize, outcome: Outcome, cx: &mut AnswerContext<'_>) -> Result<(), Cow<'static, str>> {
         match outcome {
-            Outcome::Found(found) => self.on_found(index, *found, turn)?,
+            Outcome::Found(found) => self.on_found(index, *found, cx)?,
             Outcome::Written(written) => {
-                record_written(written.answered, turn.session);
+                record_written(written.answered, cx.session);
                 self.written += 1;
                 self.sum += 1;
             }
             Outcome::Updated(reply, answered) => {
-                record_written(answered, turn.session);
+                record_written(answered, cx.session);
                 self.written += if self.what.is_of_fields() {
                     self.part.len() / self.what.words()
                 } else {
@@ -279,7 +283,7 @@ impl Gather {
                     self.sum += number;
                 }
             }
-            Outcome::View(view, _) if let Some(kind) = self.what.collection() => self.on_fields(*view, kind, turn)?,
+            Outcome::View(view, _) if let Some(kind) = self.what.collection() => self.on_fields(*view, kind, cx)?,
             Outcome::View(view, _) => self.sum += i64::from(*view != KeyView::Absent),
             Outcome::Failed(failure) => self.fail(failure),
             other @ (Outcome::Listed(_)
@@ -295,13 +299,12 @@ impl Gather {
         Ok(())
     }
 
-    fn on_found(&mut self, index: usize, found: Found, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    fn on_found(&mut self, index: usize, found: Found, cx: &mut AnswerContext<'_>) -> Result<(), Cow<'static, str>> {
         match self.what {
             Gathering::Get if found.siblings.len() > 1 => return Err(Refused::SIBLINGS.0),
             Gathering::Get => {
                 let value = found.siblings.first().map(|sibling| &sibling.value.data[..]);
-                self.reply
-                    .add(turn.reply.protocol, |writer| writer.bulk_or_nil(value))?;
+                self.reply.add(cx.reply.protocol, |writer| writer.bulk_or_nil(value))?;
             }
             Gathering::Delete if !found.siblings.is_empty() => {
                 let key = self.words.args().bytes(self.part.start + index);
@@ -314,7 +317,7 @@ impl Gather {
         Ok(())
     }
 
-    fn on_fields(&mut self, view: KeyView, kind: KeyKind, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    fn on_fields(&mut self, view: KeyView, kind: KeyKind, cx: &mut AnswerContext<'_>) -> Result<(), Cow<'static, str>> {
         let Named::Fields(fields) = Named::of(view, kind)? else {
             let key = self.words.args().bytes(1);
             self.follow_ups.push(self.scope.view(key, Want::Head));
@@ -326,11 +329,10 @@ impl Gather {
             FieldPart::Value
         };
         let values = fields.iter().filter_map(|field| field.1.as_deref());
-        turn.check_length(self.held_bytes() + values.map(<[u8]>::len).sum::<usize>())?;
+        cx.check_length(self.held_bytes() + values.map(<[u8]>::len).sum::<usize>())?;
         for index in 0..self.part.len() {
             let value = fields.get(index).and_then(|field| field.1.as_deref());
-            self.reply
-                .add(turn.reply.protocol, |writer| part.write(value, writer))?;
+            self.reply.add(cx.reply.protocol, |writer| part.write(value, writer))?;
         }
         Ok(())
     }

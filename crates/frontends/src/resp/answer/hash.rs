@@ -7,12 +7,12 @@ use bytes::Bytes;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::{KeyKind, KeyView, Position, Want};
 
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::encoding::Encoding;
 use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::hash_scan::HashScan;
 use crate::resp::answer::items::Items;
 use crate::resp::answer::random::RandomFields;
-use crate::resp::answer::turn::Turn;
 use crate::resp::answer::{Answer, Next, kind_of};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::Refused;
@@ -97,7 +97,11 @@ impl AllFields {
     }
 
     /// Handles one part of the hash.
-    pub(crate) fn on(mut self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(
+        mut self: Box<Self>,
+        view: KeyView,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
         if let Fields::Encoded(encoding) = &mut self.fields {
             encoding.take(&view);
         }
@@ -122,7 +126,7 @@ impl AllFields {
         if !fits && !part.is_empty() {
             return Err(Refused::WRONG_TYPE.0);
         }
-        self.take(part, turn)?;
+        self.take(part, cx)?;
         let next = match &mut self.fields {
             Fields::Scanned(scan) => scan.next_part(next),
             Fields::Encoded(encoding) if encoding.is_final() => None,
@@ -136,23 +140,23 @@ impl AllFields {
             return Ok(Next::Ask(command, Answer::AllFields(self)));
         }
         match self.fields {
-            Fields::Shown(_, items) if self.kind == Some(KeyKind::Set) => items.write_set(&mut turn.reply),
-            Fields::Shown(part, items) => items.write(part == HashPart::Both, &mut turn.reply),
-            Fields::Counted(count) => turn.reply.integer(count),
-            Fields::Measured(0) => turn.reply.nil(),
-            Fields::Measured(bytes) => turn.reply.integer(bytes as i64),
-            Fields::Encoded(encoding) => turn.reply.bulk_or_nil(encoding.name.map(str::as_bytes)),
-            Fields::AtRandom(random) => random.write(self.kind, turn)?,
-            Fields::Scanned(scan) => scan.write(turn)?,
+            Fields::Shown(_, items) if self.kind == Some(KeyKind::Set) => items.write_set(&mut cx.reply),
+            Fields::Shown(part, items) => items.write(part == HashPart::Both, &mut cx.reply),
+            Fields::Counted(count) => cx.reply.integer(count),
+            Fields::Measured(0) => cx.reply.nil(),
+            Fields::Measured(bytes) => cx.reply.integer(bytes as i64),
+            Fields::Encoded(encoding) => cx.reply.bulk_or_nil(encoding.name.map(str::as_bytes)),
+            Fields::AtRandom(random) => random.write(self.kind, cx)?,
+            Fields::Scanned(scan) => scan.write(cx)?,
         }
         Ok(Next::Done)
     }
 
-    fn take(&mut self, part: Vec<Field>, turn: &Turn<'_>) -> Result<(), Cow<'static, str>> {
+    fn take(&mut self, part: Vec<Field>, cx: &AnswerContext<'_>) -> Result<(), Cow<'static, str>> {
         match &mut self.fields {
             Fields::Shown(shown, items) => {
                 for (name, value) in part {
-                    items.add(turn.reply.protocol, |writer| {
+                    items.add(cx.reply.protocol, |writer| {
                         if *shown != HashPart::Values {
                             writer.bulk(&name);
                         }

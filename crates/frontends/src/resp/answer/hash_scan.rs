@@ -11,9 +11,9 @@ use bytes::Bytes;
 use torc_core::base::limits::PAGE_BYTES_MAX;
 use torc_core::model::keyspace::Position;
 
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::encoding::{COMPACT_FIELDS_MAX, is_short};
 use crate::resp::answer::field::{Field, weight};
-use crate::resp::answer::turn::Turn;
 use crate::resp::host::hash_cursors::{HashCursors, Walked};
 use crate::resp::matcher::keep_matching;
 
@@ -137,15 +137,15 @@ impl HashScan {
     }
 
     /// Writes the reply: the next cursor and the fields.
-    pub(crate) fn write(mut self, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
-        if let (Some(next), Some(known)) = (&self.next, turn.host.hash_cursors()) {
+    pub(crate) fn write(mut self, cx: &mut AnswerContext<'_>) -> Result<(), Cow<'static, str>> {
+        if let (Some(next), Some(known)) = (&self.next, cx.host.hash_cursors()) {
             known.remember(self.hash, next);
         }
         let cursor = self.next.map_or(0, |next| self.hash.cursor(&next));
         if let Some(pattern) = &self.pattern {
-            keep_matching(&mut self.found, |(name, _)| name, &[pattern], &mut turn.session.steps)?;
+            keep_matching(&mut self.found, |(name, _)| name, &[pattern], &mut cx.session.steps)?;
         }
-        let reply = &mut turn.reply;
+        let reply = &mut cx.reply;
         let mut digits = itoa::Buffer::new();
         reply.array(2);
         reply.bulk(digits.format(cursor).as_bytes());

@@ -7,7 +7,7 @@ use torc_core::model::command::{Command, UpdateKey};
 use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Cause, Certainty, Failure, Outcome};
 
-use crate::resp::answer::turn::Turn;
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::{Answer, Next, record_written};
 use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::Writer;
@@ -67,13 +67,13 @@ impl Joined {
     }
 
     /// Handles the outcome of the merged update, or of the command that runs alone.
-    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
+    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, cx: &mut AnswerContext<'_>) -> Next {
         let count = if self.alone.is_some() { 1 } else { self.commands.len() };
         let out = &mut self.replies;
-        let protocol = turn.reply.protocol;
+        let protocol = cx.reply.protocol;
         let mut reply = Writer { out, protocol };
         if let Outcome::Updated(_, answered) = &outcome {
-            record_written(*answered, turn.session);
+            record_written(*answered, cx.session);
         }
         match (outcome, self.alone) {
             (Outcome::Failed(failure), None) if may_be_due_to_one(&failure) => return self.ask_alone(0),
@@ -90,7 +90,7 @@ impl Joined {
         match self.alone {
             Some(at) if at + 1 < self.commands.len() => self.ask_alone(at + 1),
             _ => {
-                turn.reply.out.extend_from_slice(&self.replies);
+                cx.reply.out.extend_from_slice(&self.replies);
                 Next::Done
             }
         }

@@ -18,7 +18,7 @@ use torc_core::model::outcome::{KeysPage, Outcome};
 use torc_redis::RedisReplies as _;
 use torc_redis::{JobBuilder, Reply};
 
-use crate::resp::answer::turn::Turn;
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::{Answer, Next};
 use crate::resp::host::Host;
 use crate::resp::host::key_counts::{CachedCount, KeyCount};
@@ -121,12 +121,16 @@ impl Keyspace {
     }
 
     /// Handles the outcome of [`Self::command`].
-    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(
+        mut self: Box<Self>,
+        outcome: Outcome,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
         let mut outcomes = match outcome {
             Outcome::Batch(outcomes) => outcomes.into_iter(),
             failed => vec![failed].into_iter(),
         };
-        let now = turn.host.now();
+        let now = cx.host.now();
         self.pages += 1;
         for database in self.databases.iter_mut().filter(|database| database.next.is_some()) {
             database.next = None;
@@ -136,13 +140,13 @@ impl Keyspace {
                 Some(Outcome::Failed(failure)) if self.is_named => return Err(of_failure(&failure)),
                 Some(_) | None => None,
             };
-            if let Some((counts, kept_ms)) = turn.host.key_counts().zip(kept_ms) {
+            if let Some((counts, kept_ms)) = cx.host.key_counts().zip(kept_ms) {
                 let cached = CachedCount {
                     count: database.count,
-                    counted_at: turn.host.now(),
+                    counted_at: cx.host.now(),
                     kept_ms,
                 };
-                counts.keep(database.bucket, cached, turn.host.catalog());
+                counts.keep(database.bucket, cached, cx.host.catalog());
             }
         }
         if let Some(command) = self.command(now)
@@ -150,7 +154,7 @@ impl Keyspace {
         {
             return Ok(Next::Ask(command, Answer::Keyspace(self)));
         }
-        turn.reply.verbatim(&self.into_text());
+        cx.reply.verbatim(&self.into_text());
         Ok(Next::Done)
     }
 

@@ -5,6 +5,7 @@
 //! The *host* is the node that serves the connection. A key's *head* is its main record: a string's value, or the
 //! record under which a hash's fields lie. A *view* reads the head and some fields together.
 
+mod context;
 mod count;
 mod encoding;
 mod field;
@@ -19,7 +20,6 @@ mod named_fields;
 mod random;
 mod string;
 mod transfer;
-mod turn;
 mod walk;
 
 use std::borrow::Cow;
@@ -39,6 +39,7 @@ use crate::resp::session::Session;
 use crate::resp::wire::refused::{Refused, of_failure};
 use crate::resp::wire::writer::Writer;
 
+pub(crate) use context::AnswerContext;
 pub(crate) use count::Count;
 pub(crate) use encoding::Encoding;
 pub(crate) use flush_all::FlushAll;
@@ -53,7 +54,6 @@ pub(crate) use named_fields::{FieldPart, OneField};
 pub(crate) use random::{RANDOM_FIELDS_MAX, RandomFields};
 pub(crate) use string::StringPart;
 pub(crate) use transfer::{Destination, Transfer};
-pub(crate) use turn::Turn;
 pub(crate) use walk::Walk;
 pub(crate) use walk::{Keys, Scan};
 
@@ -141,12 +141,12 @@ pub(crate) enum Answer {
 
 impl Answer {
     /// Handles the outcome of the submitted command.
-    pub(crate) fn on(self, outcome: Outcome, turn: &mut Turn<'_>) -> Next {
-        let written = match self.reply_to(outcome, turn) {
+    pub(crate) fn on(self, outcome: Outcome, cx: &mut AnswerContext<'_>) -> Next {
+        let written = match self.reply_to(outcome, cx) {
             Ok(next) => return next,
             Err(line) => line,
         };
-        turn.reply.error(&written);
+        cx.reply.error(&written);
         Next::Done
     }
 
@@ -188,62 +188,62 @@ impl Answer {
         }
     }
 
-    fn reply_to(self, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn reply_to(self, outcome: Outcome, cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         if let Self::Gather(gather) = self {
-            return gather.on(outcome, turn);
+            return gather.on(outcome, cx);
         }
         if let Self::Joined(joined) = self {
-            return Ok(joined.on(outcome, turn));
+            return Ok(joined.on(outcome, cx));
         }
         if let Self::Count(count) = self {
-            return count.on(outcome, turn);
+            return count.on(outcome, cx);
         }
         if let Self::Keyspace(keyspace) = self {
-            return keyspace.on(outcome, turn);
+            return keyspace.on(outcome, cx);
         }
         if let Self::Transfer(transfer) = self {
-            return transfer.on(outcome, turn);
+            return transfer.on(outcome, cx);
         }
         if let Self::FlushAll(flush) = self {
-            return flush.on(outcome, turn);
+            return flush.on(outcome, cx);
         }
         if let Self::Following { bucket, says_ok } = self {
-            turn.session.shared.tracker.begin(bucket, &outcome);
+            cx.session.shared.tracker.begin(bucket, &outcome);
             if says_ok {
-                turn.reply.ok();
+                cx.reply.ok();
             }
             return Ok(Next::Done);
         }
         match outcome {
             Outcome::Replies(replies, _) if let (Self::Told, Some([reply])) = (&self, replies.decode().as_deref()) => {
-                turn.reply.reply(reply);
+                cx.reply.reply(reply);
                 Ok(Next::Done)
             }
             Outcome::Failed(failure) => Err(of_failure(&failure)),
-            Outcome::Found(found) => self.on_found(*found, turn),
+            Outcome::Found(found) => self.on_found(*found, cx),
             Outcome::Written(written) => {
-                record_written(written.answered, turn.session);
+                record_written(written.answered, cx.session);
                 match self {
-                    Self::Ok => turn.reply.ok(),
-                    Self::One => turn.reply.integer(1),
-                    Self::Context(seal) => turn.reply.bulk(token::encode(&written.context, &seal).as_bytes()),
+                    Self::Ok => cx.reply.ok(),
+                    Self::One => cx.reply.integer(1),
+                    Self::Context(seal) => cx.reply.bulk(token::encode(&written.context, &seal).as_bytes()),
                     other => return Err(misfit(&other)),
                 }
                 Ok(Next::Done)
             }
             Outcome::Updated(reply, answered) => {
-                record_written(answered, turn.session);
+                record_written(answered, cx.session);
                 match (self, reply) {
-                    (Self::Ok, _) => turn.reply.ok(),
-                    (_, UpdateReply::Integer(number)) => turn.reply.integer(number),
-                    (_, UpdateReply::Value(value)) => turn.reply.bulk_or_nil(value.as_deref()),
-                    (_, UpdateReply::Done) => turn.reply.ok(),
+                    (Self::Ok, _) => cx.reply.ok(),
+                    (_, UpdateReply::Integer(number)) => cx.reply.integer(number),
+                    (_, UpdateReply::Value(value)) => cx.reply.bulk_or_nil(value.as_deref()),
+                    (_, UpdateReply::Done) => cx.reply.ok(),
                 }
                 Ok(Next::Done)
             }
-            Outcome::View(view, _) => self.on_view(*view, turn),
+            Outcome::View(view, _) => self.on_view(*view, cx),
             Outcome::Keys(page) => match self {
-                Self::Walk(walk) => walk.on(*page, turn),
+                Self::Walk(walk) => walk.on(*page, cx),
                 other => Err(misfit(&other)),
             },
             Outcome::Listed(_)
@@ -254,36 +254,36 @@ impl Answer {
         }
     }
 
-    fn on_found(self, found: Found, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn on_found(self, found: Found, cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         let is_there = !found.siblings.is_empty();
         match self {
             Self::String(part, target) if found.is_hash => {
                 // The head alone does not say whether any field is left.
-                let options = turn.session.options;
+                let options = cx.session.options;
                 let target = *target;
                 let want = Want::Head;
                 let view = ViewKey { target, want, options };
                 return Ok(Next::Ask(Command::View(view), Self::ViewedString(part)));
             }
             Self::String(part, _) => match &found.siblings[..] {
-                [] => part.write(None, &mut turn.reply),
-                [sibling] => part.write(Some(&sibling.value.data[..]), &mut turn.reply),
+                [] => part.write(None, &mut cx.reply),
+                [sibling] => part.write(Some(&sibling.value.data[..]), &mut cx.reply),
                 _ => return Err(Refused::SIBLINGS.0),
             },
-            Self::Exists => turn.reply.integer(i64::from(is_there)),
-            Self::Kind => turn.reply.simple(if is_there { "string" } else { "none" }),
-            Self::DeleteFound(_) if !is_there => turn.reply.integer(0),
+            Self::Exists => cx.reply.integer(i64::from(is_there)),
+            Self::Kind => cx.reply.simple(if is_there { "string" } else { "none" }),
+            Self::DeleteFound(_) if !is_there => cx.reply.integer(0),
             Self::DeleteFound(target) => {
-                let delete = delete_found(*target, found.context, turn.session.options);
+                let delete = delete_found(*target, found.context, cx.session.options);
                 return Ok(Next::Ask(delete, Self::One));
             }
             Self::Siblings(_) if found.is_hash => return Err(Refused::WRONG_TYPE.0),
             Self::Siblings(seal) => {
-                turn.reply.array(1 + found.siblings.len());
+                cx.reply.array(1 + found.siblings.len());
                 let context = found.context.as_ref().map(|context| token::encode(context, &seal));
-                turn.reply.bulk(context.unwrap_or_default().as_bytes());
+                cx.reply.bulk(context.unwrap_or_default().as_bytes());
                 for sibling in &found.siblings {
-                    turn.reply.bulk(&sibling.value.data);
+                    cx.reply.bulk(&sibling.value.data);
                 }
             }
             other => return Err(misfit(&other)),
@@ -291,15 +291,15 @@ impl Answer {
         Ok(Next::Done)
     }
 
-    fn on_view(self, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn on_view(self, view: KeyView, cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         if let Self::AllFields(all) = self {
-            return all.on(view, turn);
+            return all.on(view, cx);
         }
         if let Self::OneField(one) = self {
-            return one.on(view, turn);
+            return one.on(view, cx);
         }
         let kind = kind_of(&view);
-        let reply = &mut turn.reply;
+        let reply = &mut cx.reply;
         match self {
             Self::Exists => reply.integer(i64::from(kind.is_some())),
             Self::Kind => reply.simple(match kind {
@@ -311,8 +311,8 @@ impl Answer {
             Self::IfThere(_) if kind.is_none() => reply.nil(),
             Self::IfThere(number) => reply.integer(number),
             Self::Ttl(form) => {
-                let now = turn.host.now();
-                turn.reply.integer(walk::ttl(&view, form, now));
+                let now = cx.host.now();
+                cx.reply.integer(walk::ttl(&view, form, now));
             }
             Self::ViewedString(part) => match view {
                 KeyView::Absent => part.write(None, reply),

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use torc_core::model::command::Command;
 use torc_core::model::keyspace::{KeyKind, KeyView, Want};
 
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::field::Field;
-use crate::resp::answer::turn::Turn;
 use crate::resp::answer::{Answer, Next, kind_of};
 use crate::resp::host::scope::Scope;
 use crate::resp::wire::refused::Refused;
@@ -81,13 +81,13 @@ impl OneField {
         (command, Answer::OneField(Box::new(Self { scope, key, kind, part })))
     }
 
-    pub(super) fn on(self: Box<Self>, view: KeyView, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(super) fn on(self: Box<Self>, view: KeyView, cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         let Named::Fields(fields) = Named::of(view, self.kind)? else {
             let command = self.scope.view(self.key.clone(), Want::Head);
             return Ok(Next::Ask(command, Answer::OneField(self)));
         };
         let value = fields.first().and_then(|field| field.1.as_deref());
-        self.part.write(value, &mut turn.reply);
+        self.part.write(value, &mut cx.reply);
         Ok(Next::Done)
     }
 }

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use torc_core::model::keyspace::KeyKind;
 
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::field::{Field, weight};
 use crate::resp::answer::items::fits;
-use crate::resp::answer::turn::Turn;
 use crate::resp::wire::writer::Protocol;
 
 /// Most fields of one answer: all of them are chosen and written at once.
@@ -51,16 +51,16 @@ impl RandomFields {
     ///
     /// # Errors
     /// TOOLARGE, BUSY.
-    pub(crate) fn write(self, kind: Option<KeyKind>, turn: &mut Turn<'_>) -> Result<(), Cow<'static, str>> {
+    pub(crate) fn write(self, kind: Option<KeyKind>, cx: &mut AnswerContext<'_>) -> Result<(), Cow<'static, str>> {
         let Self { fields, count, .. } = &self;
         let Some(count) = *count else {
-            let index = below(turn, fields.len());
+            let index = below(cx, fields.len());
             let name = fields.get(index).map(|field| &field.0[..]);
-            turn.reply.bulk_or_nil(name);
+            cx.reply.bulk_or_nil(name);
             return Ok(());
         };
         if fields.is_empty() {
-            turn.reply.array(0);
+            cx.reply.array(0);
             return Ok(());
         }
         if count.min(fields.len() as i64) > RANDOM_FIELDS_MAX as i64 {
@@ -73,13 +73,13 @@ impl RandomFields {
         }
         let chosen: Vec<usize> = if count < 0 {
             let count = count.unsigned_abs() as usize;
-            (0..count).map(|_| below(turn, fields.len())).collect()
+            (0..count).map(|_| below(cx, fields.len())).collect()
         } else {
             // The first `count` of a shuffle.
             let mut order: Vec<usize> = (0..fields.len()).collect();
             let count = (count as usize).min(order.len());
             for index in 0..count {
-                let other = index + below(turn, order.len() - index);
+                let other = index + below(cx, order.len() - index);
                 order.swap(index, other);
             }
             order.truncate(count);
@@ -89,18 +89,18 @@ impl RandomFields {
             (name, Some(value)) if self.with_values => name.len() + value.len(),
             (name, _) => name.len(),
         };
-        turn.check_length(chosen.iter().map(shown_bytes).sum())?;
-        let in_pairs = self.with_values && turn.reply.protocol == Protocol::Resp3;
+        cx.check_length(chosen.iter().map(shown_bytes).sum())?;
+        let in_pairs = self.with_values && cx.reply.protocol == Protocol::Resp3;
         let flat = if self.with_values && !in_pairs { 2 } else { 1 };
-        turn.reply.array(chosen.len() * flat);
+        cx.reply.array(chosen.len() * flat);
         for index in chosen {
             let (name, value) = &fields[index];
             if in_pairs {
-                turn.reply.array(2);
+                cx.reply.array(2);
             }
-            turn.reply.bulk(name);
+            cx.reply.bulk(name);
             if self.with_values {
-                turn.reply.bulk(value.as_deref().unwrap_or_default());
+                cx.reply.bulk(value.as_deref().unwrap_or_default());
             }
         }
         Ok(())
@@ -108,6 +108,6 @@ impl RandomFields {
 }
 
 /// A number below `bound`, each about as likely.
-fn below(turn: &mut Turn<'_>, bound: usize) -> usize {
-    ((u128::from(turn.host.random()) * bound as u128) >> 64) as usize
+fn below(cx: &mut AnswerContext<'_>, bound: usize) -> usize {
+    ((u128::from(cx.host.random()) * bound as u128) >> 64) as usize
 }

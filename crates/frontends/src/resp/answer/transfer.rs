@@ -11,7 +11,7 @@ use torc_core::model::outcome::Outcome;
 use torc_redis::RedisReplies as _;
 use torc_redis::{JobBuilder, Reply};
 
-use crate::resp::answer::turn::Turn;
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::{Answer, Next};
 use crate::resp::host::request::{HostRequest, RemoteCommands};
 use crate::resp::wire::refused::of_failure;
@@ -84,7 +84,11 @@ impl Transfer {
         self.bytes
     }
 
-    pub(crate) fn on(mut self: Box<Self>, outcome: Outcome, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    pub(crate) fn on(
+        mut self: Box<Self>,
+        outcome: Outcome,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
         self.bytes = 0;
         let mut replies = match (outcome, self.stage) {
             (Outcome::Replies(replies, _), _) => replies.decode().ok_or(MISFIT)?,
@@ -99,7 +103,7 @@ impl Transfer {
             _ => return Err(MISFIT.into()),
         };
         if let (Stage::Restore, Destination::Server(_)) = (self.stage, &self.destination) {
-            return self.on_sent(&replies, turn);
+            return self.on_sent(&replies, cx);
         }
         let replies = match (replies.pop(), self.stage) {
             (Some(Reply::Array(replies)), _) => replies,
@@ -113,14 +117,14 @@ impl Transfer {
             (other, _) => return Err(other.as_ref().and_then(error_in).unwrap_or(MISFIT.into()).into()),
         };
         match (self.stage, replies.iter().find_map(error_in)) {
-            (Stage::Restore, Some(error)) if error.starts_with("BUSYKEY") => self.end(false, turn),
+            (Stage::Restore, Some(error)) if error.starts_with("BUSYKEY") => self.end(false, cx),
             (_, Some(error)) => Err(error.into()),
-            (Stage::Dump, None) => self.on_dumps(&replies, turn),
+            (Stage::Dump, None) => self.on_dumps(&replies, cx),
             (Stage::Restore, None) if let [_, Reply::Integer(revision)] = replies[..] => {
-                self.delete(revision.cast_unsigned(), turn)
+                self.delete(revision.cast_unsigned(), cx)
             }
             (Stage::Restore, None) => Err(MISFIT.into()),
-            (Stage::Delete(_), None) => self.end(true, turn),
+            (Stage::Delete(_), None) => self.end(true, cx),
             (Stage::TakeBack, None) => {
                 Err("TRYAGAIN the key was written while it was copied, so it was not moved".into())
             }
@@ -132,7 +136,7 @@ impl Transfer {
         Answer::Transfer(self)
     }
 
-    fn on_dumps(mut self: Box<Self>, replies: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn on_dumps(mut self: Box<Self>, replies: &[Reply], cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         let mut restores = Vec::new();
         for (key, found) in std::mem::take(&mut self.keys).into_iter().zip(replies.chunks(3)) {
             let [Reply::Bulk(payload), Reply::Integer(ttl_ms), Reply::Integer(revision)] = found else {
@@ -159,7 +163,7 @@ impl Transfer {
             self.revision = revision.cast_unsigned();
         }
         match &self.destination {
-            _ if restores.is_empty() => self.end(false, turn),
+            _ if restores.is_empty() => self.end(false, cx),
             Destination::Bucket(bucket, name) => {
                 restores.push(vec!["torc.watch".into(), name.clone()]);
                 let command = transaction(*bucket, &[], restores);
@@ -174,7 +178,7 @@ impl Transfer {
     }
 
     /// Handles the other server's replies. Keys that it has refused stay in the source.
-    fn on_sent(mut self: Box<Self>, lines: &[Reply], turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn on_sent(mut self: Box<Self>, lines: &[Reply], cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         let Destination::Server(remote) = &self.destination else {
             return Err(MISFIT.into());
         };
@@ -188,22 +192,22 @@ impl Transfer {
             });
         let mut of_keys = lines.iter().skip(first);
         self.keys.retain(|_| matches!(of_keys.next(), Some(Reply::Status(_))));
-        self.delete(0, turn)
+        self.delete(0, cx)
     }
 
-    fn delete(self: Box<Self>, revision_of_copy: u64, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn delete(self: Box<Self>, revision_of_copy: u64, cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         if self.keeps_source || self.keys.is_empty() {
-            return self.end(true, turn);
+            return self.end(true, cx);
         }
         let command = deletion(self.source, &self.keys, self.revision);
         Ok(Next::Ask(command, self.at(Stage::Delete(revision_of_copy))))
     }
 
-    fn end(self, is_done: bool, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
+    fn end(self, is_done: bool, cx: &mut AnswerContext<'_>) -> Result<Next, Cow<'static, str>> {
         match (self.refusal, self.destination) {
             (Some(refusal), _) => return Err(refusal.into()),
-            (None, Destination::Bucket(..)) => turn.reply.integer(is_done.into()),
-            (None, Destination::Server(_)) => turn.reply.simple(if is_done { "OK" } else { "NOKEY" }),
+            (None, Destination::Bucket(..)) => cx.reply.integer(is_done.into()),
+            (None, Destination::Server(_)) => cx.reply.simple(if is_done { "OK" } else { "NOKEY" }),
         }
         Ok(Next::Done)
     }

@@ -11,8 +11,8 @@ use torc_core::model::command::{Command, KeysStart};
 use torc_core::model::keyspace::{KeyKind, KeyView};
 use torc_core::model::outcome::KeysPage;
 
+use crate::resp::answer::context::AnswerContext;
 use crate::resp::answer::items::Items;
-use crate::resp::answer::turn::Turn;
 use crate::resp::answer::{Answer, Next, TtlForm};
 use crate::resp::host::scope::Scope;
 use crate::resp::matcher::keep_matching;
@@ -109,8 +109,12 @@ impl Walk {
     }
 
     /// Handles one page of keys.
-    pub(crate) fn on(mut self: Box<Self>, mut page: KeysPage, turn: &mut Turn<'_>) -> Result<Next, Cow<'static, str>> {
-        let protocol = turn.reply.protocol;
+    pub(crate) fn on(
+        mut self: Box<Self>,
+        mut page: KeysPage,
+        cx: &mut AnswerContext<'_>,
+    ) -> Result<Next, Cow<'static, str>> {
+        let protocol = cx.reply.protocol;
         if let Keys::Scanned(
             Scan {
                 pattern: Some(pattern), ..
@@ -119,7 +123,7 @@ impl Walk {
         )
         | Keys::Matching(pattern, _) = &self.keys
         {
-            keep_matching(&mut page.items, |item| &item.key, &[pattern], &mut turn.session.steps)?;
+            keep_matching(&mut page.items, |item| &item.key, &[pattern], &mut cx.session.steps)?;
         }
         match &mut self.keys {
             Keys::Scanned(scan, items) => {
@@ -138,7 +142,7 @@ impl Walk {
             }
             Keys::Any { .. } => {
                 if let Some(found) = page.items.first() {
-                    turn.reply.bulk(&found.key);
+                    cx.reply.bulk(&found.key);
                     return Ok(Next::Done);
                 }
             }
@@ -156,17 +160,17 @@ impl Walk {
             self.finish(
                 Scan::cursor_of(
                     page.next_hash.unwrap_or_default(),
-                    turn.host.has_feature(features::SHORT_CURSORS),
+                    cx.host.has_feature(features::SHORT_CURSORS),
                 ),
-                turn,
+                cx,
             );
             return Ok(Next::Done);
         };
         Ok(Next::Ask(self.page(start), Answer::Walk(self)))
     }
 
-    fn finish(self, cursor: u64, turn: &mut Turn<'_>) {
-        let reply = &mut turn.reply;
+    fn finish(self, cursor: u64, cx: &mut AnswerContext<'_>) {
+        let reply = &mut cx.reply;
         match self.keys {
             Keys::Scanned(_, items) => {
                 let mut digits = itoa::Buffer::new();

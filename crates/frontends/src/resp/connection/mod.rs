@@ -31,7 +31,7 @@ use torc_core::model::command::Command;
 use torc_core::model::outcome::Outcome;
 
 use crate::memcached::framing::Framer;
-use crate::resp::answer::{Answer, Joined, Next, Turn};
+use crate::resp::answer::{Answer, AnswerContext, Joined, Next};
 use crate::resp::commands::call::CommandPlan;
 use crate::resp::consistent::job::JobRun;
 use crate::resp::host::{Host, Ticket};
@@ -81,7 +81,7 @@ pub struct Connection {
     /// Buffers a reply that must wait for earlier replies.
     scratch: BytesMut,
     /// The commands that were found in the input for the current turn.
-    turn: Vec<CommandSize>,
+    parsed: Vec<CommandSize>,
     /// The connection's memory limit, which the server sets.
     held_bytes_max: usize,
     /// Replies refused for lack of memory, for the caller to count.
@@ -123,7 +123,7 @@ impl Connection {
             output: BytesMut::new(),
             muted_from: None,
             scratch: BytesMut::new(),
-            turn: Vec::new(),
+            parsed: Vec::new(),
             held_bytes_max: usize::MAX,
             over_budget: 0,
             is_closing: false,
@@ -291,14 +291,14 @@ impl Connection {
         let is_front = self.pending.is_empty();
         let out = if is_front { &mut self.output } else { &mut self.scratch };
         let before = out.len();
-        let mut turn = Turn {
+        let mut cx = AnswerContext {
             reply: Writer { out, protocol },
             session: &mut self.session,
             host: &mut *host,
             room,
             over_budget: &mut self.over_budget,
         };
-        match answer.on(outcome, &mut turn) {
+        match answer.on(outcome, &mut cx) {
             Next::Done => {
                 self.reserve_reply(is_front, before, false);
                 self.keep_scratch();
@@ -359,14 +359,14 @@ impl Connection {
         // One error can't stand for several replies.
         let is_one_reply = !matches!(answer, Answer::Joined(_));
         let scope = answer.scope().copied();
-        let mut turn = Turn {
+        let mut cx = AnswerContext {
             reply: Writer { out, protocol },
             session: &mut self.session,
             host: &mut *host,
             room,
             over_budget: &mut self.over_budget,
         };
-        let next = answer.on(outcome, &mut turn);
+        let next = answer.on(outcome, &mut cx);
         if let Next::Ask(_, answer) | Next::Send(_, answer) = &next {
             let before_part = std::mem::replace(&mut held, answer.held_bytes());
             self.pending.hold(index, before_part, held);

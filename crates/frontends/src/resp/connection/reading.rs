@@ -1,4 +1,4 @@
-//! Reads commands from a connection's input and dispatches them. It parses several at a time into `Connection::turn`,
+//! Reads commands from a connection's input and dispatches them. It parses several at a time into `Connection::parsed`,
 //! and splits their bytes off the input as one *frame*, which their arguments share.
 
 use std::sync::Arc;
@@ -42,29 +42,29 @@ impl Connection {
         while self.backlog.is_empty() && self.wants_input() {
             let room = self.room().min(TURN_COMMANDS_MAX);
             let mut read = 0;
-            self.turn.clear();
+            self.parsed.clear();
             let end = loop {
                 let parsed = self.parser.next(&input[read..], bulk_bytes_max);
                 match parsed {
                     Parsed::Command { bytes, arguments } => {
-                        self.turn.push(CommandSize { bytes, arguments });
+                        self.parsed.push(CommandSize { bytes, arguments });
                         read += bytes;
-                        if self.turn.len() >= room {
+                        if self.parsed.len() >= room {
                             break None;
                         }
                     }
-                    Parsed::Nothing { bytes } if self.turn.is_empty() => {
+                    Parsed::Nothing { bytes } if self.parsed.is_empty() => {
                         drop(input.split_to(bytes));
                         self.count_skipped(bytes, host);
                     }
-                    Parsed::Incomplete if self.turn.is_empty() => {
+                    Parsed::Incomplete if self.parsed.is_empty() => {
                         self.close_if_unauthenticated_beyond_limit(input.len(), host);
                         return;
                     }
                     end => break Some(end),
                 }
             };
-            if self.turn.is_empty() {
+            if self.parsed.is_empty() {
                 self.inline(end, input, host);
             } else {
                 let frame = input.split_to(read).freeze();
@@ -93,8 +93,8 @@ impl Connection {
     /// Runs the commands found in `frame`.
     fn run_turn(&mut self, frame: &Bytes, host: &mut dyn Host) {
         let spans = self.parser.lend();
-        let turn = std::mem::take(&mut self.turn);
-        let commands = turn
+        let parsed = std::mem::take(&mut self.parsed);
+        let commands = parsed
             .iter()
             .scan((0, 0), |(base, used), &CommandSize { bytes, arguments }| {
                 let args = Args::new(frame, *base, &spans[*used..][..arguments]);
@@ -102,7 +102,7 @@ impl Connection {
                 *used += arguments;
                 Some((args, bytes))
             });
-        if turn.len() >= LOOK_AHEAD_COMMANDS_MIN {
+        if parsed.len() >= LOOK_AHEAD_COMMANDS_MIN {
             self.look_ahead(commands.clone().map(|(args, _)| args), host);
         }
         for (args, bytes) in commands {
@@ -112,8 +112,8 @@ impl Connection {
                 self.dispatch(args, bytes, host);
             }
         }
-        let used = turn.iter().map(|command| command.arguments).sum();
-        self.turn = turn;
+        let used = parsed.iter().map(|command| command.arguments).sum();
+        self.parsed = parsed;
         self.parser.give_back(spans, used);
         self.run_backlog(host);
     }

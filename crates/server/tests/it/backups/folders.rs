@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use torc_backup::{Archive, Keys};
 
 use super::*;
-use crate::harness::{TORC, Turn};
+use crate::harness::{PortBlock, TORC};
 
 fn files_of(target: &Target, id: &str) -> Vec<PathBuf> {
     let is_its = |file: &PathBuf| {
@@ -147,10 +147,10 @@ fn nodes_with_different_uids_share_a_folder_through_its_group_and_say_so_if_they
         return crate::harness::not_run("it takes root and setpriv(1)");
     }
     // Other accounts may not reach the build's own folder.
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
-    let port = turn.base_port();
+    let port = port_block.base_port();
     let make = |path: &Path, uid: u32, mode: u32| {
         fs::create_dir_all(path).expect("a folder");
         chown(path, Some(uid), Some(uid)).expect("we are root");

@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use super::mock::{CREDENTIALS, S3};
 use super::*;
-use crate::harness::{TORC, Turn, write_secret};
+use crate::harness::{PortBlock, TORC, write_secret};
 use crate::setup::{MACHINE, on_own_machine};
 
 fn setup(dir: &Path, words: &str) -> Output {
@@ -22,11 +22,11 @@ fn read(path: impl AsRef<Path>) -> String {
 #[test]
 #[ignore = "needs an optimised build: cargo xtask ci optimised-tests"]
 fn one_command_makes_a_node_whose_encrypted_backups_begin_by_themselves() {
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let dir = Target::new();
     let s3 = S3::start();
     let dir = dir.0.path();
-    let port = turn.base_port();
+    let port = port_block.base_port();
     write_secret(&dir.join("credentials"), CREDENTIALS);
     fs::write(dir.join("ca.pem"), &s3.ca).expect("written");
     let flags = format!(

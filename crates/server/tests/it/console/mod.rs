@@ -10,7 +10,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use crate::harness::{Answer, Cluster, Dev, Http, Settings, TORC, Turn, quick_disk, write_secret};
+use crate::harness::{Answer, Cluster, Dev, Http, PortBlock, Settings, TORC, quick_disk, write_secret};
 
 const WAIT: Duration = Duration::from_secs(40);
 
@@ -93,23 +93,27 @@ struct Lab {
     dev: Dev,
     url: Url,
     dir: tempfile::TempDir,
-    _turn: Turn,
+    _port_block: PortBlock,
 }
 
 impl Lab {
     fn start(flags: &[&str]) -> Self {
-        let turn = Turn::take();
+        let port_block = PortBlock::take();
         let dir = tempfile::tempdir_in(quick_disk());
         let dir = dir.expect("a directory");
-        let dev = Dev::start(&dir.path().join("lab"), turn.base_port(), &[&["--lab"], flags].concat());
+        let dev = Dev::start(
+            &dir.path().join("lab"),
+            port_block.base_port(),
+            &[&["--lab"], flags].concat(),
+        );
         let url = dev.lines.iter().find_map(|line| line.strip_prefix("The lab: "));
         let url = Url(url.expect("the lab's address").to_owned());
-        assert_eq!(url.address(), format!("127.0.0.1:{}", turn.base_port() + 9));
+        assert_eq!(url.address(), format!("127.0.0.1:{}", port_block.base_port() + 9));
         Self {
             dev,
             url,
             dir,
-            _turn: turn,
+            _port_block: port_block,
         }
     }
 }

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::{WAIT, call, increment, new_table, of_item, small, target, verdict, with_orders};
-use crate::harness::{Cluster, Dev, Http, Node, Reply, Turn, done, eventually, torc, usual_disk};
+use crate::harness::{Cluster, Dev, Http, Node, PortBlock, Reply, done, eventually, torc, usual_disk};
 
 fn is_open(node: &Node) -> bool {
     TcpStream::connect(node.dynamodb_address()).is_ok()
@@ -131,9 +131,13 @@ fn only_a_development_cluster_takes_options_that_have_no_effect() {
     encrypted["SSESpecification"] = json!({ "Enabled": true });
     let strict = verdict(&call(&with_orders(1, "")[0], "CreateTable", &encrypted));
     assert_eq!(strict, "400 ValidationException");
-    let turn = Turn::take();
+    let port_block = PortBlock::take();
     let parent = tempfile::tempdir_in(usual_disk()).expect("a directory");
-    let dev = Dev::start(&parent.path().join("cluster"), turn.base_port(), &["--nodes", "1"]);
+    let dev = Dev::start(
+        &parent.path().join("cluster"),
+        port_block.base_port(),
+        &["--nodes", "1"],
+    );
     assert!(dev.lines[1].contains(dev.text(0, "dynamodb")), "{:?}", dev.lines);
     let mut http = Http::connect(dev.text(0, "dynamodb")).expect("it listens");
     let target = target("CreateTable");

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{Http, Turn, eventually};
+use super::{Http, PortBlock, eventually};
 
 pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";
@@ -51,16 +51,16 @@ pub struct Browser {
     address: String,
     session: String,
     _profile: TempDir,
-    _turn: Turn,
+    _port_block: PortBlock,
 }
 
 impl Browser {
     /// With a laptop's screen. It takes any certificate.
     pub fn start() -> Self {
-        let turn = Turn::take();
+        let port_block = PortBlock::take();
         let profile = tempfile::tempdir().expect("a directory");
         let driver = Command::new("chromedriver")
-            .arg(format!("--port={}", turn.base_port()))
+            .arg(format!("--port={}", port_block.base_port()))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .process_group(0)
@@ -72,10 +72,10 @@ impl Browser {
         flags.extend(geteuid().is_root().then(|| "--no-sandbox".into()));
         let mut browser = Self {
             driver,
-            address: format!("127.0.0.1:{}", turn.base_port()),
+            address: format!("127.0.0.1:{}", port_block.base_port()),
             session: String::new(),
             _profile: profile,
-            _turn: turn,
+            _port_block: port_block,
         };
         eventually("ChromeDriver listens", WAIT, || Http::connect(&browser.address).is_ok());
         let wanted = json!({

@@ -8,8 +8,8 @@ use tempfile::TempDir;
 use torc_core::cluster::voters_wanted;
 
 use super::node::Node;
+use super::port_block::PortBlock;
 use super::small_disk::{quick_disk, usual_disk};
-use super::turn::Turn;
 use super::{done, eventually, torc};
 
 /// What a cluster differs in from three nodes with faults allowed.
@@ -40,13 +40,13 @@ impl Default for Settings<'_> {
     }
 }
 
-/// A running cluster. Its fields are dropped in order: processes, then files, then the turn.
+/// A running cluster. Its fields are dropped in order: processes, then files, then the ports.
 pub struct Cluster {
     pub nodes: Vec<Node>,
     pub dir: TempDir,
     /// What the files of all nodes have in common.
     common: String,
-    turn: Turn,
+    port_block: PortBlock,
 }
 
 impl Cluster {
@@ -84,7 +84,7 @@ impl Cluster {
 
     /// Writes the files of nodes that will found a cluster together; starts none.
     pub fn configure(settings: &Settings<'_>) -> Self {
-        let turn = Turn::take();
+        let port_block = PortBlock::take();
         let dir = tempfile::Builder::new()
             .prefix("it-")
             .tempdir_in(settings.below)
@@ -95,14 +95,14 @@ impl Cluster {
         } else {
             "memory_max = \"96MiB\""
         };
-        let peer = |at| format!("127.0.0.1:{}", turn.base_port() + 10 * at + 1);
+        let peer = |at| format!("127.0.0.1:{}", port_block.base_port() + 10 * at + 1);
         let join: Vec<String> = (0..settings.nodes).map(peer).collect();
         let common = format!("allow_faults = true\njoin = {join:?}\n{memory}\n{top}\n{tables}\n");
         let mut cluster = Self {
             nodes: Vec::new(),
             dir,
             common,
-            turn,
+            port_block,
         };
         for _ in 0..settings.nodes {
             cluster.add().open_files_max = settings.open_files_max;
@@ -113,7 +113,7 @@ impl Cluster {
     /// Writes the file of one more node, which joins the first ones when it is started.
     pub fn add(&mut self) -> &mut Node {
         let at = self.nodes.len();
-        let base_port = self.turn.base_port() + 10 * at as u16;
+        let base_port = self.port_block.base_port() + 10 * at as u16;
         let node = Node::new(&format!("n{}", at + 1), base_port, self.dir.path());
         let common = &self.common;
         // Nodes of one, two and three threads: nothing that others see depends on their number.
@@ -173,7 +173,7 @@ impl Cluster {
 
     /// A base port of its block that no node has.
     pub fn spare_ports(&self) -> u16 {
-        self.turn.base_port() + 80
+        self.port_block.base_port() + 80
     }
 
     /// Starts every node that is down, and waits for all of them.

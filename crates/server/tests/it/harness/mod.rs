@@ -10,11 +10,11 @@ mod command;
 mod dev;
 mod load;
 mod node;
+mod port_block;
 mod resp;
 mod secured;
 mod small_disk;
 mod system;
-mod turn;
 pub mod wire;
 
 use std::time::{Duration, Instant};
@@ -26,12 +26,12 @@ pub use command::{done, err, on_a_terminal, torc, torc_with};
 pub use dev::Dev;
 pub use load::Load;
 pub use node::{Node, TORC};
+pub use port_block::PortBlock;
 pub use resp::{Reply, Resp, command};
 pub use secured::{TOKEN, write_secret};
 pub use small_disk::{SmallDisk, quick_disk, usual_disk};
 pub use system::{make_fifo, resident_kib};
 pub use torc_testkit::http::{Answer, Http, percent};
-pub use turn::Turn;
 
 /// Reports that the calling test lacks root or a tool. The test then returns, and `cargo test` counts it as passed.
 /// `cargo xtask ci` looks for this line, and names the test as not run.

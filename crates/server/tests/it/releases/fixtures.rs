@@ -53,7 +53,7 @@ fn unpack(release: &str) -> (TempDir, Expected) {
     (dir, expected)
 }
 
-/// Claims the fixtures' block as a `Turn` claims one: by its last port.
+/// Claims the fixtures' block as a `PortBlock` claims one: by its last port.
 pub(super) fn claim_ports() -> TcpListener {
     let mut claim = None;
     eventually("the ports of the fixtures are free", Duration::from_secs(200), || {

@@ -13,11 +13,11 @@ use twox_hash::XxHash3_128;
 use crate::base::cursor::{Cursor, Malformed, crc32c};
 #[cfg(doc)]
 use crate::model::causality::SiblingsRecord;
-use crate::model::causality::codec::marks::Form;
+use crate::model::causality::codec::requests::Form;
 use crate::model::causality::{LwwRecord, Payload, Record};
 use crate::model::key::RecordKey;
 
-mod marks;
+mod requests;
 pub(crate) mod v1;
 mod v2;
 mod v3;
@@ -172,8 +172,8 @@ pub fn read(bytes: &Bytes) -> Result<Record, CodecError> {
     read_within(bytes, usize::MAX)
 }
 
-/// [`read`] of a record from a client. The work grows with the square of its siblings, entries and marks, so each of
-/// these lists may have `items_max` items.
+/// [`read`] of a record from a client. The work grows with the square of its siblings, entries and request records, so
+/// each of these lists may have `items_max` items.
 ///
 /// # Errors
 /// As [`decode`]; a longer list is malformed.
@@ -247,7 +247,7 @@ fn append(record: &Record, out: &mut Vec<u8>) {
             out.push(VERSION_MERGING);
             v4::push(record, out);
         }
-        _ if marks::form_of(record.marks()) == Form::Whole => {
+        _ if requests::form_of(record.marks()) == Form::Whole => {
             out.push(VERSION_MARKED);
             v3::push(record, out);
         }

@@ -2,7 +2,7 @@
 //!
 //! A record is either an [`LwwRecord`] or a [`SiblingsRecord`], which document the fields. A siblings record lists its
 //! *actors* (the authors of its writes) once, in a table, and refers to them by index. A *moment* is a Unix time in
-//! milliseconds, and *marks* remember clients' request ids.
+//! milliseconds, and *request records* remember clients' request ids.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -11,7 +11,7 @@ use crate::base::cursor::{Cursor, Malformed, Sink, push_bytes, push_varint};
 use crate::base::id::{ActorEpoch, ActorId, NodeId};
 use crate::base::limits::REQUEST_RECORDS_MAX;
 use crate::base::time::{Hlc, Wall};
-use crate::model::causality::codec::marks::{self, Form};
+use crate::model::causality::codec::requests::{self, Form};
 use crate::model::causality::{
     Context, Dot, Expiry, Growth, LwwRecord, Payload, Record, RequestRecords, Shares, SiblingsRecord, Timestamp, Value,
     Version,
@@ -21,16 +21,16 @@ use crate::model::causality::{
 //         bits 1-2 payload (0 tombstone, 1 hash head, 2 value), bit 3 a content type follows, bit 4 cleared_at
 //         follows, bits 5-6 expiry (0 never set, 1 with its own timestamp, 2 with the value's), bit 7 a moment follows
 // timestamp:  | hlc u64 | actor | counter v |
-// lww:    | timestamp | [cleared_at u64] | [timestamp of the expiry] | [expires at v] | marks
+// lww:    | timestamp | [cleared_at u64] | [timestamp of the expiry] | [expires at v] | requests
 //         | [length v, content type] | value, up to the checksum
 // siblings: | actors: count v, (actor, vector counter v)* | single dots: count v, (actor index v, counter v)*
 //         | siblings: count v, (actor index v, counter v, flags u8, written_at u64, [expires at v],
-//           [length v, content type], [length v, value])* | marks
+//           [length v, content type], [length v, value])* | requests
 // flags:  bits 0-1 payload as above, bit 2 a content type follows, bit 3 a moment of expiry follows
-// marks:  as in `marks`, plain
+// requests: as in `requests.rs`, plain
 // actor:  | node u32 | actor epoch u64 | key epoch v |
-// Numbers are little-endian, `v` is LEB128. Actors, dots, siblings and marks are sorted and unique; every actor of the
-// table is used.
+// Numbers are little-endian, `v` is LEB128. Actors, dots, siblings and request records are sorted and unique; every
+// actor of the table is used.
 
 // The bits of the form byte.
 pub(super) const LWW: u8 = 1;
@@ -102,7 +102,7 @@ pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<Record, Malf
     Ok(Record::Siblings(record))
 }
 
-pub(super) fn push_lww(record: &LwwRecord, marks_form: Form, out: &mut Vec<u8>) {
+pub(super) fn push_lww(record: &LwwRecord, requests_form: Form, out: &mut Vec<u8>) {
     let expiry = match record.expiry {
         expiry if expiry == Expiry::default() => EXPIRY_NEVER_SET,
         expiry if expiry.timestamp == record.timestamp => EXPIRY_SAME_TIMESTAMP,
@@ -129,7 +129,7 @@ pub(super) fn push_lww(record: &LwwRecord, marks_form: Form, out: &mut Vec<u8>) 
     if let Some(at) = record.expiry.at {
         push_varint(out, at.0);
     }
-    marks::push(&record.marks, marks_form, out, push_actor);
+    requests::push(&record.marks, requests_form, out, push_actor);
     if let Payload::Value(value) = &record.payload {
         if !value.content_type.is_empty() {
             push_bytes(out, &value.content_type);
@@ -159,9 +159,9 @@ pub(super) fn read_lww(
     bytes: &Bytes,
     mut cursor: Cursor<'_>,
     form: u8,
-    marks_form: Form,
+    requests_form: Form,
 ) -> Result<LwwRecord, Malformed> {
-    let mut record = read_lww_up_to_value(bytes, &mut cursor, form, marks_form)?;
+    let mut record = read_lww_up_to_value(bytes, &mut cursor, form, requests_form)?;
     match &mut record.payload {
         Payload::Value(value) => value.data = slice(bytes, cursor.at()..cursor.at() + cursor.left()),
         _ if cursor.left() != 0 => return Err(Malformed),
@@ -176,7 +176,7 @@ pub(super) fn read_lww_up_to_value(
     bytes: &Bytes,
     cursor: &mut Cursor<'_>,
     form: u8,
-    marks_form: Form,
+    requests_form: Form,
 ) -> Result<LwwRecord, Malformed> {
     let timestamp = read_timestamp(cursor)?;
     let cleared_at = if form & LWW_CLEARED != 0 {
@@ -209,7 +209,7 @@ pub(super) fn read_lww_up_to_value(
     if !is_one_form || (form & LWW_CLEARED != 0 && cleared_at == Hlc::ZERO) {
         return Err(Malformed);
     }
-    let marks = marks::read(cursor, marks_form, read_actor)?;
+    let marks = requests::read(cursor, requests_form, read_actor)?;
     if marks.as_slice().len() > REQUEST_RECORDS_MAX {
         return Err(Malformed);
     }
@@ -234,7 +234,7 @@ pub(super) fn read_lww_up_to_value(
 }
 
 /// Writes the form and body of a siblings record, and returns its table of actors.
-pub(super) fn push_siblings(record: &SiblingsRecord, marks_form: Form, out: &mut Vec<u8>) -> Actors {
+pub(super) fn push_siblings(record: &SiblingsRecord, requests_form: Form, out: &mut Vec<u8>) -> Actors {
     out.push(0);
     let dots = record.siblings.iter().map(|sibling| sibling.0);
     let marked = record.marks.as_slice().iter().map(|mark| mark.dot);
@@ -245,7 +245,7 @@ pub(super) fn push_siblings(record: &SiblingsRecord, marks_form: Form, out: &mut
         push_indexed(*dot, &actors, out);
         push_version(version, out);
     }
-    marks::push(&record.marks, marks_form, out, |actor, out| {
+    requests::push(&record.marks, requests_form, out, |actor, out| {
         push_varint(out, index_of(actor, &actors))
     });
     actors
@@ -256,7 +256,7 @@ pub(super) fn push_siblings(record: &SiblingsRecord, marks_form: Form, out: &mut
 pub(super) fn read_siblings(
     bytes: &Bytes,
     cursor: &mut Cursor<'_>,
-    marks_form: Form,
+    requests_form: Form,
 ) -> Result<(SiblingsRecord, Table), Malformed> {
     let (seen, Table { actors, mut used }) = read_context(cursor)?;
     let count = cursor.count(SIBLING_BYTES_MIN)?;
@@ -268,7 +268,7 @@ pub(super) fn read_siblings(
         }
         siblings.push((dot, read_version(bytes, cursor)?));
     }
-    let marks = marks::read(cursor, marks_form, |cursor| read_index(cursor, &actors, &mut used))?;
+    let marks = requests::read(cursor, requests_form, |cursor| read_index(cursor, &actors, &mut used))?;
     let record = SiblingsRecord {
         seen,
         siblings,

@@ -14,7 +14,7 @@ use crate::base::time::Wall;
 use crate::model::causality::codec::v1;
 use crate::model::causality::{Growth, SiblingsRecord};
 
-use crate::model::causality::codec::marks::Form;
+use crate::model::causality::codec::requests::Form;
 
 const MOMENT_BYTES_MIN: usize = 2;
 const SIBLINGS: u8 = 0;

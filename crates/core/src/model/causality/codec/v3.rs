@@ -1,16 +1,16 @@
 //! Version 3 of the record encoding: a record whose request records (the ids that it remembers) need the `whole`
-//! form of `marks.rs`. The format is frozen.
+//! form of `requests.rs`. The format is frozen.
 //!
 //! ```text
-//! siblings: form 0 and body as in v1, with whole marks, then moments as in v2, perhaps none
-//! lww:      form and body as in v1, with whole marks
+//! siblings: form 0 and body as in v1, with whole request records, then moments as in v2, perhaps none
+//! lww:      form and body as in v1, with whole request records
 //! ```
 
 use bytes::Bytes;
 
 use crate::base::cursor::{Cursor, Malformed};
 use crate::model::causality::Record;
-use crate::model::causality::codec::marks::Form;
+use crate::model::causality::codec::requests::Form;
 use crate::model::causality::codec::{v1, v2};
 
 pub(super) fn push(record: &Record, out: &mut Vec<u8>) {

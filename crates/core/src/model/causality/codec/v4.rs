@@ -4,31 +4,38 @@
 use bytes::Bytes;
 
 use crate::base::cursor::{Cursor, Malformed, push_varint};
-use crate::model::causality::codec::marks::{self, Form};
+use crate::model::causality::codec::requests::{self, Form};
 use crate::model::causality::codec::v1;
 use crate::model::causality::{LwwRecord, Payload, Share, Shares};
 
 // record: | flags u8 | shares: count v, (timestamp, steps v, low v, high v)* | form and body as in v1 |
 // flags:  bits 0-1 what the body's payload "hash head" stands for (0 itself, 1 a set's head, 2 a member),
-//         bit 2 the marks are whole
+//         bit 2 the request records are whole
 // `v` is LEB128. `low` and `high` are the halves of a share's sum in zigzag form. Shares are sorted, and began after
 // the body's timestamp.
 
 const AS_IN_BODY: u8 = 0;
 const SET_HEAD: u8 = 1;
 const MEMBER: u8 = 2;
-const WHOLE_MARKS: u8 = 1 << 2;
+const WHOLE_REQUESTS: u8 = 1 << 2;
 
 const SHARE_BYTES_MIN: usize = 25;
 
 pub(super) fn push(record: &LwwRecord, out: &mut Vec<u8>) {
-    let marks_form = marks::form_of(&record.marks);
+    let requests_form = requests::form_of(&record.marks);
     let payload = match record.payload {
         Payload::SetHead => SET_HEAD,
         Payload::Member => MEMBER,
         Payload::Tombstone | Payload::HashHead | Payload::Value(_) => AS_IN_BODY,
     };
-    out.push(payload | if marks_form == Form::Whole { WHOLE_MARKS } else { 0 });
+    out.push(
+        payload
+            | if requests_form == Form::Whole {
+                WHOLE_REQUESTS
+            } else {
+                0
+            },
+    );
     push_varint(out, record.shares.as_slice().len() as u64);
     for share in record.shares.as_slice() {
         v1::push_timestamp(share.began, out);
@@ -37,7 +44,7 @@ pub(super) fn push(record: &LwwRecord, out: &mut Vec<u8>) {
         push_varint(out, zigzag as u64);
         push_varint(out, (zigzag >> 64) as u64);
     }
-    v1::push_lww(record, marks_form, out);
+    v1::push_lww(record, requests_form, out);
 }
 
 /// Reads flags and all that follows; the cursor is at the start of `bytes`, and the version has been checked.
@@ -46,13 +53,13 @@ pub(super) fn read(bytes: &Bytes, mut cursor: Cursor<'_>) -> Result<LwwRecord, M
     let flags = cursor.u8()?;
     let shares = read_shares(&mut cursor)?;
     let form = cursor.u8()?;
-    let marks_form = if flags & WHOLE_MARKS == 0 {
+    let requests_form = if flags & WHOLE_REQUESTS == 0 {
         Form::Plain
     } else {
         Form::Whole
     };
-    let mut record = v1::read_lww(bytes, cursor, form, marks_form)?;
-    record.payload = match (flags & !WHOLE_MARKS, record.payload) {
+    let mut record = v1::read_lww(bytes, cursor, form, requests_form)?;
+    record.payload = match (flags & !WHOLE_REQUESTS, record.payload) {
         (AS_IN_BODY, payload) => payload,
         (SET_HEAD, Payload::HashHead) => Payload::SetHead,
         (MEMBER, Payload::HashHead) => Payload::Member,

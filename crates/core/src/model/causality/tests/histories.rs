@@ -52,7 +52,8 @@ pub(crate) struct History {
     requests: BTreeMap<u8, usize>,
 }
 
-/// Some histories retry a few requests many times; others have more requests than a record keeps full marks for.
+/// Some histories retry a few requests many times; others have more requests than a record keeps full request records
+/// for.
 pub(crate) fn history() -> impl Strategy<Value = History> {
     let steps = |ids: u8, length: usize| {
         let request = prop::option::weighted(0.6, 0..ids);

@@ -10,13 +10,13 @@ const PORTS: std::ops::Range<u16> = 21_000..31_000;
 const BLOCK: u16 = 100;
 
 /// Held by a test for as long as it may run processes.
-pub struct Turn {
+pub struct PortBlock {
     base_port: u16,
     /// The last port of the block. Whoever listens there has the block, in this test run and in any other.
     _claim: TcpListener,
 }
 
-impl Turn {
+impl PortBlock {
     pub fn take() -> Self {
         raise_files_limit();
         let (base_port, claim) = claim_block();

@@ -1,5 +1,5 @@
 //! The encoding of [`RequestRecords`], by which a record remembers request ids. The `plain` form has no room for
-//! `ahead_ms` or replaced requests; marks with either take the `whole` form. `v` is a LEB128 number.
+//! `ahead_ms` or replaced requests; request records with either take the `whole` form. `v` is a LEB128 number.
 //! ```text
 //! plain: | count v, (order u64, length u8, id, body u64, actor or its index v, counter v)* |
 //! whole: | count v, (order u64, ahead v, length u8, id, body u64, actor or its index v, counter v)*
@@ -12,7 +12,7 @@ use crate::base::time::Hlc;
 use crate::model::causality::Dot;
 use crate::model::causality::request_records::{ReplacedRequest, RequestRecord, RequestRecords};
 
-const MARK_BYTES_MIN: usize = 20;
+const REQUEST_BYTES_MIN: usize = 20;
 const REPLACED_BYTES_MIN: usize = 10;
 
 /// Which of the two encodings is used.
@@ -22,27 +22,32 @@ pub(super) enum Form {
     Whole,
 }
 
-/// The canonical form of these marks.
-pub(super) fn form_of(marks: &RequestRecords) -> Form {
-    let is_plain = marks.replaced().is_empty() && marks.as_slice().iter().all(|mark| mark.ahead_ms == 0);
+/// The canonical form of these request records.
+pub(super) fn form_of(requests: &RequestRecords) -> Form {
+    let is_plain = requests.replaced().is_empty() && requests.as_slice().iter().all(|request| request.ahead_ms == 0);
     if is_plain { Form::Plain } else { Form::Whole }
 }
 
-pub(super) fn push(marks: &RequestRecords, form: Form, out: &mut Vec<u8>, push_actor: impl Fn(ActorId, &mut Vec<u8>)) {
-    push_varint(out, marks.as_slice().len() as u64);
-    for mark in marks.as_slice() {
-        out.extend_from_slice(&mark.order.0.to_le_bytes());
+pub(super) fn push(
+    requests: &RequestRecords,
+    form: Form,
+    out: &mut Vec<u8>,
+    push_actor: impl Fn(ActorId, &mut Vec<u8>),
+) {
+    push_varint(out, requests.as_slice().len() as u64);
+    for request in requests.as_slice() {
+        out.extend_from_slice(&request.order.0.to_le_bytes());
         if form == Form::Whole {
-            push_varint(out, mark.ahead_ms);
+            push_varint(out, request.ahead_ms);
         }
-        out.push(mark.id.as_str().len() as u8);
-        out.extend_from_slice(mark.id.as_str().as_bytes());
-        out.extend_from_slice(&mark.body.to_le_bytes());
-        push_actor(mark.dot.actor, out);
-        push_varint(out, mark.dot.counter);
+        out.push(request.id.as_str().len() as u8);
+        out.extend_from_slice(request.id.as_str().as_bytes());
+        out.extend_from_slice(&request.body.to_le_bytes());
+        push_actor(request.dot.actor, out);
+        push_varint(out, request.dot.counter);
     }
     if form == Form::Whole {
-        push_replaced(marks.replaced(), out);
+        push_replaced(requests.replaced(), out);
     }
 }
 
@@ -63,19 +68,19 @@ pub(super) fn read(
     form: Form,
     read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
 ) -> Result<RequestRecords, Malformed> {
-    match (cursor.count(MARK_BYTES_MIN)?, form) {
+    match (cursor.count(REQUEST_BYTES_MIN)?, form) {
         (0, Form::Plain) => Ok(RequestRecords::new()),
-        (count, _) => read_marks(cursor, count, form, read_actor),
+        (count, _) => read_requests(cursor, count, form, read_actor),
     }
 }
 
-fn read_marks(
+fn read_requests(
     cursor: &mut Cursor<'_>,
     count: usize,
     form: Form,
     mut read_actor: impl FnMut(&mut Cursor<'_>) -> Result<ActorId, Malformed>,
 ) -> Result<RequestRecords, Malformed> {
-    let mut marks = Vec::with_capacity(count);
+    let mut requests = Vec::with_capacity(count);
     for _ in 0..count {
         let order = Hlc(cursor.u64()?);
         let ahead_ms = match form {
@@ -90,7 +95,7 @@ fn read_marks(
         let body = cursor.u64()?;
         let actor = read_actor(cursor)?;
         let counter = cursor.varint()?;
-        marks.push(RequestRecord {
+        requests.push(RequestRecord {
             order,
             ahead_ms,
             id,
@@ -102,9 +107,9 @@ fn read_marks(
         Form::Plain => Vec::new(),
         Form::Whole => read_replaced(cursor)?,
     };
-    let marks = RequestRecords::from_sorted(marks, replaced).ok_or(Malformed)?;
-    if form_of(&marks) == form {
-        Ok(marks)
+    let requests = RequestRecords::from_sorted(requests, replaced).ok_or(Malformed)?;
+    if form_of(&requests) == form {
+        Ok(requests)
     } else {
         Err(Malformed)
     }

@@ -12,7 +12,7 @@ use crate::resp::wire::refused::of_failure;
 use crate::resp::wire::writer::Writer;
 
 /// The context in which an answer handles one outcome.
-pub(crate) struct Turn<'a> {
+pub(crate) struct AnswerContext<'a> {
     pub reply: Writer<'a>,
     pub session: &'a mut Session,
     pub host: &'a mut dyn Host,
@@ -22,7 +22,7 @@ pub(crate) struct Turn<'a> {
     pub over_budget: &'a mut u64,
 }
 
-impl Turn<'_> {
+impl AnswerContext<'_> {
     /// Called before writing a reply that may repeat a value, and so be far longer than what was read.
     ///
     /// # Errors
