@@ -162,5 +162,6 @@ fn finish(state: &mut State, stage: u64, mark: &BackupPoint, revision: u64) -> s
         restored,
         ..root
     });
+    state.context.time_ms = time_ms;
     Ok(())
 }

@@ -75,17 +75,30 @@ impl State {
 
     /// Switches to the root of a finished restore, and forgets all that the leader has derived from the records.
     pub(crate) fn begin_anew(&mut self, root: Root) {
-        let mut context = self.context;
-        context.time_ms = root.restored.shifted_ms(context.time_ms);
         *self = Self {
             root,
             stored_root: self.stored_root,
-            context,
+            context: self.context,
             scope: std::mem::take(&mut self.scope),
             write_set: std::mem::take(&mut self.write_set),
             table: self.table.take(),
             ..Self::default()
         };
         self.deletions.any = root.revision;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each job's time is shifted when the job begins.
+    #[test]
+    fn the_end_of_a_restore_does_not_shift_the_time_again() {
+        let mut state = State::default();
+        state.root.restored.time_shift_ms = 4_000;
+        state.context.time_ms = 5_000;
+        state.begin_anew(state.root);
+        assert_eq!(state.context.time_ms, 5_000);
     }
 }
