@@ -63,8 +63,9 @@ impl RevisionClock {
     pub fn stamp(self, bucket: &mut Bucket, names: &BucketHistory, cluster: &Cluster, now: Wall) {
         let name = &bucket.name;
         let is_first = names.use_of(name, cluster) == NameUse::Never || cluster.unused_named(name).is_some();
-        // Members without the change feed can't read the field that holds the base.
-        if bucket.mode == Mode::Consistent && !is_first && cluster.has_feature(features::FEED) {
+        // A leader of 0.4.0 ignores the base. Revisions that a newer leader has answered would fall, and watches from
+        // them would miss all events.
+        if bucket.mode == Mode::Consistent && !is_first && cluster.has_feature(features::RELEASE_0_5) {
             let base = self.base_for(bucket, cluster, now).max(bucket.base_revision());
             bucket.set_base_revision(base);
         }
@@ -119,8 +120,12 @@ mod tests {
 
     impl Fixture {
         fn new() -> Self {
+            Self::with_features(features::ALL)
+        }
+
+        fn with_features(features: u64) -> Self {
             let member = Member {
-                features: features::ALL,
+                features,
                 ..Member::named("n1")
             };
             let cluster = Cluster::found(1, 1, vec![member], Bucket::initial());
@@ -227,6 +232,14 @@ mod tests {
             assert!(fixture.create() < 1 << 53);
             fixture.drop_bucket();
         }
+    }
+
+    #[test]
+    fn no_bucket_gets_a_base_that_a_leader_of_the_previous_release_would_ignore() {
+        let mut fixture = Fixture::with_features(features::PREVIOUS);
+        fixture.create();
+        fixture.drop_bucket();
+        assert_eq!(fixture.create(), 0);
     }
 
     #[test]
