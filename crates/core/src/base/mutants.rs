@@ -553,7 +553,7 @@ torc_txn::planted_bugs! {
     AloneWaitsUnbounded: Scenario("members::a_survivor_has_had_a_bad_network"),
     /// A leader that a move takes away steps down although a transaction has locked all its slots.
     LeavesWithWideLock: Scenario("locks::a_leader_moves_away_among_wide_locks"),
-    /// A cluster group that shrinks to one voter may take a living member's vote before a removed node's.
+    /// A cluster group that shrinks may take a living member's vote before a removed node's.
     RemovedVoterGoesLast: Scenario("orders::a_voter_of_three_is_removed_just_after_its_death"),
     /// A snapshot transfer that begins again forgets the page that is being written.
     LastPageUnawaited: Scenario("snapshots::a_late_status_meets_the_last_page"),

@@ -300,20 +300,13 @@ impl MetadataLog {
             // A node that is addressed by a wrong member id replies with the right one.
             known.copied().unwrap_or(MemberId { node, number: 0 })
         };
-        let mut wanted = self.cluster.voters(&nodes, is_away, |node| !site.is_reachable(node));
-        // A removed node may have answered a moment ago, but never will again. So it must lose its vote before any
-        // other: on the way to one voter, the group could otherwise shrink to the leader and that node.
-        let is_removed = |node: &NodeId| self.cluster.was_removed(*node);
-        if let [last] = wanted[..]
-            && nodes.iter().any(is_removed)
-            && !active(Mutant::RemovedVoterGoesLast)
-        {
-            wanted.extend(nodes.iter().filter(|node| **node != last && !is_removed(node)));
-        }
+        let wanted = self.cluster.voters(&nodes, is_away, |node| !site.is_reachable(node));
         let goal = Goal {
             voters: wanted.into_iter().map(member_id_of).collect(),
             learners: Vec::new(),
         };
+        let removed = voters.iter().filter(|voter| self.cluster.was_removed(voter.node));
+        self.raft.set_lost_voters(removed.copied().collect());
         self.act(site, |raft, now, out| raft.change(now, goal, out));
     }
 }

@@ -13,7 +13,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::raft::leader::{Leadership, Successor};
 use crate::raft::message::{Content, Effect, MemberId, Rpc};
-use crate::raft::{ELECTION_TIMEOUT_MS, Goal, Raft, Role};
+use crate::raft::{ELECTION_TIMEOUT_MS, Goal, Raft, Role, agreed};
 
 impl Raft {
     /// Sets the desired membership. Every member is told; the leader moves towards it step by step.
@@ -22,6 +22,14 @@ impl Raft {
         self.track_peers();
         self.on_progress(now, out);
         self.finish_step(out);
+    }
+
+    /// Names the voters whose nodes have been removed from the cluster. Such a voter may have answered a moment ago, but
+    /// never will again, so no change of voters counts on its vote.
+    pub(crate) fn set_lost_voters(&mut self, lost: Vec<MemberId>) {
+        if !active(Mutant::RemovedVoterGoesLast) {
+            self.lost_voters = lost;
+        }
     }
 
     /// Takes the next step to the goal, if the last one is done.
@@ -77,10 +85,11 @@ impl Raft {
             .map(without);
         let smaller = if may_leave { smaller.collect() } else { Vec::new() };
         // Without a reachable majority the step could never be committed, nor taken back.
+        let will_answer = |member_id: MemberId| is_heard(&member_id) && !self.lost_voters.contains(&member_id);
         let next = purged
             .chain(larger)
             .chain(smaller)
-            .find(|next: &Vec<MemberId>| leadership.hears(next, ELECTION_TIMEOUT_MS, now));
+            .find(|next: &Vec<MemberId>| agreed(next, |member_id| u64::from(will_answer(member_id))) == 1);
         if let Some(next) = next {
             assert!(
                 differ_by_one(voters, &next),

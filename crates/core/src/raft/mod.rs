@@ -120,6 +120,8 @@ pub struct Raft {
     /// What the leader last reported as [`Raft::held`].
     held: u64,
     goal: Goal,
+    /// See [`Raft::set_lost_voters`].
+    lost_voters: Vec<MemberId>,
     /// Bytes of entries that may be in flight to one member.
     window_bytes: u64,
     /// Until then this member would vote for nobody but its leader.
@@ -184,6 +186,7 @@ impl Raft {
             copying: stored.copying,
             held: 0,
             goal: Goal::default(),
+            lost_voters: Vec::new(),
             window_bytes: RAFT_IN_FLIGHT_BYTES_MAX,
             loyal_until: Time(0),
             led_term: stored.ballot.term,

@@ -49,6 +49,22 @@ fn a_learner_counts_for_no_majority() {
     assert_eq!(world.hosts[0].raft.commit, 1);
 }
 
+/// Voter 1 is down but wanted, and voter 4 has just answered for the last time. If voter 3 left first, only two of the
+/// four that remain would answer.
+#[test]
+pub(crate) fn five_voters_shrink_to_three_without_the_vote_of_a_lost_one() {
+    let mut world = World::new(5, 5);
+    world.stand(0);
+    world.talk(&[0, 1, 2, 3, 4]);
+    world.pass_ms(500, &[0, 1, 2, 3, 4]);
+    world.pass_ms(3_000, &[0, 2, 3, 4]);
+    world.act(0, |raft, _, _| raft.set_lost_voters(vec![member_id(4)]));
+    world.change(0, &ALL.map(member_id));
+    world.pass_ms(5_000, &[0, 2, 3]);
+    assert_eq!(world.hosts[0].raft.voters(), ALL.map(member_id));
+    assert_eq!(world.hosts[0].raft.commit, world.hosts[0].raft.log.last().index);
+}
+
 /// Found in 2015 by the author of Raft: two leaders change the members, and neither knows of the other's change.
 #[test]
 pub(crate) fn a_leader_changes_no_members_before_an_entry_of_its_term_is_committed() {

@@ -36,6 +36,10 @@ fn each_planted_bug_fails_its_test() {
             Mutant::PromotedTooEarly,
             members::who_lacks_records_neither_joins_nor_leads,
         ),
+        passes(
+            Mutant::RemovedVoterGoesLast,
+            members::five_voters_shrink_to_three_without_the_vote_of_a_lost_one,
+        ),
     ];
     assert!(missed.iter().all(Option::is_none), "not caught: {missed:?}");
 }
