@@ -23,11 +23,11 @@ pub(crate) async fn run(history: &mut History<'_>, part: &LoadRequest) -> Result
     let lost = history.tx.revision_min() as i64;
     check(part, lost)?;
     let first = first_revision(part.revision, lost);
-    // A leader of 0.4.0 adds no offset, and may ignore the bucket's base revision.
-    let beginnings = [first, part.revision.max(lost) + 1, part.revision + 1];
+    // A leader of 0.4.0 adds no offset. After a rescue, which may have lost parts, neither beginning matches.
+    let beginnings = [first, part.revision.max(lost) + 1];
     let is_this_copy = beginnings
         .into_iter()
-        .any(|at| state.revision == at.max(lost + 1) && state.swept == Position::first_of(at));
+        .any(|at| state.revision == at && state.swept == Position::first_of(at));
     if tx.context().is_full {
         return Err(Error::NO_SPACE);
     } else if state.revision == lost + 1 && state.bytes == 0 && !state.is_loading {

@@ -140,10 +140,12 @@ fn a_source_with_high_revisions_loads_into_a_bucket_that_is_ahead_of_it() {
     assert!(load(&mut bucket, &at(1 << 46)).unwrap() > 1 << 46);
 }
 
+/// The rescue may have lost parts that were acknowledged.
 #[test]
-fn a_load_that_began_without_the_base_revision_goes_on() {
+fn a_load_does_not_continue_after_a_rescue() {
     let mut bucket = InMemory::default();
     load(&mut bucket, &part(&[kv("a", 0)], false)).unwrap();
     bucket.0.context.revision_min = 1_000;
-    assert_eq!(load(&mut bucket, &part(&[], true)), Ok(1_001));
+    let refused = load(&mut bucket, &part(&[], true));
+    assert_eq!(refused.map_err(|error| error.code), Err(Code::FailedPrecondition));
 }
