@@ -3,6 +3,7 @@
 //! points*, `first` and `last`; the live bucket may have the rest.
 
 use torc_core::access::TABLE_PREFIX;
+use torc_core::base::features;
 use torc_core::base::id::BucketId;
 use torc_core::base::time::Wall;
 use torc_core::cluster::backups::{Task, TaskProgress};
@@ -270,8 +271,11 @@ impl PlannedRestore {
             // Either way `restore` is a new number, never 0. So the bucket refuses the causal contexts and other tokens
             // that clients got from the original one.
             match content.group() {
-                Some(group) => bucket.set_base_revision(backups.base_revision(&bucket, &group.last)),
-                None => bucket.restore = u64::from_le_bytes(random()) | 1,
+                // A later restore by 0.4.0 could begin below a base revision.
+                Some(group) if cluster.has_feature(features::RELEASE_0_5) => {
+                    bucket.set_base_revision(backups.base_revision(&bucket, &group.last));
+                }
+                Some(_) | None => bucket.restore = u64::from_le_bytes(random()) | 1,
             }
             settings::fit_quorums(&mut bucket, cluster.copies_placed(&wanted), &mut self.notes);
             let settings = Binary(bucket.to_saved(&wanted));

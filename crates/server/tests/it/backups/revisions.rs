@@ -175,6 +175,23 @@ fn no_base_revision_is_taken_until_the_upgrade_is_final() {
     put("/v1/buckets/copy?from=9").expect(201);
 }
 
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn under_a_hold_no_restored_or_created_bucket_gets_a_base_revision() {
+    let target = Target::new();
+    let cluster = with_ports(target.cluster(1, "upgrade_hold = true"));
+    let put = || Gateway::at(&cluster[0], "k8s").put("k", "v");
+    put();
+    back_up(&cluster);
+    run(&cluster, "bucket drop k8s --yes");
+    run(&cluster, "restore latest --bucket k8s --yes");
+    let restored = put();
+    assert!((1 << 38..1 << 39).contains(&restored), "{restored}");
+    run(&cluster, "bucket drop k8s --yes");
+    run(&cluster, "bucket create k8s --api etcd");
+    assert_eq!(put(), 2);
+}
+
 /// Takes locks in many slots, checks that their tokens are above `last`, and returns the highest.
 #[track_caller]
 fn token_above(cluster: &Cluster, last: u64) -> u64 {
