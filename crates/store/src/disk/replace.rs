@@ -14,7 +14,7 @@ use crate::disk::files::{create, has_room, is_shared, sync_parent};
 
 const COPY_BYTES: usize = 1 << 20;
 /// `lsm-tree` passes over names that begin so.
-const UNFINISHED_PREFIX: &str = "._";
+const SKIPPED_PREFIX: &str = "._";
 const UNFINISHED_SUFFIX: &str = ".unfinished";
 
 /// Puts a new file at `path`, once `fill` has written it. Returns it, open for reading and writing.
@@ -32,12 +32,12 @@ pub(crate) fn replace(path: &Path, fill: impl FnOnce(&File) -> io::Result<()>) -
 
 /// Where the replacement of a file is written.
 pub(crate) fn unfinished_path(path: &Path) -> PathBuf {
-    renamed(path, UNFINISHED_PREFIX, UNFINISHED_SUFFIX)
+    renamed(path, SKIPPED_PREFIX, UNFINISHED_SUFFIX)
 }
 
 /// Deletes what an interrupted [`replace`] has left in a folder. None may be under way there.
 pub(crate) fn remove_unfinished(folder: &Path) {
-    let is_unfinished = |name: &str| name.starts_with(UNFINISHED_PREFIX) && name.ends_with(UNFINISHED_SUFFIX);
+    let is_unfinished = |name: &str| name.starts_with(SKIPPED_PREFIX) && name.ends_with(UNFINISHED_SUFFIX);
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         if entry.file_name().to_str().is_some_and(is_unfinished) {
             // A file that stays costs only space.
@@ -83,12 +83,13 @@ pub fn unshare(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Frees a name of the store that another program's file has taken, by renaming that to `NAME.foreign-1` and so on.
+/// Frees a name of the store that another program's file has taken, by renaming that to `._NAME.foreign-1` and so on.
+/// Without the prefix, release 0.4.0 would take the file for a damaged table, and refuse to start.
 pub(crate) fn move_aside(path: &Path) -> io::Result<()> {
     if !path.is_file() {
         return Ok(());
     }
-    let mut names = (1_u32..).map(|number| renamed(path, "", &format!(".foreign-{number}")));
+    let mut names = (1_u32..).map(|number| renamed(path, SKIPPED_PREFIX, &format!(".foreign-{number}")));
     let aside = names.find(|aside| !aside.exists()).expect("not all numbers are taken");
     std::fs::rename(path, &aside)?;
     tracing::warn!(to = %aside.display(), "a foreign file had a name that the store uses, and is renamed");
@@ -99,4 +100,23 @@ pub(crate) fn move_aside(path: &Path) -> io::Result<()> {
 pub(crate) fn renamed(path: &Path, prefix: &str, suffix: &str) -> PathBuf {
     let name = path.file_name().unwrap_or_default();
     path.with_file_name(OsString::from_iter([prefix.as_ref(), name, suffix.as_ref()]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn foreign_files_are_moved_to_names_that_lsm_tree_skips_and_are_not_deleted() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("7");
+        for text in ["first", "second"] {
+            std::fs::write(&path, text).unwrap();
+            move_aside(&path).unwrap();
+        }
+        remove_unfinished(folder.path());
+        let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
+        assert_eq!(["._7.foreign-1", "._7.foreign-2"].map(read), ["first", "second"]);
+        assert!(!path.exists());
+    }
 }
