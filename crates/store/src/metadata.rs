@@ -50,6 +50,7 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// k  a hint                 node u32, a name            when it was last changed         the encoded record
 /// ```
 ///
+/// - The slots from `LINEAGE_MAX` on are only for release 0.4.0: see [`Facts::announced_boots`].
 /// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
 /// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
 /// - A hole is the only range that a rebuilding replica lacks:
@@ -218,7 +219,7 @@ struct Boot {
 impl Facts {
     /// Counts a boot, which replaces the oldest one remembered, and removes the clean-shutdown marker. Returns the
     /// facts to store for that.
-    pub(crate) fn boot(&mut self, nonce: u64) -> [StoredFact; 3] {
+    pub(crate) fn boot(&mut self, nonce: u64) -> Vec<StoredFact> {
         let incarnation = self.state.incarnation.saturating_add(1);
         let earlier = self
             .last_boots
@@ -231,7 +232,26 @@ impl Facts {
         let slot = (incarnation % LINEAGE_MAX as u64) as u32;
         let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
         let no_marker = StoredFact::removed(b'm', &[]);
-        [stored(&Meta::Incarnation(incarnation)), boot, no_marker]
+        let mut facts = vec![stored(&Meta::Incarnation(incarnation)), boot, no_marker];
+        facts.extend(self.announced_boots());
+        facts
+    }
+
+    /// The core stores which of this node's boots its peers may remember, as a peer that has no nonce. Release
+    /// 0.4.0 ignores that, and knows only the last `LINEAGE_MAX - 1` boots. If a node went back to it after a crash
+    /// loop, its peers would take the disk for a restored one. So these boots are stored again, as if they were recent.
+    fn announced_boots(&self) -> Vec<StoredFact> {
+        let state = &self.state;
+        let own = state.peers.iter().find(|(_, memory)| memory.nonce == 0);
+        let announced = own.map(|(_, memory)| memory.heard).unwrap_or_default();
+        let recent_max = LINEAGE_MAX - 1 - announced.len();
+        let recent = &state.lineage[state.lineage.len().saturating_sub(recent_max)..];
+        let oldest_recent = state.incarnation.saturating_sub(recent_max as u64 - 1);
+        (LINEAGE_MAX as u32..)
+            .zip(announced)
+            .filter(|(_, nonce)| *nonce != 0 && !recent.contains(nonce))
+            .map(|(slot, nonce)| StoredFact::new(b'n', &slot.to_be_bytes(), &[oldest_recent, nonce], &[]))
+            .collect()
     }
 
     /// Decodes a fact and adds it. `None` if it is damaged.
@@ -242,6 +262,7 @@ impl Facts {
         let state = &mut self.state;
         match (kind, &words[..]) {
             (b'i', &[incarnation]) => state.incarnation = incarnation,
+            (b'n', &[_, _]) if number()? as usize >= LINEAGE_MAX => {}
             (b'n', &[incarnation, nonce]) => self.last_boots.push(Boot { incarnation, nonce }),
             (b'm', &[actor_epoch, key_epoch, hlc, incarnation]) => {
                 let actor_epoch = ActorEpoch(actor_epoch);
@@ -312,7 +333,41 @@ fn opened(value: &[u8]) -> Option<(Vec<u64>, &[u8])> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+
+    /// Release 0.4.0 sorts the boots of all slots, and keeps the last `LINEAGE_MAX - 1`.
+    #[test]
+    fn after_a_crash_loop_the_previous_release_finds_the_boots_that_peers_remember() {
+        let nonce_of = |incarnation: u64| incarnation.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+        let own = PeerMemory {
+            heard: [1, 2, 3, 4].map(nonce_of),
+            ..PeerMemory::default()
+        };
+        let mut disk = BTreeMap::<Vec<u8>, Vec<u8>>::new();
+        for incarnation in 1..=3 * LINEAGE_MAX as u64 {
+            let mut facts = Facts::default();
+            for (name, value) in disk.iter().filter(|(_, value)| !value.is_empty()) {
+                assert_eq!(facts.read(name, value), Some(()));
+            }
+            let changed = facts.boot(nonce_of(incarnation));
+            disk.extend(changed.into_iter().map(|fact| (fact.name, fact.value)));
+            let lineage = (1..=incarnation).map(nonce_of).tail(LINEAGE_MAX);
+            assert_eq!(facts.state.lineage, Vec::from_iter(lineage));
+            if incarnation < 4 {
+                continue;
+            }
+            let announced = stored(&Meta::Peer(NodeId(1), own));
+            disk.insert(announced.name, announced.value);
+
+            let boots = disk.iter().filter(|(name, _)| name[FACTS.len()] == b'n');
+            let boots = boots.map(|(_, value)| opened(value).unwrap().0).sorted();
+            let known = Vec::from_iter(boots.map(|words| words[1]).tail(LINEAGE_MAX - 1));
+            assert!(own.heard.iter().all(|it| known.contains(it)), "boot {incarnation}");
+            assert_eq!(known.last(), Some(&nonce_of(incarnation)));
+        }
+    }
 
     #[test]
     fn the_mark_of_the_clock_has_the_form_of_a_peer_and_is_not_read_as_one() {
