@@ -40,6 +40,8 @@ impl Cluster {
         let rank = self.members.keys().filter(|id| **id <= rescuer).count() as u64;
         let index = (era_of(self.epoch) + rank) << ERA_SHIFT;
         let mut next = self.clone();
+        // Otherwise the removal of the last old node could make the upgrade final, although a survivor holds it.
+        next.withdraw_new_feature();
         next.mark_gone(index, lost);
         next.keep_needed_leavers();
         next.forget_gone(index);

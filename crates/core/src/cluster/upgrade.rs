@@ -165,6 +165,15 @@ impl Cluster {
         Some(command)
     }
 
+    /// Takes the new feature out of all records, unless the upgrade is final. Each node adds it again if it sees no hold.
+    pub(super) fn withdraw_new_feature(&mut self) {
+        if !self.has_feature(NEW_FEATURE) {
+            self.members
+                .values_mut()
+                .for_each(|member| member.features &= features::PREVIOUS);
+        }
+    }
+
     fn marker(&self) -> Option<&Bucket> {
         let named = self.bucket_named(UPGRADE_MARKER);
         named.filter(|bucket| self.is_upgrade_marker(bucket))

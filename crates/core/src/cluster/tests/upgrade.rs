@@ -117,6 +117,17 @@ fn a_hold_outlasts_a_rescue_and_the_replacement_of_all_members() {
     assert_eq!(cluster.upgrade(false), HELD);
 }
 
+/// Without a majority, the survivor could not take the new feature out of its record.
+#[test]
+fn a_rescue_makes_the_upgrade_final_only_if_no_survivor_holds_it() {
+    let rescued = founded(&[ALL, PREVIOUS, PREVIOUS]).rescued(NodeId(1), &[NodeId(2), NodeId(3)]);
+    for (upgrade_hold, expected) in [(true, HELD), (false, Upgrade::Final)] {
+        let mut cluster = rescued.clone();
+        run(&mut cluster, 1, ALL, upgrade_hold);
+        assert_eq!(cluster.upgrade(false), expected);
+    }
+}
+
 #[test]
 fn an_ended_hold_waits_for_old_nodes_and_can_be_set_again_until_then() {
     let mut cluster = founded(&[PREVIOUS, PREVIOUS]);
