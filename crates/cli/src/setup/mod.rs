@@ -221,7 +221,12 @@ fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<
     let secrets = SecretFiles::plan(&nodes[0].settings, args.new_token, layout)?;
     for Planned { layout, settings, .. } in nodes.iter().filter(|node| node.settings.file != ConfigFile::Kept) {
         let checked = preflight::check(&settings.config, &secrets, layout, account);
-        checked.with_context(|| format!("{} could not run as a service", settings.config.name))?;
+        let could_not_run = format!("{} could not run as a service", settings.config.name);
+        // The build of an image, for one, sets a node up before its certificates and drop-ins are there.
+        for unmet in checked.context(could_not_run.clone())? {
+            ensure!(!will_start, "{could_not_run}: {unmet}");
+            eprintln!("warning: {could_not_run} yet: {unmet}");
+        }
     }
     Ok((nodes, secrets))
 }

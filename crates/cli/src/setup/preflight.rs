@@ -17,9 +17,16 @@ use super::unit;
 /// Linux's default for the lowest port that needs no privilege.
 const UNPRIVILEGED_PORT_MIN: u16 = 1_024;
 
+/// Returns what the operator must still provide before the node starts: missing files, and the right to open a port.
+///
 /// # Errors
-/// The node could not use one of its files, folders or ports.
-pub fn check(config: &Config, secrets: &SecretFiles, layout: &Layout, account: Option<Account>) -> anyhow::Result<()> {
+/// The node could not use one of its files or folders.
+pub fn check(
+    config: &Config,
+    secrets: &SecretFiles,
+    layout: &Layout,
+    account: Option<Account>,
+) -> anyhow::Result<Vec<String>> {
     if let Some(socket) = config.admin_socket() {
         ensure!(
             SocketAddr::from_pathname(&socket).is_ok(),
@@ -28,9 +35,8 @@ pub fn check(config: &Config, secrets: &SecretFiles, layout: &Layout, account: O
         );
     }
     if unit::is_customised(layout) {
-        return Ok(());
+        return Ok(Vec::new());
     }
-    check_privileges(config, layout)?;
     for made in [&layout.config(), &config.dir] {
         // Missing folders are made open, and the state directory is given to the account.
         let mut above = made.ancestors().skip(1);
@@ -38,7 +44,9 @@ pub fn check(config: &Config, secrets: &SecretFiles, layout: &Layout, account: O
             check_access(folder, layout, account)?;
         }
     }
-    check_files(config.clone(), secrets, layout, account)
+    let mut unmet = check_files(config.clone(), secrets, layout, account)?;
+    unmet.extend(check_privileges(config, layout));
+    Ok(unmet)
 }
 
 /// # Errors
@@ -56,13 +64,15 @@ pub fn check_neighbours<'a>(nodes: impl Iterator<Item = &'a Config>) -> anyhow::
     Ok(())
 }
 
-/// Reads the files that the node reads at its start, except those that `torc setup` provides.
+/// Reads the files that the node reads at its start, except those that `torc setup` provides. Returns a sentence for
+/// each file that is missing.
 fn check_files(
     mut config: Config,
     secrets: &SecretFiles,
     layout: &Layout,
     account: Option<Account>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<String>> {
+    let mut missing = Vec::new();
     let files = [
         &mut config.token_file,
         &mut config.password_file,
@@ -86,11 +96,15 @@ fn check_files(
             file.as_mut_os_string().clear();
         } else if file.exists() {
             check_access(file, layout, account)?;
+        } else {
+            missing.push(format!("{} is missing", file.display()));
         }
     }
-    let errors = Files::read(&config, &PeerTrust::default()).errors;
-    ensure!(errors.is_empty(), "{}", errors.join("; "));
-    Ok(())
+    if missing.is_empty() {
+        let errors = Files::read(&config, &PeerTrust::default()).errors;
+        ensure!(errors.is_empty(), "{}", errors.join("; "));
+    }
+    Ok(missing)
 }
 
 fn check_access(path: &Path, layout: &Layout, account: Option<Account>) -> anyhow::Result<()> {
@@ -103,17 +117,17 @@ fn check_access(path: &Path, layout: &Layout, account: Option<Account>) -> anyho
     Ok(())
 }
 
-fn check_privileges(config: &Config, layout: &Layout) -> anyhow::Result<()> {
+fn check_privileges(config: &Config, layout: &Layout) -> Option<String> {
     let setting = std::fs::read_to_string(layout.path("/proc/sys/net/ipv4/ip_unprivileged_port_start"));
     let lowest = setting
         .unwrap_or_default()
         .trim()
         .parse()
         .unwrap_or(UNPRIVILEGED_PORT_MIN);
-    match ports(config).find(|port| *port < lowest) {
-        Some(port) => bail!("only root may listen on port {port}; choose ports from {lowest} on"),
-        None => Ok(()),
-    }
+    let port = ports(config).find(|port| *port < lowest)?;
+    Some(format!(
+        "only root may listen on port {port}; choose ports from {lowest} on"
+    ))
 }
 
 /// The ports without which a node does not start, and those that the operator has asked for.

@@ -181,8 +181,11 @@ fn redirect_etcd_ca(flags: &mut Table, layout: &Layout) -> anyhow::Result<Option
 }
 
 fn can_service_read(file: &Path, layout: &Layout) -> anyhow::Result<bool> {
-    if !file.is_file() || unit::is_hidden(layout, file) {
+    if unit::is_hidden(layout, file) {
         return Ok(false);
+    } else if !file.is_file() {
+        // A file that is missing may be provided before the first start.
+        return Ok(!file.exists());
     }
     Ok(!layout.is_of_this_machine() || !account::is_barred(file, Account::find()?))
 }

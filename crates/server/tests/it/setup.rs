@@ -150,13 +150,11 @@ fn a_mistake_is_named_before_anything_is_made() {
         ("--name a/b".into(), "no node name"),
         ("--dir /var/tmp/data".into(), "the unit hides"),
         ("--dir /srv/../var/tmp/data".into(), "the unit hides"),
-        ("--etcd-client-ca-file missing".into(), "missing"),
         ("--etcd-client-ca-file short".into(), "BEGIN CERTIFICATE"),
         (
             "--token-file token --password-file token".into(),
             "a password of its own",
         ),
-        ("--etcd-ports 379=k8s".into(), "only root may listen on port 379"),
         ("--nodes 2 --etcd-ports 7012=k8s".into(), "both listen on port 7012"),
         ("--rebuild".into(), "only for `torc serve`"),
     ] {
@@ -170,6 +168,20 @@ fn a_mistake_is_named_before_anything_is_made() {
         );
         assert!(!dir.path().join("root").exists(), "{flags}");
     }
+}
+
+/// Release 0.4.0 accepted these, and the operator can provide them before the first start.
+#[test]
+#[ignore = "takes seconds: cargo xtask ci tests"]
+fn a_node_that_is_not_started_may_lack_a_file_and_a_privilege() {
+    let dir = folder();
+    let words = "setup --root root --etcd-ports 379=k8s --etcd-client-ca-file later.pem";
+    let warned = torc(dir.path(), words);
+    let said = err(&warned);
+    assert!(warned.status.success(), "{said}");
+    assert!(said.contains("later.pem is missing"), "{said}");
+    assert!(said.contains("only root may listen on port 379"), "{said}");
+    assert!(read(dir.path().join("root/etc/torc/torc.toml")).contains("later.pem"));
 }
 
 /// The unit hides /home, and a node does not start without a file that its configuration names.
@@ -198,7 +210,8 @@ fn no_configuration_is_written_that_needs_a_home_folder() {
 
     let config = root.join("etc/torc/torc.toml");
     let written = read(&config);
-    for (file, told) in [("link/moved.crt", "the unit hides"), ("etc/missing.crt", "missing.crt")] {
+    std::fs::write(root.join("etc/empty.crt"), "").expect("written");
+    for (file, told) in [("link/moved.crt", "the unit hides"), ("etc/empty.crt", "empty.crt")] {
         std::fs::write(&config, written.replace("etc/torc/etcd-client-ca.pem", file)).expect("written");
         let before = tree(root);
         for flags in ["--nodes 2", "--backup-to /srv/torc-backups"] {
