@@ -28,7 +28,8 @@ const WITH_ACTIVE_TIMES: usize = 2;
 const WITH_PRODUCERS: usize = 3;
 const WITH_RETURNED: usize = 4;
 /// The most pending entries of one group. They are held in memory until the group's consumers have been read.
-const PENDING_MAX: u64 = 5_000_000;
+/// Consumers that never acknowledge leave many millions.
+const PENDING_MAX: u64 = 100_000_000;
 
 pub(super) fn read<E: From<Damage>>(revision: usize, input: &mut Input<impl Read>, take: Take<E>) -> Result<(), E> {
     for _ in 0..input.length()? {
