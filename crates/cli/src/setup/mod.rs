@@ -25,7 +25,7 @@ use torc_host::config::flags::ServeArgs;
 use torc_host::config::{Config, home};
 
 use crate::doctor::Diagnosis;
-use crate::terminal::print_line;
+use crate::terminal::{note, print_line};
 use account::Account;
 use backups::BackupArgs;
 use layout::Layout;
@@ -225,7 +225,7 @@ fn check(args: &SetupArgs, layout: &Layout, will_start: bool) -> anyhow::Result<
         // The build of an image, for one, sets a node up before its certificates and drop-ins are there.
         for unmet in checked.context(could_not_run.clone())? {
             ensure!(!will_start, "{could_not_run}: {unmet}");
-            eprintln!("warning: {could_not_run} yet: {unmet}");
+            note(&format!("warning: {could_not_run} yet: {unmet}"));
         }
     }
     Ok((nodes, secrets))
