@@ -165,7 +165,7 @@ impl Cluster {
         Some(command)
     }
 
-    /// Takes the new feature out of all records, unless the upgrade is final. Each node adds it again if it sees no hold.
+    /// Takes the new feature out of all records, unless the upgrade is final. A node that sees no hold adds it again.
     pub(super) fn withdraw_new_feature(&mut self) {
         if !self.has_feature(NEW_FEATURE) {
             self.members

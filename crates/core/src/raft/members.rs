@@ -24,8 +24,8 @@ impl Raft {
         self.finish_step(out);
     }
 
-    /// Names the voters whose nodes have been removed from the cluster. Such a voter may have answered a moment ago, but
-    /// never will again, so no change of voters counts on its vote.
+    /// Names the voters whose nodes have been removed from the cluster. Such a voter may have answered a moment ago,
+    /// but never will again, so no change of voters counts on its vote.
     pub(crate) fn set_lost_voters(&mut self, lost: Vec<MemberId>) {
         if !active(Mutant::RemovedVoterGoesLast) {
             self.lost_voters = lost;
