@@ -83,9 +83,9 @@ fn a_snapshot_loses_only_the_keys_that_are_too_large() {
 #[test]
 #[ignore = "slow: cargo xtask ci slow-tests"]
 fn a_stream_with_too_many_pending_entries_is_left_out() {
-    let group = declaring(b"REDIS0009\x0f\x01s\0\0\0\0\x01\x01g\0\0", 5 * MIB);
-    let file = packed(group, [0; 25], 5, b"\0\x00\x05small\x01v\xff\0\0\0\0\0\0\0\0");
-    let told = ["5000000 pending entries", "keys loaded: 1"];
+    let group = declaring(b"REDIS0009\x0f\x01s\0\0\0\0\x01\x01g\0\0", 96 * MIB);
+    let file = packed(group, [0; 25], 96, b"\0\x00\x05small\x01v\xff\0\0\0\0\0\0\0\0");
+    let told = ["100000000 pending entries", "keys loaded: 1"];
     fails_in_bounds(&one_node(), "load strong input.gz", &file, &told);
 }
 
