@@ -14,7 +14,7 @@ use torc_host::tls::token::Token;
 
 use super::account::{self, Account};
 use super::layout::{self, ETCD_CLIENT_CA, Layout, PASSWORD, TOKEN};
-use super::settings::Settings;
+use super::settings::{ConfigFile, Settings};
 use crate::terminal::print_line;
 
 /// As much as a terminal takes in one line.
@@ -42,7 +42,9 @@ impl SecretFiles {
         let password_file = layout.path(PASSWORD);
         let token_file = layout.path(TOKEN);
         let ca_file = layout.path(ETCD_CLIENT_CA);
-        if config.etcd.client_ca_file == ca_file {
+        // A new configuration may name this very path for a file that the operator provides later.
+        let comes_later = settings.file == ConfigFile::New && settings.etcd_ca_source.is_none() && !ca_file.exists();
+        if config.etcd.client_ca_file == ca_file && !comes_later {
             let (held, given) = find(&ca_file, settings.etcd_ca_source.as_deref(), read_authorities)?;
             let missing = || format!("{} is missing; give --etcd-client-ca-file", ca_file.display());
             let texts = held.is_none().then(|| given.with_context(missing)).transpose()?;

@@ -397,6 +397,27 @@ fn on_a_fresh_machine_one_command_makes_a_node_at_which_root_needs_no_key() {
 
 #[test]
 #[ignore = "needs root: cargo xtask ci tests"]
+fn no_node_is_started_that_lacks_a_file_or_a_privilege() {
+    let script = "
+torc setup --name n1 --etcd-ports 379=k8s 2>&1 && exit 1
+torc setup --name n1 --etcd-client-ca-file /etc/torc/etcd-client-ca.pem 2>&1 && exit 1
+test ! -e /etc/torc/torc.toml
+torc setup --name n1 --etcd-client-ca-file /etc/torc/etcd-client-ca.pem --no-start 2>&1
+";
+    let Some(told) = on_own_machine(&format!("{MACHINE}{script}")) else {
+        return;
+    };
+    for words in [
+        "service: only root may listen on port 379",
+        "service: /etc/torc/etcd-client-ca.pem is missing",
+        "service yet: /etc/torc/etcd-client-ca.pem is missing",
+    ] {
+        assert!(told.contains(words), "{words}:\n{told}");
+    }
+}
+
+#[test]
+#[ignore = "needs root: cargo xtask ci tests"]
 fn a_folder_that_only_root_may_enter_is_refused() {
     let script = "
 mkdir /var/lib/closed
