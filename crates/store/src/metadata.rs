@@ -28,6 +28,8 @@ const FACTS: [u8; 4] = [0xff; 4];
 /// after a crash. It is stored as if it were the boots of a peer with this id, which no cluster has. That lets a node
 /// be downgraded: release 0.3.0 takes a fact of an unknown kind for damage, but ignores an unknown peer.
 const CLOCK_MARK_PEER: NodeId = NodeId(u32::MAX);
+/// Release 0.4.0 would still know so many boots after some starts of its own.
+const RECENT_BOOTS: usize = LINEAGE_MAX / 2;
 /// A replica's states, stored as 1, 2 and so on.
 const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Clearing];
 
@@ -39,7 +41,7 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 ///
 /// kind                      of what, numbers BE         words                            rest
 /// i  this node's boots                                  their number
-/// n  one of the last boots  a slot u32                  its number, its nonce
+/// n  one of the last boots  a slot u32                  its number, its nonce            u64 LE: see `Boot`
 /// m  a clean stop                                       the fields of `CleanMarker`      the Merkle trees
 /// p  a peer's boots         node u32                    the fields of `PeerMemory`
 /// p  the clock's mark       ff ff ff ff                 the mark, six zeros
@@ -50,7 +52,7 @@ const REPLICA_STATES: [ReplicaState; 4] = [Complete, Rebuilding, Copying, Cleari
 /// k  a hint                 node u32, a name            when it was last changed         the encoded record
 /// ```
 ///
-/// - The slots from `LINEAGE_MAX` on are only for release 0.4.0: see [`Facts::announced_boots`].
+/// - The slots from `LINEAGE_MAX` on are only for release 0.4.0: see [`Facts::repeated_boots`].
 /// - [`CleanMarker`] lets the next boot go on numbering writes where this one stopped.
 /// - [`PeerMemory`] has the numbers and nonces of the peer's boots that this node has heard of.
 /// - A hole is the only range that a rebuilding replica lacks:
@@ -214,6 +216,9 @@ pub(crate) struct Facts {
 struct Boot {
     incarnation: u64,
     nonce: u64,
+    /// The nonce of the last boot up to this one that ran a release before 0.5.0, or 0. Those releases don't record
+    /// whether a boot has greeted a peer, so a peer may remember that one.
+    old_release_nonce: u64,
 }
 
 impl Facts {
@@ -221,34 +226,34 @@ impl Facts {
     /// facts to store for that.
     pub(crate) fn boot(&mut self, nonce: u64) -> Vec<StoredFact> {
         let incarnation = self.state.incarnation.saturating_add(1);
-        let earlier = self
-            .last_boots
-            .iter()
-            .sorted()
-            .map(|boot| boot.nonce)
-            .tail(LINEAGE_MAX - 1);
+        self.last_boots.sort();
+        let old_release_nonce = self.last_boots.last().map_or(0, |boot| boot.old_release_nonce);
+        let earlier = self.last_boots.iter().map(|boot| boot.nonce).tail(LINEAGE_MAX - 1);
         self.state.incarnation = incarnation;
         self.state.lineage = earlier.chain([nonce]).collect();
+        if old_release_nonce != 0 && !self.state.lineage.contains(&old_release_nonce) {
+            self.state.lineage[0] = old_release_nonce;
+        }
         let slot = (incarnation % LINEAGE_MAX as u64) as u32;
-        let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &[]);
+        let rest = old_release_nonce.to_le_bytes();
+        let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[incarnation, nonce], &rest);
         let no_marker = StoredFact::removed(b'm', &[]);
         let mut facts = vec![stored(&Meta::Incarnation(incarnation)), boot, no_marker];
-        facts.extend(self.announced_boots());
+        facts.extend(self.repeated_boots(old_release_nonce));
         facts
     }
 
-    /// The core stores which of this node's boots its peers may remember, as a peer that has no nonce. Release
-    /// 0.4.0 ignores that, and knows only the last `LINEAGE_MAX - 1` boots. If a node went back to it after a crash
-    /// loop, its peers would take the disk for a restored one. So these boots are stored again, as if they were recent.
-    fn announced_boots(&self) -> Vec<StoredFact> {
+    /// Release 0.4.0 knows only the last `LINEAGE_MAX - 1` boots. If a node went back to it after a crash loop, its
+    /// peers would take the disk for a restored one. So the older boots that they may remember are stored again, as if
+    /// they were recent. The core keeps the list of those boots as a peer that has no nonce.
+    fn repeated_boots(&self, old_release_nonce: u64) -> Vec<StoredFact> {
         let state = &self.state;
         let own = state.peers.iter().find(|(_, memory)| memory.nonce == 0);
         let announced = own.map(|(_, memory)| memory.heard).unwrap_or_default();
-        let recent_max = LINEAGE_MAX - 1 - announced.len();
-        let recent = &state.lineage[state.lineage.len().saturating_sub(recent_max)..];
-        let oldest_recent = state.incarnation.saturating_sub(recent_max as u64 - 1);
+        let recent = &state.lineage[state.lineage.len().saturating_sub(RECENT_BOOTS)..];
+        let oldest_recent = state.incarnation.saturating_sub(RECENT_BOOTS as u64 - 1);
         (LINEAGE_MAX as u32..)
-            .zip(announced)
+            .zip(announced.into_iter().chain([old_release_nonce]))
             .filter(|(_, nonce)| *nonce != 0 && !recent.contains(nonce))
             .map(|(slot, nonce)| StoredFact::new(b'n', &slot.to_be_bytes(), &[oldest_recent, nonce], &[]))
             .collect()
@@ -263,7 +268,11 @@ impl Facts {
         match (kind, &words[..]) {
             (b'i', &[incarnation]) => state.incarnation = incarnation,
             (b'n', &[_, _]) if number()? as usize >= LINEAGE_MAX => {}
-            (b'n', &[incarnation, nonce]) => self.last_boots.push(Boot { incarnation, nonce }),
+            (b'n', &[incarnation, nonce]) => self.last_boots.push(Boot {
+                incarnation,
+                nonce,
+                old_release_nonce: rest.first_chunk().map_or(nonce, |bytes| u64::from_le_bytes(*bytes)),
+            }),
             (b'm', &[actor_epoch, key_epoch, hlc, incarnation]) => {
                 let actor_epoch = ActorEpoch(actor_epoch);
                 let hlc = Hlc(hlc);
@@ -337,35 +346,80 @@ mod tests {
 
     use super::*;
 
-    /// Release 0.4.0 sorts the boots of all slots, and keeps the last `LINEAGE_MAX - 1`.
-    #[test]
-    fn after_a_crash_loop_the_previous_release_finds_the_boots_that_peers_remember() {
-        let nonce_of = |incarnation: u64| incarnation.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-        let own = PeerMemory {
-            heard: [1, 2, 3, 4].map(nonce_of),
-            ..PeerMemory::default()
-        };
-        let mut disk = BTreeMap::<Vec<u8>, Vec<u8>>::new();
-        for incarnation in 1..=3 * LINEAGE_MAX as u64 {
+    /// The facts of one node, whose boots have nonces in no order.
+    #[derive(Clone, Default)]
+    struct Disk {
+        facts: BTreeMap<Vec<u8>, Vec<u8>>,
+        boots: u64,
+    }
+
+    fn nonce_of(incarnation: u64) -> u64 {
+        incarnation.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1
+    }
+
+    impl Disk {
+        fn store(&mut self, facts: impl IntoIterator<Item = StoredFact>) {
+            self.facts.extend(facts.into_iter().map(|fact| (fact.name, fact.value)));
+        }
+
+        /// Returns the lineage.
+        fn boot(&mut self) -> Vec<u64> {
             let mut facts = Facts::default();
-            for (name, value) in disk.iter().filter(|(_, value)| !value.is_empty()) {
+            for (name, value) in self.facts.iter().filter(|(_, value)| !value.is_empty()) {
                 assert_eq!(facts.read(name, value), Some(()));
             }
-            let changed = facts.boot(nonce_of(incarnation));
-            disk.extend(changed.into_iter().map(|fact| (fact.name, fact.value)));
-            let lineage = (1..=incarnation).map(nonce_of).tail(LINEAGE_MAX);
-            assert_eq!(facts.state.lineage, Vec::from_iter(lineage));
-            if incarnation < 4 {
-                continue;
-            }
-            let announced = stored(&Meta::Peer(NodeId(1), own));
-            disk.insert(announced.name, announced.value);
+            self.boots += 1;
+            self.store(facts.boot(nonce_of(self.boots)));
+            facts.state.lineage
+        }
 
-            let boots = disk.iter().filter(|(name, _)| name[FACTS.len()] == b'n');
+        /// Release 0.4.0 sorts the boots of all slots, and keeps the last `LINEAGE_MAX - 1`. Returns those.
+        fn boot_previous_release(&mut self) -> Vec<u64> {
+            let boots = self.facts.iter().filter(|(name, _)| name[FACTS.len()] == b'n');
             let boots = boots.map(|(_, value)| opened(value).unwrap().0).sorted();
-            let known = Vec::from_iter(boots.map(|words| words[1]).tail(LINEAGE_MAX - 1));
-            assert!(own.heard.iter().all(|it| known.contains(it)), "boot {incarnation}");
-            assert_eq!(known.last(), Some(&nonce_of(incarnation)));
+            let earlier = Vec::from_iter(boots.map(|words| words[1]).tail(LINEAGE_MAX - 1));
+            self.boots += 1;
+            let slot = (self.boots % LINEAGE_MAX as u64) as u32;
+            let boot = StoredFact::new(b'n', &slot.to_be_bytes(), &[self.boots, nonce_of(self.boots)], &[]);
+            self.store([stored(&Meta::Incarnation(self.boots)), boot]);
+            earlier
+        }
+    }
+
+    #[test]
+    fn a_crash_loop_from_the_first_start_after_an_upgrade_keeps_the_boot_that_peers_remember() {
+        let mut disk = Disk::default();
+        for _ in 0..2 {
+            disk.boot_previous_release();
+            let remembered = nonce_of(disk.boots);
+            for _ in 0..3 * LINEAGE_MAX {
+                let lineage = disk.boot();
+                assert!(lineage.contains(&remembered), "boot {}", disk.boots);
+                assert!(lineage.len() <= LINEAGE_MAX && lineage.ends_with(&[nonce_of(disk.boots)]));
+                assert!(disk.clone().boot_previous_release().contains(&remembered));
+            }
+        }
+    }
+
+    #[test]
+    fn after_a_crash_loop_twenty_starts_of_the_previous_release_find_the_announced_boots() {
+        let mut disk = Disk::default();
+        let own = PeerMemory {
+            heard: [(); 4].map(|()| *disk.boot().last().unwrap()),
+            ..PeerMemory::default()
+        };
+        disk.store([stored(&Meta::Peer(NodeId(1), own))]);
+        for _ in 0..3 * LINEAGE_MAX {
+            let lineage = disk.boot();
+            assert_eq!(
+                lineage,
+                Vec::from_iter((1..=disk.boots).map(nonce_of).tail(LINEAGE_MAX))
+            );
+            let mut gone_back = disk.clone();
+            for _ in 0..20 {
+                let known = gone_back.boot_previous_release();
+                assert!(own.heard.iter().all(|it| known.contains(it)), "boot {}", disk.boots);
+            }
         }
     }
 
