@@ -84,7 +84,8 @@ def replay(scenario: str, lines: list[Line], program: Path, results: Path) -> li
         )
 
     def read(name: str) -> str:
-        return (results / name).read_text(errors="backslashreplace").replace(scratch, "SCRATCH")
+        text = (results / name).read_text(errors="backslashreplace")
+        return text.replace(scratch, "SCRATCH").replace(str(program.resolve()), "PROGRAM")
 
     return [Result(int(read(f"{at}.code")), read(f"{at}.out"), read(f"{at}.err")) for at in range(len(lines))]
 
