@@ -186,6 +186,7 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     stale_reads::a_follower_is_cut_off,
     stale_reads::all_members_lose_power,
     starts::a_node_starts_with_a_wrong_clock,
+    starts::a_sync_outlasts_its_process,
     starts::a_wiped_node_dies_in_its_first_moment,
     starts::a_wiped_node_is_given_an_old_ring,
     starts::an_old_disk_loses_the_peers_that_know_better,

@@ -8,6 +8,7 @@ use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize::{All, One, Quorum};
 
 use crate::scenarios::fixture::{A, B, BUCKET, EVER_US, Fixture, SOURCE, TARGET, id};
+use crate::world::disk::SyncMode;
 use crate::world::lifecycle::Death;
 
 /// The disk has recorded its first boot, but not that its replica must be rebuilt. After the second boot the empty
@@ -98,4 +99,18 @@ fn with_restored_source(seed: u64) -> Fixture {
     fixture.world.kill(SOURCE, Death::Restore, EVER_US);
     fixture.world.add(SOURCE);
     fixture
+}
+
+/// The sync ends with the process. If it failed afterwards, the store would be out of service from its next start on,
+/// and no operator would see a reason to restart it.
+pub(crate) fn a_sync_outlasts_its_process(seed: u64) {
+    let mut fixture = Fixture::founded(seed, 3, 3);
+    fixture.world.hosts[0].disk.mode = SyncMode::Slow(500_000);
+    fixture.put(1, "earlier", Quorum, &[]);
+    fixture.world.kill(0, Death::Machine, EVER_US);
+    fixture.world.hosts[0].disk.mode = SyncMode::Failing;
+    fixture.pass_ms(1_000);
+    fixture.world.hosts[0].disk.mode = SyncMode::Honest;
+    fixture.start(0);
+    fixture.put(1, "later", All, &[]);
 }

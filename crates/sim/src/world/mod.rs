@@ -341,7 +341,7 @@ impl World {
             }
             Event::Commit(host, boot) => self.commit(host, boot),
             Event::Synced(host, boot) => {
-                if self.is_boot(host, boot) {
+                if self.is_running(host, boot) {
                     let (answers, has_more) = self.hosts[host].disk.finish_sync();
                     if has_more {
                         self.schedule_next_batch(host, boot);
@@ -377,6 +377,11 @@ impl World {
     /// True if a host has not restarted since this boot.
     fn is_boot(&self, host: usize, boot: u32) -> bool {
         self.hosts[host].boot == boot
+    }
+
+    /// True if the process of this boot has not ended. Its writes and syncs end with it.
+    fn is_running(&self, host: usize, boot: u32) -> bool {
+        self.is_boot(host, boot) && self.hosts[host].node.is_some()
     }
 
     /// Hands an input to a host's node. A paused node gets it when it resumes.

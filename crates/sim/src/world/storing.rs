@@ -81,7 +81,7 @@ impl World {
     }
 
     pub(super) fn commit(&mut self, host: usize, boot: u32) {
-        if !self.is_boot(host, boot) {
+        if !self.is_running(host, boot) {
             return;
         }
         if self.hosts[host].disk.is_full {
