@@ -140,6 +140,7 @@ impl TestNode {
                 return;
             };
             self.core.stored(self.now, token, reply, &mut self.records, &mut out);
+            self.core.end_burst(self.now, &mut self.records, &mut out);
         }
     }
 

@@ -16,7 +16,7 @@ use crate::site::local::Origin;
 pub(crate) enum Drawback {
     /// No known drawback.
     Nothing,
-    /// The node reports slow syncs.
+    /// The node reports slow syncs, or has stepped aside because it is late.
     Slow,
     /// The node has stopped answering.
     Silent,
@@ -25,9 +25,9 @@ pub(crate) enum Drawback {
 #[must_use]
 pub(crate) fn drawback_of(node: NodeId, site: &Site) -> Drawback {
     let is_slow = if node == site.id {
-        site.health.slow
+        site.health.slow || site.step_aside.is_aside()
     } else {
-        site.circuits.says_slow(node)
+        site.circuits.says_slow(node) || site.step_aside.is_peer_aside(node, site.now.time)
     };
     match (site.peers.is_silent(node), is_slow) {
         (true, _) => Drawback::Silent,
@@ -42,7 +42,27 @@ pub(crate) fn drawback_of(node: NodeId, site: &Site) -> Drawback {
 /// times: to get there, to read and to write. Other updates of a key meet at one replica, whichever node received them.
 #[must_use]
 pub(crate) fn rank(command: &Command, replica: &Replica, site: &Site) -> impl Ord + use<> {
-    let drawback = drawback_of(replica.node, site);
+    rank_with(command, replica, drawback_of(replica.node, site), site)
+}
+
+/// True if another of these replicas runs the command while this node stands aside.
+#[must_use]
+pub(crate) fn has_successor(command: &Command, replicas: &[Replica], site: &Site) -> bool {
+    let rank_aside = |replica: &&Replica| {
+        let drawback = if replica.node == site.id {
+            Drawback::Slow
+        } else {
+            drawback_of(replica.node, site)
+        };
+        rank_with(command, replica, drawback, site)
+    };
+    let reachable = replicas.iter().filter(|replica| site.is_reachable(replica.node));
+    reachable
+        .min_by_key(rank_aside)
+        .is_some_and(|first| first.node != site.id)
+}
+
+fn rank_with(command: &Command, replica: &Replica, drawback: Drawback, site: &Site) -> (bool, Drawback, bool) {
     let is_remote = replica.dc != site.routing.own_dc();
     let Command::Update(update) = command else {
         return (false, drawback, is_remote);

@@ -77,9 +77,22 @@ impl Operations {
     /// Ids of all operations, for events that concern every one.
     #[must_use]
     pub(crate) fn ids(&self) -> Vec<OpId> {
-        let live = self.slots.iter().enumerate().filter(|(_, slot)| slot.1.is_some());
-        live.map(|(index, slot)| OpId((slot.0 << SLOT_BITS) | index as u64))
+        self.ids_of(|_| true)
+    }
+
+    #[must_use]
+    pub(crate) fn ids_of(&self, is_wanted: impl Fn(&Operation) -> bool) -> Vec<OpId> {
+        let slots = self.slots.iter().enumerate();
+        let wanted = slots.filter(|(_, slot)| slot.1.as_ref().is_some_and(&is_wanted));
+        wanted
+            .map(|(index, slot)| OpId((slot.0 << SLOT_BITS) | index as u64))
             .collect()
+    }
+
+    #[must_use]
+    pub(crate) fn has(&self, id: OpId) -> bool {
+        let slot = self.slots.get((id.0 & SLOT_MASK) as usize);
+        slot.is_some_and(|slot| slot.0 == id.0 >> SLOT_BITS)
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Operation> {

@@ -85,12 +85,30 @@ torc_txn::planted_bugs! {
     UnreadableIsAbsent: Run("available"),
     /// The fast path answers with whatever the store shows, although a write of the record is in flight.
     AtOnceUndurable: Run("available"),
-    /// A replica acknowledges a peer's batch of writes before it is durable.
+    /// A write that joins an open commit is acknowledged before that is durable.
     BatchAcknowledgedEarly: Run("available"),
     /// A write of a batch is acknowledged as having won, although the replica holds a greater timestamp.
     BatchHidesWinner: Scenario("batches::a_later_put_is_stamped_below_an_earlier_one"),
-    /// A get in a batch counts a replica for the first copy, although that replica has sent another.
+    /// A replica answers "not modified" to a conditional read, whatever it holds.
     CopiesUncompared: Scenario("batches::the_reader_has_missed_a_put"),
+    /// The digest of a conditional read leaves out the partition's clear.
+    DigestWithoutClears: Scenario("batches::the_reader_has_missed_a_clear"),
+    /// A range read that the cache answers shows writes that are not durable.
+    CachedPageUndurable: Scenario("batches::a_field_waits_for_its_sync"),
+    /// A relay puts its own session tokens into a write, in place of the coordinator's.
+    RelayRenewsTokens: Scenario("relays::a_write_reaches_its_relay_minutes_late"),
+    /// Replicas that never acknowledge a relayed write are not noted as having missed it.
+    UnrelayedWritesUnnoted: Scenario("relays::a_write_is_lost_on_its_way_to_the_relay"),
+    /// A late primary replica steps aside while its updates are under way.
+    AsideWithoutDrain: Scenario("late_primaries::a_primary_is_late_for_a_while"),
+    /// A primary replica that returns runs updates before its successor has handed them back.
+    BackWithoutHandover: Scenario("late_primaries::a_primary_is_late_for_a_while"),
+    /// A primary replica that returns does not wait for the updates that it has forwarded itself.
+    BackBeforeOwnForwards: Scenario("late_primaries::a_primary_returns_before_its_forwards_arrive"),
+    /// A primary replica that stands aside runs the updates of peers that have not heard of that.
+    AsideRunsForwarded: Scenario("late_primaries::a_primary_is_late_for_a_while"),
+    /// A read never asks its spare replicas, although one that it has asked stays silent.
+    SparesUnasked: Scenario("batches::a_replica_hears_no_reads"),
     /// A Merkle leaf is not updated when a record becomes a tombstone.
     LeafForgetsDeletes: Run("available"),
     /// The records of a dropped bucket stay in the Merkle trees when cleanup removes them.

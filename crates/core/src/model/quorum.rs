@@ -404,40 +404,57 @@ impl Tally {
 
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        let other = self
-            .other_side
-            .as_ref()
-            .map_or(Verdict::Reached, |other| other.verdict());
-        match (self.own_verdict(), other) {
+        self.verdict_without(&[])
+    }
+
+    /// True if an answer from this data centre can count.
+    #[must_use]
+    pub(crate) fn counts_in(&self, dc: DcId) -> bool {
+        match &self.need {
+            Need::Any(_) => true,
+            Need::PerDc(needs) => needs.iter().any(|need| need.0 == dc),
+        }
+    }
+
+    /// The verdict if those of these nodes that have not answered never will.
+    #[must_use]
+    #[inline]
+    pub(crate) fn verdict_without(&self, unasked: &[NodeId]) -> Verdict {
+        let own = self.own_verdict(unasked);
+        let Some(other) = &self.other_side else { return own };
+        match (own, other.own_verdict(unasked)) {
             (Verdict::Unreachable, _) | (_, Verdict::Unreachable) => Verdict::Unreachable,
             (Verdict::Reached, Verdict::Reached) => Verdict::Reached,
             (Verdict::Pending, _) | (_, Verdict::Pending) => Verdict::Pending,
         }
     }
 
-    fn own_verdict(&self) -> Verdict {
-        let judge = |need: u8, in_scope: &dyn Fn(Replica) -> bool| {
-            let of = |answer: Answer| {
-                self.replicas
-                    .iter()
-                    .filter(|replica| replica.1 == answer && in_scope(replica.0))
-                    .count()
-            };
-            let counted = of(Answer::Counted);
-            if counted >= usize::from(need) {
+    fn own_verdict(&self, unasked: &[NodeId]) -> Verdict {
+        let judge = |need: u8, dc: Option<DcId>| {
+            let mut counted = 0;
+            let mut waiting = 0;
+            for (replica, answer) in &self.replicas {
+                match answer {
+                    _ if dc.is_some_and(|dc| dc != replica.dc) => {}
+                    Answer::Counted => counted += 1,
+                    Answer::Waiting if unasked.iter().all(|node| *node != replica.node) => waiting += 1,
+                    Answer::Waiting | Answer::Failed => {}
+                }
+            }
+            if counted >= need {
                 Verdict::Reached
-            } else if counted + of(Answer::Waiting) < usize::from(need) {
+            } else if counted + waiting < need {
                 Verdict::Unreachable
             } else {
                 Verdict::Pending
             }
         };
         match &self.need {
-            Need::Any(need) => judge(*need, &|_| true),
+            Need::Any(need) => judge(*need, None),
             Need::PerDc(needs) => {
                 let mut worst = Verdict::Reached;
                 for &(dc, need) in needs {
-                    match judge(need, &|replica| replica.dc == dc) {
+                    match judge(need, Some(dc)) {
                         Verdict::Unreachable => return Verdict::Unreachable,
                         Verdict::Pending => worst = Verdict::Pending,
                         Verdict::Reached => {}
@@ -461,12 +478,24 @@ impl Tally {
 }
 
 /// The replicas of a partition that serve reads, in order, and the ring epoch since which they do.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(PartialEq, Eq, Debug, Default)]
 pub struct Replicas {
     /// Sent with every request that was planned with these replicas.
     pub epoch: Epoch,
     nodes: SmallVec<[Replica; 3]>,
     others: SmallVec<[Replica; 3]>,
+}
+
+// Every command clones its replicas, and the derived clone of a `SmallVec` pushes them one by one.
+impl Clone for Replicas {
+    #[inline]
+    fn clone(&self) -> Self {
+        Self {
+            epoch: self.epoch,
+            nodes: SmallVec::from_slice(&self.nodes),
+            others: SmallVec::from_slice(&self.others),
+        }
+    }
 }
 
 impl Replicas {

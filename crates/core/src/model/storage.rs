@@ -435,6 +435,14 @@ pub enum Kept<'a> {
     Encoded(&'a [u8]),
 }
 
+/// Where a page of a scan ends.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct PageSize {
+    pub records_max: u32,
+    /// The page ends after this many payload bytes, but has at least one record.
+    pub bytes_max: usize,
+}
+
 /// The records that a store can show without waiting.
 pub trait CachedRecords {
     /// `Some` with the record, or with its absence; `None` if finding out may take long, or if the store can't say.
@@ -443,6 +451,12 @@ pub trait CachedRecords {
     /// Like [`Self::at_hand`], but it neither copies nor loads a record.
     fn kept(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<Kept<'_>>> {
         Some(self.at_hand(key, class)?.map(|record| Kept::Decoded(record)))
+    }
+
+    /// The reply to a forward [`StoreOp::Scan`] of an available bucket; `None` if finding out may take long, as it does
+    /// for a range of several keys. It shows each commit that is not answered whole or not at all.
+    fn page_at_hand(&mut self, _range: &Range, _class: StorageClass, _size: PageSize) -> Option<ScanPage> {
+        None
     }
 
     /// These records will be asked for next. Only speed may depend on it.
@@ -461,6 +475,15 @@ pub trait CachedRecords {
     /// returns how many bytes they may.
     fn share_cache(&mut self, _tables: TableUsage) -> u64 {
         0
+    }
+}
+
+/// Stands in for the store in a step to which the driver has not lent it.
+pub(crate) struct Uncached;
+
+impl CachedRecords for Uncached {
+    fn at_hand(&mut self, _: &RecordKey, _: StorageClass) -> Option<Option<&Arc<Record>>> {
+        None
     }
 }
 

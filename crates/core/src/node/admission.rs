@@ -6,8 +6,9 @@ use crate::base::id::RequestId;
 use crate::base::time::Time;
 use crate::model::command::{Command, Request};
 use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::storage::CachedRecords;
 use crate::site::admission::AdmissionLimits;
-use crate::site::local::{Origin, RunsAt};
+use crate::site::local::Origin;
 
 /// A request that waits to begin.
 #[derive(Debug)]
@@ -62,15 +63,11 @@ impl Node {
     }
 
     /// Starts queued requests while the limit allows.
-    pub(super) fn let_in(&mut self, may_batch: bool) {
+    pub(super) fn let_in(&mut self, cache: &mut dyn CachedRecords) {
         while let Some(waiting) = self.admission.next(self.site.now.time) {
             let WaitingRequest { id, command, deadline } = waiting;
-            if may_batch {
-                self.begin_or_batch(Origin::Client(id), command, deadline);
-            } else {
-                self.begin(Origin::Client(id), command, deadline, RunsAt::Anywhere);
-            }
-            self.settle(may_batch);
+            self.begin_or_keep(Origin::Client(id), command, deadline);
+            self.settle(cache);
         }
     }
 

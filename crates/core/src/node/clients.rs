@@ -52,7 +52,7 @@ impl Node {
             check_at: now.time,
             owners_check_at: now.time,
         });
-        self.leave(false, out);
+        self.end_plain_step(true, out);
     }
 
     /// Reports this node as not ready, so that clients turn to another before it stops.

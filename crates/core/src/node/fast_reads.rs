@@ -72,6 +72,10 @@ impl Node {
     /// Tells `storage` which keys the next commands will probably name. It finds many records together faster than one
     /// by one.
     pub fn look_ahead<'a>(&self, bucket: BucketId, keys: impl Iterator<Item = &'a [u8]>, storage: &impl CachedRecords) {
+        // Other commands are prefetched at the end of their burst.
+        if !may_be_alone(bucket, &self.site) {
+            return;
+        }
         let Some(bucket) = self.site.catalog.bucket(bucket) else {
             return;
         };
@@ -185,11 +189,17 @@ fn alone<'a>(
     site: &'a Site,
 ) -> Option<(&'a Arc<Bucket>, RecordKey)> {
     // This saves hashing the key where no read is answered alone.
-    if site.routing.members().len() > 1 && !site.routing.ring().has_lone_replica(bucket) {
+    if !may_be_alone(bucket, site) {
         return None;
     }
     let (bucket, key) = checked_key(bucket, key, sort, site)?;
     is_alone(&key, asked.unwrap_or_else(|| of_bucket(bucket)), site).then_some((bucket, key))
+}
+
+/// False if no partition of the bucket has a single replica.
+#[inline]
+fn may_be_alone(bucket: BucketId, site: &Site) -> bool {
+    site.routing.members().len() <= 1 || site.routing.ring().has_lone_replica(bucket)
 }
 
 /// The bucket and name of a valid target in an available bucket.

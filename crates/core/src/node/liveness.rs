@@ -35,6 +35,7 @@ impl Node {
             self.boots.greet(node, &mut self.site);
             self.anti_entropy.on_peer_up(node, &mut self.site);
         } else {
+            self.site.step_aside.on_disconnected(node, self.site.now.time);
             self.anti_entropy.on_peer_down(node, &mut self.site);
             self.hints.on_peer_down(node, &mut self.site);
             self.rebuild.on_peer_down(node);

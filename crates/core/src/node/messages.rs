@@ -3,6 +3,7 @@
 //! *fallback* is a node that takes writes for a replica that is down, and keeps them as hints.
 
 use super::Node;
+use super::step_aside::number_of;
 use crate::available::coordinator::validate::CheckedTarget;
 use crate::available::coordinator::{forward, put};
 use crate::available::eligibility::{can_be_fallback, can_stamp};
@@ -12,12 +13,13 @@ use crate::base::id::{CLUSTER_GROUP, Epoch, NodeId, OpId};
 use crate::base::limits::TIMEOUT_MS_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::model::command::Command;
+use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::CachedRecords;
 use crate::protocol::client_registry::RegistryMessage;
 use crate::protocol::consistent::ConsistentMessage;
 use crate::protocol::effect::Notice;
-use crate::protocol::message::{self, BATCHED_ATTEMPT, Envelope, Message, ReadAnswer, Refusal, Urgency, WriteResult};
+use crate::protocol::message::{self, Envelope, Message, Refusal, Urgency};
 use crate::raft::Lag;
 use crate::recovery::boot::DiskFinding;
 use crate::site::backlog::Account;
@@ -25,7 +27,7 @@ use crate::site::event::Event;
 use crate::site::local::{Origin, RunsAt};
 
 impl Node {
-    pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope, storage: Option<&mut dyn CachedRecords>) {
+    pub(super) fn on_message(&mut self, from: NodeId, envelope: Envelope, cache: &mut dyn CachedRecords) {
         let Envelope {
             epoch,
             hlc,
@@ -41,14 +43,7 @@ impl Node {
         if epoch.hash != self.site.routing.ring_epoch().hash && !active(Mutant::StaleEpochAccepted) {
             self.site.stats.wrong_epoch += 1;
             self.site.notice(Notice::RingConflict { node: from });
-            self.refuse_whole(from, &message, Refusal::WrongEpoch);
-            if let Message::Refused(refused) = message
-                && let Some(op) = refused.op
-            {
-                self.site
-                    .notify(op, Event::Refused(from, refused.attempt, Refusal::WrongEpoch));
-            }
-            return;
+            return self.on_foreign(from, message);
         }
         self.on_ring_number(from, epoch.number);
         self.site.observe_hlc(hlc);
@@ -58,45 +53,69 @@ impl Node {
             self.site.judge_clock();
         }
         self.gossip.on_direct(from, self.site.now.time);
+        if let Message::Boot(_) = &message {
+            let newest = epoch.number.max(self.group.cluster().epoch());
+            self.moves.greeted_in.insert(from, newest);
+        }
+        match message {
+            Message::Bundle(items) => self.on_bundle(from, items, cache),
+            Message::Raft(CLUSTER_GROUP, message) if self.site.peers.is_introduced(from) => {
+                self.group.on_raft(from, epoch.number, *message, &mut self.site);
+            }
+            message => self.dispatch(from, message, cache),
+        }
+    }
+
+    /// Handles a message from a node of another cluster, without effect.
+    fn on_foreign(&mut self, from: NodeId, message: Message) {
+        self.refuse_whole(from, &message, Refusal::WrongEpoch);
+        match message {
+            Message::Bundle(items) => items.into_iter().for_each(|item| self.on_foreign(from, item)),
+            Message::Refused(message::Refused {
+                op: Some(op), attempt, ..
+            }) => match self.site.read_batches.take(from, op) {
+                Some(reads) => self.on_read_batch_refused(from, reads),
+                None => self.site.notify(op, Event::Refused(from, attempt, Refusal::WrongEpoch)),
+            },
+            _ => {}
+        }
+    }
+
+    /// Handles the items of a bundle as if each had come alone, after the store has fetched their records together.
+    pub(super) fn on_bundle(&mut self, from: NodeId, items: Vec<Message>, cache: &mut dyn CachedRecords) {
+        cache.look_ahead(&Vec::from_iter(items.iter().filter_map(first_record).cloned()));
+        for item in items {
+            self.dispatch(from, item, cache);
+        }
+    }
+
+    fn dispatch(&mut self, from: NodeId, message: Message, cache: &mut dyn CachedRecords) {
         if message.is_for_introduced() && !self.site.peers.is_introduced(from) {
             return self.refuse_whole(from, &message, Refusal::NotIntroduced);
         }
         self.record_traffic(&message);
         match message {
-            Message::Read(read) => {
-                let asker = Asker {
-                    node: from,
-                    op: read.op,
-                    attempt: read.attempt,
-                    epoch: read.epoch,
-                };
-                self.read(asker, read.want);
+            Message::Read(read) => self.on_read(asker_of(from, &read), None, &read.want, cache),
+            Message::ConditionalRead(read, known) => {
+                self.on_read(asker_of(from, &read), Some(known), &read.want, cache)
             }
-            Message::ReadBatch(batch) => self.on_read_batch(from, batch, storage),
+            Message::ReadReply(reply) => self.on_read_reply(from, reply),
+            Message::NotModified { op, attempt } => {
+                self.site.circuits.on_answer(from, op, attempt, self.site.now.time);
+                self.site.notify(op, Event::NotModified(from, attempt));
+            }
+            Message::Write(write) => self.on_write(from, write, cache),
+            Message::RelayWrite(write) => self.on_relay_write(from, write, cache),
+            Message::RelayedWrite(coordinator, write) => self.on_relayed_write(coordinator, write, cache),
+            Message::WriteReply(reply) => self.on_write_reply(from, reply),
+            Message::ReadBatch(batch) => self.on_read_batch(from, batch, cache),
             Message::ReadBatchReply(reply) => {
-                self.site.circuits.on_answer(from, reply.op, 0, self.site.now.time);
-                self.site.notify(reply.op, Event::Copies(from, reply.copies));
-            }
-            Message::Write(write) => self.on_write(from, write),
-            Message::WriteBatch(batch) => self.on_write_batch(from, batch, storage),
-            Message::WriteBatchReply(ops) => {
-                for op in ops {
-                    let result = WriteResult::Done { winner: None };
-                    self.site.notify(op, Event::Wrote(from, BATCHED_ATTEMPT, result));
+                if let Some(reads) = self.site.read_batches.take(from, reply.op) {
+                    self.on_copies(from, reads, &reply.copies);
                 }
             }
-            Message::ReadReply(reply) => {
-                let now = self.site.now.time;
-                self.site.circuits.on_answer(from, reply.op, reply.attempt, now);
-                self.site
-                    .notify(reply.op, Event::Read(from, reply.attempt, reply.answer));
-            }
-            Message::WriteReply(reply) => {
-                if !self.hints.on_reply(from, &reply, &mut self.site) {
-                    self.site
-                        .notify(reply.op, Event::Wrote(from, reply.attempt, reply.result));
-                }
-            }
+            Message::WriteBatch(batch) => self.on_write_batch(from, batch, cache),
+            Message::WriteBatchReply(ops) => self.on_write_batch_reply(from, ops),
             Message::Forward(forward) => self.on_forward(from, forward),
             Message::ForwardReply(reply) => self.site.notify(reply.op, Event::Forwarded(from, reply.outcome)),
             Message::Refused(refused) => {
@@ -105,8 +124,7 @@ impl Node {
                 }
             }
             Message::Boot(boot) => {
-                let newest = epoch.number.max(self.group.cluster().epoch());
-                self.moves.greeted_in.insert(from, newest);
+                self.site.step_aside.on_boot(from, number_of(boot.incarnation, 0));
                 let unsure_of = if boot.must_learn { self.unsure_of() } else { Vec::new() };
                 self.boots.on_boot(from, &boot, unsure_of, &mut self.site);
             }
@@ -143,10 +161,11 @@ impl Node {
                 }
             }
             Message::Pulse => {}
+            Message::StepAside(message) => self.on_step_aside_message(from, message),
             Message::AntiEntropy(message) => self.anti_entropy.on_message(from, message, &mut self.site),
             Message::TombstoneGc(message) => self.on_gc_message(from, message),
-            Message::Raft(CLUSTER_GROUP, message) => self.group.on_raft(from, epoch.number, *message, &mut self.site),
-            Message::Raft(..) => {}
+            // No bundle holds another, and only the cluster group sends its RPCs in this form.
+            Message::Bundle(_) | Message::Raft(..) => {}
             Message::Consistent(ConsistentMessage::Lagging) => self.on_lag(from, Lag::Outbound),
             Message::Consistent(message) => self.consistent.on_message(from, message, &mut self.site),
             Message::Presence(RegistryMessage::AskRoom) => self.on_room_asked(from),
@@ -171,6 +190,9 @@ impl Node {
 
     /// A peer has refused an operation's request, without effect.
     pub(super) fn on_refused(&mut self, from: NodeId, op: OpId, attempt: u16, reason: Refusal) {
+        if let Some(reads) = self.site.read_batches.take(from, op) {
+            return self.on_read_batch_refused(from, reads);
+        }
         if reason == Refusal::WrongEpoch {
             self.on_other_ring.insert(from);
         }
@@ -179,79 +201,6 @@ impl Node {
             self.rebuild.on_refused(from, op, self.site.now.time);
             self.site.notify(op, Event::Refused(from, attempt, reason));
         }
-    }
-
-    /// Reads what this node holds of a key, as a replica or in hints.
-    pub(super) fn read(&mut self, asker: Asker, want: ReadWant) {
-        if !self.site.routing.is_question_in_time(asker.epoch, &want) {
-            return asker.refuse(&mut self.site);
-        }
-        let is_for_hints = asker.attempt == message::HINTS_ATTEMPT;
-        match &want {
-            ReadWant::Records { keys, .. } if is_for_hints || keys.iter().any(|key| !self.site.routing.is_own(key)) => {
-                let answer = ReadAnswer {
-                    records: self.hints.read(keys),
-                    ..ReadAnswer::default()
-                };
-                let answer = answer.within(want.limit());
-                let Asker { node, op, attempt, .. } = asker;
-                if node == self.site.id {
-                    self.site.notify(op, Event::Read(node, attempt, answer));
-                } else {
-                    let reply = message::ReadReply { op, attempt, answer };
-                    self.site.send(&[node], Message::ReadReply(reply));
-                }
-            }
-            ReadWant::Records { .. } | ReadWant::Range { .. } => {
-                self.local_replica.read(asker, want, &mut self.site);
-            }
-        }
-    }
-
-    /// True if this node's token among those of a write's receivers is recent.
-    pub(super) fn accepts_session(&self, sessions: &[(NodeId, u64)]) -> bool {
-        let own = sessions.iter().find(|session| session.0 == self.site.id);
-        self.site.peers.accepts(own.map_or(0, |session| session.1))
-    }
-
-    pub(super) fn on_write(&mut self, from: NodeId, write: message::WriteRecords) {
-        if !self.accepts_session(&write.sessions) {
-            self.site.refuse(from, write.op, write.attempt, Refusal::StaleSession);
-            return;
-        }
-        // While a restored disk is being cleaned up, the write would be removed along with the obsolete records.
-        if self.site.is_unsettled {
-            self.site.refuse(from, write.op, write.attempt, Refusal::CannotStamp);
-            return;
-        }
-        let places = &self.site.routing;
-        let place = write.records.first().map(|record| places.place_of(&record.0));
-        // Check this first: a node that is no longer a replica must not be taken for a failing one.
-        if write.op.is_some() && place.is_some_and(|place| !places.is_in_time(write.epoch, place)) {
-            self.site.refuse(from, write.op, write.attempt, Refusal::WrongEpoch);
-            return;
-        }
-        if let Some(replica) = write.fallback_for {
-            let mut records = write.records.iter();
-            if records.all(|record| self.site.may_be_fallback(replica, &record.0)) {
-                self.hints.keep(from, replica, write, &mut self.site);
-            } else {
-                self.site.refuse(from, write.op, write.attempt, Refusal::NotReplica);
-            }
-            return;
-        }
-        if !write.records.iter().all(|record| self.site.routing.is_own(&record.0)) {
-            self.site.refuse(from, write.op, write.attempt, Refusal::NotReplica);
-            return;
-        }
-        let asker = write.op.map(|op| Asker {
-            node: from,
-            op,
-            attempt: write.attempt,
-            epoch: write.epoch,
-        });
-        self.local_replica
-            .merge(asker, write.records, write.space, &mut self.site);
     }
 
     fn on_forward(&mut self, from: NodeId, forward: message::Forward) {
@@ -317,5 +266,27 @@ impl Node {
             (true, true) => None,
             (true, false) => Some(full_disk::refusal_to_stamp(site)),
         }
+    }
+}
+
+fn asker_of(from: NodeId, read: &message::Read) -> Asker {
+    Asker {
+        node: from,
+        op: read.op,
+        attempt: read.attempt,
+        epoch: read.epoch,
+    }
+}
+
+/// The first record that the replica needs for a request.
+fn first_record(message: &Message) -> Option<&RecordKey> {
+    match message {
+        Message::Read(read) | Message::ConditionalRead(read, _) if let ReadWant::Records { keys, .. } = &read.want => {
+            keys.first()
+        }
+        Message::Write(write) | Message::RelayWrite(write) | Message::RelayedWrite(_, write) => {
+            write.records.first().map(|(key, _)| key)
+        }
+        _ => None,
     }
 }

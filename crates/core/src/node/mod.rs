@@ -6,31 +6,34 @@
 mod admission;
 mod backlogs;
 mod backpressure;
-mod batches;
 mod bulk;
 mod clients;
 mod damage;
 mod fast_reads;
 mod lag;
+mod legacy_batches;
 mod liveness;
+mod lone_writes;
 mod messages;
 mod moves;
 mod pacing;
-mod read_batches;
 mod readiness;
+mod reads;
 mod recovery;
 mod request;
 mod ring;
 mod starts;
+mod step_aside;
 mod tombstone_gc;
+mod turn;
 mod view;
+mod writes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::available::anti_entropy::AntiEntropy;
 use crate::available::cleanup::Cleanup;
-use crate::available::coordinator::get_batch::WaitingGet;
 use crate::available::coordinator::lifecycle::OperationProgress;
 use crate::available::hinted_handoff::Hints;
 use crate::available::operations::Operations;
@@ -47,13 +50,16 @@ use crate::gossip::Gossip;
 use crate::gossip::member::Usage;
 use crate::metadata::group::Group;
 use crate::model::command::Command;
+use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
-use crate::model::storage::{BootState, CachedRecords, ReplicaState, StoreReply};
+use crate::model::storage::{BootState, CachedRecords, ReplicaState, StoreReply, Uncached};
 use crate::node::admission::WaitingRequest;
-use crate::node::batches::TurnWrites;
 use crate::node::bulk::Bulk;
 use crate::node::clients::Clients;
+use crate::node::lone_writes::LoneWrites;
 use crate::node::recovery::Giving;
+use crate::node::step_aside::RoleChanges;
+use crate::node::turn::WaitingCommand;
 use crate::protocol::effect::{Effect, Input, Outbox};
 use crate::protocol::message::{self, Message, Refusal, WriteReply};
 use crate::recovery::boot::Boots;
@@ -84,8 +90,9 @@ pub struct Node {
     operations: Operations,
     admission: Admission<WaitingRequest>,
     bulk: Bulk,
-    turn_writes: TurnWrites,
-    turn_gets: Vec<WaitingGet>,
+    /// The commands that wait for the end of the burst, each with its first record.
+    turn: VecDeque<(RecordKey, WaitingCommand)>,
+    lone_writes: LoneWrites,
     /// The backlog charges of commands forwarded by other nodes.
     forwarded: FastMap<(NodeId, OpId), Charge>,
     local_replica: LocalReplica,
@@ -102,6 +109,7 @@ pub struct Node {
     quarantine: Quarantine,
     cleanup: Cleanup,
     moves: Moves,
+    role_changes: RoleChanges,
     /// Commands that wait for this node to act on the newest ring.
     postponed: Vec<(Origin, Box<Command>, Time)>,
     /// Set after a start, while the ring from the disk may be outdated. Commands that one node could answer alone wait
@@ -165,8 +173,8 @@ impl Node {
             operations,
             admission: Admission::default(),
             bulk: Bulk::default(),
-            turn_writes: TurnWrites::default(),
-            turn_gets: Vec::new(),
+            turn: VecDeque::new(),
+            lone_writes: LoneWrites::default(),
             forwarded: FastMap::default(),
             has_slow_syncs: false,
             behind_until: Time(0),
@@ -179,6 +187,7 @@ impl Node {
             quarantine: Quarantine::default(),
             cleanup: Cleanup::default(),
             moves: Moves::default(),
+            role_changes: RoleChanges::default(),
             postponed: Vec::new(),
             doubts_ring_until: may_be_old.then(|| now.time.plus_ms(ring::DOUBT_MS)),
             asked_before_ring: 0,
@@ -205,6 +214,8 @@ impl Node {
     /// Takes one input; effects go to `out`, which the driver drains before the next step.
     pub fn step(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.enter(now, out);
+        // Commands that have waited for a step with the store's cache go on waiting, unless the driver lends it to none.
+        let runs_turn = self.waiting_commands() == 0 || matches!(input, Input::Tick);
         match input {
             Input::Request(request) => {
                 if let Some(request) = self.admit(*request) {
@@ -212,7 +223,7 @@ impl Node {
                     self.begin(Origin::Client(request.id), request.command, deadline, RunsAt::Anywhere);
                 }
             }
-            Input::Message { from, envelope } => self.on_message(from, *envelope, None),
+            Input::Message { from, envelope } => self.on_message(from, *envelope, &mut Uncached),
             Input::Arriving { from } => self.on_arriving(from),
             Input::Stored { token, reply } => self.on_stored(token, reply, None),
             Input::Peer { node, up } => self.on_peer(node, up),
@@ -234,16 +245,24 @@ impl Node {
             Input::CheckClients => self.check_clients_now(),
             Input::PollGroups => self.consistent.poll_statuses(&mut self.site),
             Input::DropLost => self.drop_lost(),
-            Input::Tick => self.on_tick(None),
+            Input::Tick => {
+                self.timed_at = Time(0);
+                self.consistent.end_turn(None, &mut self.site);
+            }
         }
-        self.leave(false, out);
+        self.end_plain_step(runs_turn, out);
     }
 
-    fn on_tick(&mut self, mut storage: Option<&mut dyn CachedRecords>) {
-        self.timed_at = Time(0);
-        self.run_turn_gets(storage.as_deref_mut());
-        self.run_turn_writes(storage.as_deref_mut());
-        self.consistent.end_turn(storage, &mut self.site);
+    /// Ends a step to which the driver has not lent its store. Nothing of it waits for the end of a burst.
+    fn end_plain_step(&mut self, runs_turn: bool, out: &mut Outbox) {
+        self.run_timers();
+        self.finish_step(&mut Uncached);
+        if runs_turn && self.waiting_commands() > 0 {
+            self.run_turn(&mut Uncached);
+            self.finish_step(&mut Uncached);
+        }
+        self.site.flush();
+        self.hand_out(out);
     }
 
     fn enter(&mut self, now: Now, out: &mut Outbox) {
@@ -252,28 +271,31 @@ impl Node {
         self.gossip.enter(now.time);
     }
 
-    /// Ends a step. `may_batch` says that the driver lends its store to ticks, so that commands gain by waiting.
-    fn leave(&mut self, may_batch: bool, out: &mut Outbox) {
-        // Timers run once for all inputs with the same time. Whatever becomes due meanwhile gets its own tick.
+    /// Timers run once for all inputs with the same time. Whatever becomes due meanwhile gets its own tick.
+    fn run_timers(&mut self) {
         if std::mem::replace(&mut self.timed_at, self.site.now.time) != self.site.now.time {
             self.on_time();
         }
-        self.leave_without_timers(may_batch, out);
     }
 
-    fn leave_without_timers(&mut self, may_batch: bool, out: &mut Outbox) {
+    /// Does all that the step's input has caused within this node.
+    fn finish_step(&mut self, cache: &mut dyn CachedRecords) {
         self.gossip_to_world();
         self.advance_clients();
-        self.settle(may_batch);
-        self.let_in(may_batch);
-        self.let_bulk_in();
+        self.settle(cache);
+        self.let_in(cache);
+        self.let_bulk_in(cache);
+    }
+
+    /// Gives the step's effects to the driver.
+    fn hand_out(&mut self, out: &mut Outbox) {
         std::mem::swap(out, &mut self.site.out);
     }
 
     /// When `Input::Tick` is due next.
     #[must_use]
     pub fn next_deadline(&self) -> Time {
-        if self.turn_writes.len() + self.turn_gets.len() > 0 {
+        if self.is_in_burst() {
             return self.site.now.time;
         }
         self.site
@@ -292,6 +314,7 @@ impl Node {
             .min(self.cleanup.due())
             .min(self.rebuild.due())
             .min(self.moves.due)
+            .min(self.step_aside_due())
             .min(self.group.due())
             .min(self.clients_due())
             .min(self.consistent.due(self.site.now.time))
@@ -372,6 +395,7 @@ impl Node {
             }
         }
         self.advance_gossip();
+        self.advance_step_aside();
         self.scrub.advance(&mut self.site);
         self.anti_entropy.advance(&mut self.site);
         self.hints.advance(&mut self.site);
@@ -416,7 +440,7 @@ impl Node {
     }
 
     /// Does what the parts of this node asked of one another, until nothing is left.
-    fn settle(&mut self, may_batch: bool) {
+    fn settle(&mut self, cache: &mut dyn CachedRecords) {
         self.hear_of_ring();
         self.confirm_ring();
         loop {
@@ -438,20 +462,21 @@ impl Node {
                 return;
             };
             match local {
-                Local::Read(attempt, want) => self.read(Asker::new(self.site.id, attempt), want),
+                Local::Read(attempt, want) => self.on_read(Asker::new(self.site.id, attempt), None, &want, cache),
+                Local::ReadAndCompare(attempt, want, peers) => self.read_and_compare(attempt, want, &peers, cache),
                 Local::Merge(write, records, space) => {
                     let asker = write.map(|attempt| Asker::new(self.site.id, attempt));
-                    self.local_replica.merge(asker, records, space, &mut self.site);
+                    self.local_replica.merge(asker, records, space, &mut self.site, cache);
                 }
                 Local::Change(attempt, changes, space, deadline) => {
                     self.local_replica
-                        .change(attempt, changes, space, deadline, &mut self.site);
+                        .change(attempt, changes, space, deadline, &mut self.site, cache);
                 }
                 Local::StampFor(replica, attempt, key, put) => {
                     self.hints.stamp(replica, attempt, key, *put, &mut self.site);
                 }
-                Local::Begin(origin @ Origin::Child(..), command, deadline, RunsAt::Anywhere) if may_batch => {
-                    self.begin_or_batch(origin, *command, deadline);
+                Local::Begin(origin @ Origin::Child(..), command, deadline, RunsAt::Anywhere) => {
+                    self.begin_or_keep(origin, *command, deadline);
                 }
                 Local::Begin(origin, command, deadline, runs_at) => self.begin(origin, *command, deadline, runs_at),
                 Local::HandOver(why, Origin::Forwarder(node, op), ..) => {

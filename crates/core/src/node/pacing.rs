@@ -25,9 +25,13 @@ impl Node {
     pub(super) fn record_traffic(&mut self, message: &Message) {
         // Repairs and delivered hints have the attempt 0.
         self.site.stats.peer_requests += match message {
-            Message::Read(_) | Message::Write(WriteRecords { attempt: 1.., .. }) | Message::Forward(_) => 1,
+            Message::Read(_)
+            | Message::ConditionalRead(..)
+            | Message::Write(WriteRecords { attempt: 1.., .. })
+            | Message::RelayWrite(_)
+            | Message::RelayedWrite(..)
+            | Message::Forward(_) => 1,
             Message::ReadBatch(batch) => batch.reads.len() as u64,
-            Message::WriteBatch(batch) => batch.writes.len() as u64,
             _ => 0,
         };
     }

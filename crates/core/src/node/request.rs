@@ -1,5 +1,8 @@
 //! The steps in which a node may use what its store has *cached*, that is in memory, without asking and waiting for an
 //! answer. Each gives the same results as its [`Input`](crate::protocol::effect::Input) does in [`Node::step`].
+//!
+//! Such steps form a *burst*. Its short messages and its writes are collected, and leave together when it ends: with
+//! [`Node::end_burst`], with a tick, which is due at once, or with any [`Node::step`].
 
 use crate::base::id::{NodeId, Token};
 use crate::base::limits::{TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX};
@@ -12,23 +15,25 @@ use crate::protocol::message::Envelope;
 use crate::site::local::Origin;
 
 impl Node {
-    /// A step with `Input::Request`, except that a plain write, or a get that needs peers, waits for the next
-    /// [`Self::tick`], which is due at once. A full batch of writes runs earlier. Timers are left to ticks.
+    /// A step with `Input::Request`, except that a command on one key may wait for the end of the burst. Timers are left
+    /// to ticks.
     pub fn request(&mut self, now: Now, request: Request, storage: &mut impl CachedRecords, out: &mut Outbox) {
         self.enter(now, out);
         if let Some(Request { id, command }) = self.admit(request) {
             let deadline = self.deadline_of(&command);
-            if self.begin_or_batch(Origin::Client(id), command, deadline) {
-                if !self.turn_writes.is_full_batch() {
-                    return std::mem::swap(out, &mut self.site.out);
+            if self.begin_or_keep(Origin::Client(id), command, deadline) {
+                let full_at = self.site.commit_writes_max;
+                if !self.lone_writes.is_full_batch(full_at) && self.turn.len() != full_at {
+                    return self.hand_out(out);
                 }
-                self.run_turn_writes(Some(storage));
+                self.run_turn(storage);
             }
         }
-        self.leave_without_timers(true, out);
+        self.finish_step(storage);
+        self.hand_out(out);
     }
 
-    /// A step with `Input::Message`, which may be a batch of reads or writes.
+    /// A step with `Input::Message`.
     pub fn message(
         &mut self,
         now: Now,
@@ -38,8 +43,10 @@ impl Node {
         out: &mut Outbox,
     ) {
         self.enter(now, out);
-        self.on_message(from, envelope, Some(storage));
-        self.leave(true, out);
+        self.on_message(from, envelope, storage);
+        self.run_timers();
+        self.finish_step(storage);
+        self.hand_out(out);
     }
 
     /// A step with `Input::Stored`, which may let a job read further records.
@@ -53,15 +60,45 @@ impl Node {
     ) {
         self.enter(now, out);
         self.on_stored(token, reply, Some(storage));
-        self.leave(true, out);
+        self.run_timers();
+        self.finish_step(storage);
+        self.hand_out(out);
     }
 
-    /// A step with `Input::Tick`, in which the turn's batches and the jobs of consistent buckets run.
+    /// A step with `Input::Tick`, which ends the burst, and in which the jobs of consistent buckets run.
     pub fn tick(&mut self, now: Now, storage: &mut impl CachedRecords, out: &mut Outbox) {
         self.enter(now, out);
         self.consistent.share_cache(storage);
-        self.on_tick(Some(storage));
-        self.leave(true, out);
+        self.timed_at = Time(0);
+        self.run_turn(storage);
+        self.consistent.end_turn(Some(storage), &mut self.site);
+        self.run_timers();
+        self.finish_step(storage);
+        self.site.flush();
+        self.hand_out(out);
+    }
+
+    /// Ends the burst. This costs less than a tick, since it runs no timers.
+    pub fn end_burst(&mut self, now: Now, storage: &mut impl CachedRecords, out: &mut Outbox) {
+        if !self.is_in_burst() {
+            return;
+        }
+        self.enter(now, out);
+        self.run_turn(storage);
+        self.finish_step(storage);
+        self.site.flush();
+        self.hand_out(out);
+    }
+
+    /// Changes how many commands begin, and how many records are committed, without waiting for the end of the burst: a
+    /// simulated burst has only a few.
+    pub fn set_full_batch_writes(&mut self, writes: usize) {
+        self.site.commit_writes_max = writes;
+    }
+
+    /// Changes how many reads of each second ask all near replicas: a simulated node makes only a few.
+    pub fn set_wide_reads_per_second(&mut self, reads: u32) {
+        self.site.wide_reads.per_second = reads;
     }
 
     /// When a client gives its command up. A batch has the timeout of its first command.

@@ -62,7 +62,7 @@ impl Node {
         self.group.on_ring_number(from, number, &mut self.site);
     }
 
-    fn wake_operations(&mut self) {
+    pub(super) fn wake_operations(&mut self) {
         for id in self.operations.ids() {
             self.site.notify(id, Event::Check);
         }

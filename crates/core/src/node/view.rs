@@ -212,8 +212,7 @@ impl Node {
     pub fn in_flight(&self) -> usize {
         self.operations.len()
             + self.postponed.len()
-            + self.turn_writes.len()
-            + self.turn_gets.len()
+            + self.waiting_commands()
             + self.bulk.waiting()
             + self.consistent.in_flight()
             + self.admission.view(self.site.now.time).waiting
@@ -226,7 +225,7 @@ impl Node {
     /// coordinator tasks: the groups recover without them, and their answers no longer reach a node that is stopping.
     #[must_use]
     pub fn holds_up_stop(&self) -> bool {
-        self.in_flight() > self.consistent.calls_without_client()
+        self.in_flight() > self.consistent.calls_without_client() || self.site.has_unflushed()
     }
 
     /// The groups of all consistent buckets.

@@ -209,6 +209,8 @@ pub enum Notice {
         /// True if the peer answers.
         is_reachable: bool,
     },
+    /// This node is late, and leaves its updates to other replicas; or it has taken them back.
+    SteppedAside { is_aside: bool },
     /// This node's clock is this many milliseconds off the median of its peers.
     ClockSkew {
         /// Signed: positive is ahead.

@@ -10,12 +10,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
+use twox_hash::XxHash3_128;
 
+use crate::base::cursor::{push_bytes, push_varint};
 use crate::base::id::{BucketId, Epoch, GroupId, NodeId, OpId, PartitionId, Place};
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::{Hlc, Wall};
 use crate::cluster::ring::RingEpoch;
 use crate::gossip::message::GossipMessage;
-use crate::model::causality::{Record, Timestamp};
+use crate::model::causality::{Record, Timestamp, codec};
 use crate::model::command::Command;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
@@ -23,6 +26,9 @@ use crate::model::read::{AnswerLimit, ReadWant};
 use crate::model::storage::{Generation, Range, Space};
 use crate::model::summary::Summary;
 use crate::protocol::read_batch::{ReadBatch, ReadBatchReply};
+
+/// Whole records with their names.
+pub(crate) type Records = Vec<(RecordKey, Arc<Record>)>;
 
 /// A message, with the header fields that every message carries.
 #[derive(Clone, PartialEq, Debug)]
@@ -43,13 +49,26 @@ pub enum Message {
     /// Asks a replica for records.
     Read(Read),
     ReadReply(ReadReply),
-    /// Asks a replica for the records of several gets, as far as it has them in memory.
+    /// A read with the [digest](ReadAnswer::digest) of the sender's own answer.
+    ConditionalRead(Read, u128),
+    /// The answer to a conditional read has the digest that the read has named.
+    NotModified {
+        op: OpId,
+        attempt: u16,
+    },
+    /// Two or more short messages of clients' commands, all of one urgency.
+    Bundle(Vec<Message>),
+    /// Asks a replica for several records, as far as it has them in memory. Bundles replace it from 0.5.0 on.
     ReadBatch(ReadBatch),
     ReadBatchReply(ReadBatchReply),
     /// Asks a replica to merge records.
     Write(WriteRecords),
+    /// As `Write`, and the receiver passes it on to the other nodes of its `sessions`.
+    RelayWrite(WriteRecords),
+    /// A write of this coordinator, which the sender passes on. The receiver answers the coordinator.
+    RelayedWrite(NodeId, WriteRecords),
     WriteReply(WriteReply),
-    /// Asks a replica to merge the records of several puts.
+    /// Asks a replica to merge the records of several puts. Bundles replace it from 0.5.0 on.
     WriteBatch(WriteBatch),
     /// These writes of a batch have won at the replica, and are durable. Any other gets an answer of its own.
     WriteBatchReply(Vec<OpId>),
@@ -68,6 +87,7 @@ pub enum Message {
     /// Nothing but the envelope: keeps session tokens and clock samples fresh between idle nodes.
     Pulse,
     Gossip(GossipMessage),
+    StepAside(crate::protocol::step_aside::StepAsideMessage),
     AntiEntropy(crate::protocol::anti_entropy::AntiEntropyMessage),
     TombstoneGc(crate::protocol::tombstone_gc::GcMessage),
     /// A Raft RPC between members of a group.
@@ -103,6 +123,7 @@ impl Message {
             Self::Boot(_)
             | Self::BootReply(_)
             | Self::Pulse
+            | Self::StepAside(_)
             | Self::Gossip(_)
             | Self::Raft(..)
             | Self::Cluster(_)
@@ -110,9 +131,14 @@ impl Message {
             | Self::WriteBatchReply(_)
             | Self::Refused(_) => Urgency::Control,
             Self::Consistent(message) => message.urgency(),
+            Self::Bundle(items) => items.first().map_or(Urgency::Client, Self::urgency),
             Self::Write(write) if write.op.is_none() => Urgency::Background,
             Self::Read(_)
+            | Self::ConditionalRead(..)
+            | Self::NotModified { .. }
             | Self::Write(_)
+            | Self::RelayWrite(_)
+            | Self::RelayedWrite(..)
             | Self::WriteBatch(_)
             | Self::ReadReply(_)
             | Self::ReadBatch(_)
@@ -126,12 +152,15 @@ impl Message {
 
     /// True if the message is accepted only from an *introduced* sender: one whose disk the boot handshake has
     /// verified. A `Forward` needs that too, but is checked elsewhere, after it has been noted. Replies need no check,
-    /// since they answer what this node has asked.
+    /// since they answer what this node has asked. The items of a bundle are checked one by one.
     #[must_use]
     pub(crate) fn is_for_introduced(&self) -> bool {
         match self {
             Self::Read(_)
+            | Self::ConditionalRead(..)
             | Self::Write(_)
+            | Self::RelayWrite(_)
+            | Self::RelayedWrite(..)
             | Self::WriteBatch(_)
             | Self::ReadBatch(_)
             | Self::Pull(_)
@@ -140,6 +169,8 @@ impl Message {
             | Self::Raft(..)
             | Self::Consistent(_) => true,
             Self::Forward(_)
+            | Self::Bundle(_)
+            | Self::NotModified { .. }
             | Self::Cluster(_)
             | Self::ReadReply(_)
             | Self::ReadBatchReply(_)
@@ -151,13 +182,14 @@ impl Message {
             | Self::BootReply(_)
             | Self::PullReply(_)
             | Self::Pulse
+            | Self::StepAside(_)
             | Self::Presence(_)
             | Self::Gossip(_) => false,
         }
     }
 
     /// The operations that wait for an answer to this message: a refusal must reach each. `None` is a write for which
-    /// nobody waits.
+    /// nobody waits. A bundle names none, since its items are refused one by one.
     pub fn awaited_ops(&self) -> impl Iterator<Item = Option<OpId>> {
         let mut batched: &[BatchedWrite] = &[];
         let single = match self {
@@ -165,12 +197,15 @@ impl Message {
                 batched = &batch.writes;
                 None
             }
-            Self::Read(read) => Some(Some(read.op)),
+            Self::Read(read) | Self::ConditionalRead(read, _) => Some(Some(read.op)),
             Self::ReadBatch(batch) => Some(Some(batch.op)),
-            Self::Write(write) => Some(write.op),
+            Self::Write(write) | Self::RelayWrite(write) => Some(write.op),
             Self::Forward(forward) => Some(Some(forward.op)),
             Self::Pull(pull) => Some(Some(pull.op)),
             Self::ReadReply(_)
+            | Self::NotModified { .. }
+            | Self::RelayedWrite(..)
+            | Self::Bundle(_)
             | Self::ReadBatchReply(_)
             | Self::WriteReply(_)
             | Self::WriteBatchReply(_)
@@ -180,6 +215,7 @@ impl Message {
             | Self::BootReply(_)
             | Self::PullReply(_)
             | Self::Pulse
+            | Self::StepAside(_)
             | Self::Gossip(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
@@ -195,13 +231,15 @@ impl Message {
     #[must_use]
     pub fn attempt(&self) -> u16 {
         match self {
-            Self::Read(read) => read.attempt,
+            Self::Read(read) | Self::ConditionalRead(read, _) => read.attempt,
+            Self::NotModified { attempt, .. } => *attempt,
             Self::ReadReply(reply) => reply.attempt,
-            Self::Write(write) => write.attempt,
+            Self::Write(write) | Self::RelayWrite(write) | Self::RelayedWrite(_, write) => write.attempt,
             Self::WriteReply(reply) => reply.attempt,
             Self::WriteBatch(_) | Self::WriteBatchReply(_) => BATCHED_ATTEMPT,
             Self::Refused(refused) => refused.attempt,
             Self::ReadBatch(_)
+            | Self::Bundle(_)
             | Self::ReadBatchReply(_)
             | Self::Forward(_)
             | Self::ForwardReply(_)
@@ -210,6 +248,7 @@ impl Message {
             | Self::Pull(_)
             | Self::PullReply(_)
             | Self::Pulse
+            | Self::StepAside(_)
             | Self::Gossip(_)
             | Self::AntiEntropy(_)
             | Self::TombstoneGc(_)
@@ -300,6 +339,39 @@ impl ReadAnswer {
             withheld_bytes,
             ..Self::default()
         })
+    }
+
+    /// True if the answer counts towards a quorum as it is, and has records and not their summary.
+    #[must_use]
+    pub(crate) fn is_plain(&self) -> bool {
+        self.damaged.is_empty() && !self.rebuilding && self.withheld_bytes == 0 && self.summary.is_none()
+    }
+
+    /// A digest of all that a [plain](Self::is_plain) answer says; `None` for any other. Timestamps alone would miss
+    /// expiries, the shares of counters and clears.
+    #[must_use]
+    pub(crate) fn digest(&self) -> Option<u128> {
+        if !self.is_plain() {
+            return None;
+        }
+        let mut bytes = Vec::with_capacity(256 * (1 + self.records.len()));
+        push_varint(&mut bytes, self.highest.0);
+        push_bytes(&mut bytes, self.complete_up_to.as_deref().unwrap_or_default());
+        let cleared = if active(Mutant::DigestWithoutClears) {
+            &[]
+        } else {
+            &self.cleared[..]
+        };
+        push_varint(&mut bytes, cleared.len() as u64);
+        for (partition, _, at) in cleared {
+            push_varint(&mut bytes, partition.0.into());
+            push_varint(&mut bytes, at.0);
+        }
+        for (key, record) in &self.records {
+            push_bytes(&mut bytes, key.as_bytes());
+            codec::encode_with_length(record, &mut bytes);
+        }
+        Some(XxHash3_128::oneshot(&bytes))
     }
 
     fn end_before(&mut self, at: usize) {

@@ -1,6 +1,7 @@
 //! A node's protocol: inputs and effects, the messages between nodes, and their wire format.
 
 pub mod anti_entropy;
+pub(crate) mod bundle;
 pub mod client_registry;
 pub mod consistent;
 pub mod effect;
@@ -9,6 +10,7 @@ pub(crate) mod metadata;
 pub mod read_batch;
 pub mod relay;
 mod secrets;
+pub mod step_aside;
 pub mod tombstone_gc;
 pub mod wire;
 pub mod work;

@@ -1,5 +1,5 @@
-//! Many point reads in one message, and a replica's answer: its *copies* of the records, in their stored forms. Equal
-//! records have equal bytes, so a coordinator compares copies without decoding them.
+//! Many point reads in one message, and a replica's answer: its *copies* of the records, in their stored forms. Nodes
+//! send these until the upgrade from release 0.4.0 is final.
 //!
 //! ```text
 //! copies:  (length LEB128, copy)*, in the order of the reads; the list may end early
@@ -44,7 +44,7 @@ pub struct Copies(Bytes);
 #[derive(Debug, Default)]
 pub struct CopiesBuilder(Vec<u8>);
 
-/// What a replica holds of one record. Copies are equal if a client would read the same from both.
+/// What a replica holds of one record.
 #[derive(Clone, PartialEq, Debug)]
 pub struct RecordCopy(Bytes);
 
@@ -101,14 +101,6 @@ impl CopiesBuilder {
 }
 
 impl RecordCopy {
-    pub(crate) fn bytes(&self) -> usize {
-        self.0.len()
-    }
-
-    pub(crate) fn is(&self, other: &[u8]) -> bool {
-        self.0 == other
-    }
-
     /// The clock of the last FLUSHDB, and the record. `None` if the copy can't be decoded.
     pub(crate) fn decode(&self) -> Option<(Hlc, Option<Record>)> {
         let (clock, stored) = self.0.split_first_chunk()?;

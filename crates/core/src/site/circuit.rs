@@ -44,6 +44,17 @@ pub struct CircuitView {
     pub says_slow: bool,
 }
 
+/// What a read knows of a peer when it chooses whom to ask.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Standing {
+    /// The read should prefer other replicas, provided they are enough.
+    pub is_avoided: bool,
+    /// As in [`CircuitView`].
+    pub p95_us: u64,
+    /// If the peer takes longer than this to answer, the read asks other replicas too.
+    pub hedge_after_us: u64,
+}
+
 #[derive(Debug)]
 struct Circuit {
     /// The unanswered reads, oldest first: operation, attempt number, and when each was sent.
@@ -185,23 +196,20 @@ impl Circuits {
         }
     }
 
-    /// True if a read should prefer other replicas, provided they are enough. False for this node and for unknown
-    /// nodes.
-    pub(crate) fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
-        self.circuits
-            .get_mut(&node)
-            .is_some_and(|circuit| circuit.is_avoided(now))
+    /// A peer's standing for a read that begins now.
+    pub(crate) fn standing(&mut self, node: NodeId, now: Time) -> Standing {
+        let Some(circuit) = self.circuits.get_mut(&node) else {
+            return Standing::default();
+        };
+        let p95_us = circuit.p95_us.map(|p95_us| p95_us as u64);
+        Standing {
+            is_avoided: circuit.is_avoided(now),
+            p95_us: p95_us.unwrap_or(0),
+            hedge_after_us: p95_us.map_or(u64::MAX, |p95_us| 2 * p95_us).min(circuit.stall_us()),
+        }
     }
 
-    /// True if the peer is slow by any sign but the number of reads in flight, which ordinary reads keep near the limit
-    /// whenever they are many.
-    pub(crate) fn is_behind(&self, node: NodeId, now: Time) -> bool {
-        self.circuits
-            .get(&node)
-            .is_some_and(|circuit| circuit.is_open || circuit.says_slow || circuit.has_overdue_reads(now))
-    }
-
-    /// A read, or a batch of them, was sent.
+    /// A read was sent.
     pub(crate) fn on_asked(&mut self, node: NodeId, op: OpId, attempt: u16, now: Time) {
         if let Some(circuit) = self.circuits.get_mut(&node) {
             circuit.in_flight.push_back((op, attempt, now));
@@ -306,6 +314,12 @@ mod tests {
 
     fn circuits() -> Circuits {
         Circuits::new([PEER].into_iter(), Time(0))
+    }
+
+    impl Circuits {
+        fn is_avoided(&mut self, node: NodeId, now: Time) -> bool {
+            self.standing(node, now).is_avoided
+        }
     }
 
     fn view(circuits: &Circuits) -> CircuitView {

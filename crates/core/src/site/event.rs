@@ -5,7 +5,6 @@ use crate::base::id::NodeId;
 use crate::model::key::RecordKey;
 use crate::model::outcome::Outcome;
 use crate::protocol::message::{ReadAnswer, Refusal, WriteResult};
-use crate::protocol::read_batch::Copies;
 use crate::site::change::Changed;
 
 /// What can happen to an operation.
@@ -13,8 +12,8 @@ use crate::site::change::Changed;
 pub enum Event {
     /// A replica answered a read: which node, which of the operation's reads, what it holds.
     Read(NodeId, u16, ReadAnswer),
-    /// A replica answered a batch of reads.
-    Copies(NodeId, Copies),
+    /// A replica's answer to this read of the operation equals that of the local replica.
+    NotModified(NodeId, u16),
     /// A replica answered a write: which node, which of the operation's writes, how.
     Wrote(NodeId, u16, WriteResult),
     /// The local replica made the changes asked for; they are not durable yet.

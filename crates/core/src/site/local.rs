@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use crate::base::id::{NodeId, OpId, RequestId};
 use crate::base::time::Time;
 use crate::model::causality::Record;
@@ -52,6 +54,8 @@ pub enum RunsAt {
 pub enum Local {
     /// A local operation asks the local replica to read.
     Read(Attempt, ReadWant),
+    /// The same, and then these peers are asked. If the local answer is there at once, their read is conditional.
+    ReadAndCompare(Attempt, ReadWant, SmallVec<[NodeId; 3]>),
     /// A local operation asks the local replica to merge records; nobody waits if there is no operation.
     Merge(Option<Attempt>, Vec<(RecordKey, Arc<Record>)>, Space),
     /// A local operation asks the local replica to make and commit changes, by its deadline.

@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 
 use crate::base::id::{BucketId, NodeId, PartitionId, Place};
 use crate::base::limits::HINTS_BYTES_MAX;
+use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::key::RecordKey;
+use crate::site::Site;
 
 /// What follows each name: `| name | its length u16 LE | log2 of the record's weight, rounded up u8 |`.
 const TRAILER_BYTES: usize = 3;
@@ -49,6 +51,18 @@ impl Default for MissedWrites {
             bytes: 0,
             names: BTreeMap::new(),
             unanswered: BTreeMap::new(),
+        }
+    }
+}
+
+impl Site {
+    /// Notes that another replica has missed a write of this weight, if the local replica can send it the record.
+    pub(crate) fn record_missed(&mut self, replica: NodeId, key: &RecordKey, weight: usize) {
+        let place = self.routing.place_of(key);
+        // A partition's head (the record of its last FLUSHDB) is left out, since reading it reads the whole partition.
+        let can_send = !key.is_partition_head() && self.routing.is_replica(self.id, place);
+        if replica != self.id && can_send && !active(Mutant::MissedWritesUnnoted) {
+            self.missed.record(replica, place, key, weight);
         }
     }
 }

@@ -8,6 +8,8 @@ pub(crate) mod actor;
 pub mod admission;
 pub mod background;
 pub(crate) mod backlog;
+mod bookmarks;
+mod bursts;
 pub(crate) mod change;
 pub mod circuit;
 mod clock_offset;
@@ -21,17 +23,22 @@ pub(crate) mod forwards;
 pub(crate) mod handovers;
 pub(crate) mod key_locks;
 mod lag;
+pub(crate) mod lateness;
+mod legacy_batches;
 pub(crate) mod local;
 pub(crate) mod memory_budget;
 pub(crate) mod merkle;
 pub(crate) mod missed;
+pub(crate) mod open_commit;
 pub(crate) mod peers;
 pub(crate) mod recent_writes;
+mod relayed_writes;
 mod replica_requests;
 pub(crate) mod replica_states;
 pub(crate) mod silence;
 pub(crate) mod stats;
-mod write_batches;
+pub(crate) mod step_aside;
+mod wide_reads;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -57,6 +64,8 @@ use crate::protocol::message::{Envelope, Message, Refusal, Refused};
 use crate::site::actor::Stamper;
 use crate::site::background::Background;
 use crate::site::backlog::Backlog;
+use crate::site::bookmarks::Bookmarks;
+use crate::site::bursts::OpenBundle;
 use crate::site::circuit::Circuits;
 use crate::site::collected::Collected;
 use crate::site::damage::Damage;
@@ -65,15 +74,20 @@ use crate::site::event::Event;
 use crate::site::failed_folds::FailedFolds;
 use crate::site::handovers::Handovers;
 use crate::site::key_locks::{KeyLocks, WaitingUpdate};
+use crate::site::lateness::Lateness;
+use crate::site::legacy_batches::ReadBatches;
 use crate::site::local::{Local, Origin, RunsAt};
 use crate::site::memory_budget::MemoryBudget;
 use crate::site::merkle::trees::Trees;
 use crate::site::missed::MissedWrites;
+use crate::site::open_commit::{COMMIT_WRITES_MAX, OpenCommit};
 use crate::site::peers::Peers;
 use crate::site::recent_writes::RecentWrites;
+use crate::site::relayed_writes::RelayedWrites;
 use crate::site::replica_states::ReplicaStates;
 use crate::site::stats::Stats;
-use crate::site::write_batches::WriteBatches;
+use crate::site::step_aside::StepAside;
+use crate::site::wide_reads::WideReads;
 
 /// Writes of one operation are numbered from 1 to at most this.
 const WRITE_ATTEMPTS_MAX: u16 = 2 * crate::base::limits::RESTAMPS_MAX;
@@ -138,19 +152,29 @@ pub struct Site {
     pub dirty: Vec<(PartitionId, BucketId, NodeId)>,
     /// The writes that other replicas have missed.
     pub missed: MissedWrites,
+    pub(crate) relayed_writes: RelayedWrites,
     pub stats: Stats,
     /// The locks that serialize the updates of each key.
     pub locks: KeyLocks,
     /// Partitions that are about to get another primary replica.
     pub handovers: Handovers,
+    pub(crate) lateness: Lateness,
+    pub(crate) step_aside: StepAside,
+    pub(crate) bookmarks: Bookmarks,
     pub damage: Damage,
     /// Damage that scrubs have found in this step, other than that of single records.
     pub corrupt: Vec<Corruption>,
     /// Work for this step.
     pub local: VecDeque<Local>,
-    /// Set while the puts of a turn begin: their messages to other replicas are collected here.
-    write_batches: Option<WriteBatches>,
-    /// No get joins a batch before this time, because a recent batch was refused, or restarted most of its gets.
+    /// The messages that wait for the end of the burst.
+    bundles: Vec<OpenBundle>,
+    /// The writes that wait for the end of the burst.
+    open_commit: Option<OpenCommit>,
+    /// So many writes, or commands, don't wait for the end of the burst.
+    pub(crate) commit_writes_max: usize,
+    pub(crate) wide_reads: WideReads,
+    pub(crate) read_batches: ReadBatches,
+    /// No read joins a batch of release 0.4.0 before this time, because a recent one has brought few records.
     pub read_batches_paused_until: Time,
     /// Effects of this step.
     pub out: Outbox,
@@ -224,13 +248,21 @@ impl Site {
             trees,
             dirty: Vec::new(),
             missed: MissedWrites::default(),
+            relayed_writes: RelayedWrites::default(),
             stats: Stats::default(),
             locks: KeyLocks::default(),
             handovers: Handovers::default(),
+            lateness: Lateness::default(),
+            step_aside: StepAside::default(),
+            bookmarks: Bookmarks::default(),
             damage: Damage::default(),
             corrupt: Vec::new(),
             local: VecDeque::new(),
-            write_batches: None,
+            bundles: Vec::new(),
+            open_commit: None,
+            commit_writes_max: COMMIT_WRITES_MAX,
+            wide_reads: WideReads::default(),
+            read_batches: ReadBatches::default(),
             read_batches_paused_until: Time(0),
             out: Outbox::new(),
             replica_states: ReplicaStates::default(),
@@ -293,6 +325,8 @@ impl Site {
         self.peers.on_tick(self.now, &mut self.random);
         self.circuits.on_tick(self.now.time);
         self.collected.advance(self.now.time);
+        self.read_batches.forget_lost(self.now.time);
+        self.note_unrelayed_writes();
         self.judge_clock();
         self.save_high_water_mark_if_lagging();
     }
@@ -427,14 +461,10 @@ impl Site {
             .push_back(Local::Begin(origin, Box::new(command), deadline, runs_at));
     }
 
-    /// Sends a message to other nodes.
-    pub fn send(&mut self, to: &[NodeId], message: Message) {
-        debug_assert!(!to.contains(&self.id), "a node does not send to itself");
-        let envelope = Box::new(self.envelope(message));
-        self.out.push(Effect::Send {
-            to: to.iter().copied().collect(),
-            envelope,
-        });
+    /// True if all members support the feature.
+    #[must_use]
+    pub(crate) fn has_feature(&self, feature: u64) -> bool {
+        self.routing.ring().cluster().has_feature(feature)
     }
 
     /// Wraps a message in the header that every message carries.
@@ -457,8 +487,18 @@ impl Site {
 
     /// Asks the store for something; the token names the answer.
     pub fn ask_store(&mut self, op: StoreOp) -> Token {
+        self.close_commit_before(&op);
+        let token = self.new_token();
+        self.hand_to_store(token, op);
+        token
+    }
+
+    fn new_token(&mut self) -> Token {
         self.next_token += 1;
-        let token = Token(self.next_token);
+        Token(self.next_token)
+    }
+
+    fn hand_to_store(&mut self, token: Token, op: StoreOp) {
         // Entries of a bucket's group count as client load: its followers see the clients in no other way.
         if matches!(&op, StoreOp::ChangeLog(log) if log.group != CLUSTER_GROUP && !log.entries.is_empty()) {
             self.background.controller.record_client(self.now.time);
@@ -467,7 +507,6 @@ impl Site {
             self.background.controller.on_sync_asked(token, self.now.time);
         }
         self.out.push(Effect::Store { token, op });
-        token
     }
 
     /// The token of the last thing that the store was asked for. Tokens count up by one.

@@ -47,6 +47,8 @@ struct Peer {
     lagged_at: Time,
     /// It was silent for so long that an operation gave up waiting for it.
     silent: bool,
+    /// When an operation that waits for it last pinged it.
+    pinged_at: Time,
     offset: ClockOffset,
     progress: LinkProgress,
     /// The hybrid clock reading in its last message.
@@ -276,6 +278,13 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.silent = true;
         }
+    }
+
+    /// True if a peer was not pinged within so many milliseconds. The caller then pings it.
+    pub(super) fn take_ping(&mut self, node: NodeId, gap_ms: u64, now: Time) -> bool {
+        let peer = self.peers.get_mut(&node);
+        let due = peer.filter(|peer| peer.pinged_at.ms_until(now) >= gap_ms);
+        due.map(|peer| peer.pinged_at = now).is_some()
     }
 
     /// True if nothing was heard from a peer since it was found silent.

@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 
 use crate::base::features;
 use crate::base::id::{Epoch, NodeId};
+use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::cluster::routing::Routing;
@@ -14,10 +15,9 @@ use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, BATCHED_ATTEMPT, BatchedWrite, Message, Read, WriteBatch, WriteRecords};
+use crate::protocol::message::{Attempt, Message, Read, WriteRecords};
 use crate::site::change::{Change, PutToStamp};
 use crate::site::local::Local;
-use crate::site::write_batches::WriteBatches;
 use crate::site::{Site, WRITE_ATTEMPTS_MAX};
 
 impl Site {
@@ -30,29 +30,61 @@ impl Site {
 
     /// Sends the same read to several replicas; each answer comes as `Event::Read`.
     pub(crate) fn ask_reads(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
-        let Attempt { op, number, epoch } = self.as_planned(attempt, |routing| routing.epoch_of(want));
+        let attempt = self.as_planned(attempt, |routing| routing.epoch_of(want));
         if to.contains(&self.id) {
-            let attempt = Attempt { op, number, epoch };
             self.local.push_back(Local::Read(attempt, want.clone()));
         }
-        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
-        if !others.is_empty() {
-            // Only point reads are timed: how long a range takes says more of its length than of the peer.
-            if matches!(want, ReadWant::Records { .. }) {
-                for &node in &others {
-                    self.circuits.on_asked(node, op, number, self.now.time);
-                }
-            }
-            self.send(
-                &others,
-                Message::Read(Read {
-                    op,
-                    attempt: number,
-                    epoch,
-                    want: want.clone(),
-                }),
-            );
+        let peers = self.peers_among(to);
+        if !peers.is_empty() {
+            self.ask_peers_to_read(&peers, attempt, want.clone(), None);
         }
+    }
+
+    /// Like [`Self::ask_reads`], but a peer that holds what the local replica does may send `Event::NotModified`.
+    pub(crate) fn ask_reads_conditionally(&mut self, to: &[NodeId], attempt: Attempt, want: &ReadWant) {
+        if to.len() < 2 || !to.contains(&self.id) || !self.has_feature(features::RELEASE_0_5) {
+            return self.ask_reads(to, attempt, want);
+        }
+        let attempt = self.as_planned(attempt, |routing| routing.epoch_of(want));
+        let peers = self.peers_among(to);
+        self.local
+            .push_back(Local::ReadAndCompare(attempt, want.clone(), peers));
+    }
+
+    /// Sends a read, which is conditional if it has the digest of the local answer.
+    pub(crate) fn ask_peers_to_read(
+        &mut self,
+        peers: &[NodeId],
+        attempt: Attempt,
+        want: ReadWant,
+        digest: Option<u128>,
+    ) {
+        let Attempt { op, number, epoch } = attempt;
+        // How long a long range takes says more of its length than of the peer.
+        let is_timed = match &want {
+            ReadWant::Records { .. } => true,
+            ReadWant::Range { summary, .. } => summary.is_none() && want.bytes_max() <= SHORT_ANSWER_BYTES_MAX,
+        };
+        if is_timed {
+            for &node in peers {
+                self.circuits.on_asked(node, op, number, self.now.time);
+            }
+        }
+        let read = Read {
+            op,
+            attempt: number,
+            epoch,
+            want,
+        };
+        let message = match digest {
+            Some(digest) => Message::ConditionalRead(read, digest),
+            None => Message::Read(read),
+        };
+        self.send(peers, message);
+    }
+
+    fn peers_among(&self, nodes: &[NodeId]) -> SmallVec<[NodeId; 3]> {
+        nodes.iter().copied().filter(|&node| node != self.id).collect()
     }
 
     /// Asks replicas to merge records; with an operation, each answer comes as `Event::Wrote`.
@@ -64,24 +96,11 @@ impl Site {
         space: Space,
     ) {
         let write = write.map(|attempt| self.of_write(attempt, &records));
-        let others: SmallVec<[NodeId; 3]> = to.iter().copied().filter(|&node| node != self.id).collect();
+        let others = self.peers_among(to);
         if to.contains(&self.id) {
             self.local.push_back(Local::Merge(write, records.clone(), space));
         }
-        if let (Some(batches), Some(attempt), [(key, record)]) = (&mut self.write_batches, write, &records[..])
-            && attempt.number == BATCHED_ATTEMPT
-        {
-            for node in others {
-                let write = BatchedWrite {
-                    op: attempt.op,
-                    epoch: attempt.epoch,
-                    space,
-                    key: key.clone(),
-                    record: Arc::clone(record),
-                };
-                batches.add(node, write);
-            }
-        } else if !others.is_empty() {
+        if !others.is_empty() {
             let sessions = self.sessions_of(&others);
             let (number, epoch) = write.map_or_else(Default::default, |attempt| (attempt.number, attempt.epoch));
             self.send(
@@ -99,21 +118,31 @@ impl Site {
         }
     }
 
-    /// Until [`Self::send_write_batches`], what puts ask other replicas to merge is collected, if all nodes take
-    /// batches.
-    pub(crate) fn open_write_batches(&mut self) {
-        let is_on = self.routing.ring().cluster().has_feature(features::WRITE_BATCHES);
-        self.write_batches = is_on.then(WriteBatches::default);
+    /// Asks one of the `receivers` to merge records, and to pass them on to the others. Each answer comes as
+    /// `Event::Wrote`.
+    pub(crate) fn ask_to_relay(
+        &mut self,
+        relay: NodeId,
+        receivers: &[NodeId],
+        attempt: Attempt,
+        records: Vec<(RecordKey, Arc<Record>)>,
+        space: Space,
+    ) {
+        let attempt = self.of_write(attempt, &records);
+        self.relayed_writes.on_sent(attempt, receivers, &records, self.now.time);
+        let write = WriteRecords {
+            op: Some(attempt.op),
+            attempt: attempt.number,
+            epoch: attempt.epoch,
+            sessions: self.sessions_of(receivers),
+            fallback_for: None,
+            space,
+            records,
+        };
+        self.send(&[relay], Message::RelayWrite(write));
     }
 
-    pub(crate) fn send_write_batches(&mut self) {
-        for (to, writes) in self.write_batches.take().unwrap_or_default().into_messages() {
-            let sessions = self.sessions_of(&to);
-            self.send(&to, Message::WriteBatch(WriteBatch { sessions, writes }));
-        }
-    }
-
-    fn sessions_of(&self, nodes: &[NodeId]) -> SmallVec<[(NodeId, u64); 3]> {
+    pub(crate) fn sessions_of(&self, nodes: &[NodeId]) -> SmallVec<[(NodeId, u64); 3]> {
         nodes.iter().map(|&node| (node, self.peers.session_of(node))).collect()
     }
 

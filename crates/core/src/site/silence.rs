@@ -10,6 +10,8 @@ use crate::site::Site;
 
 /// The interval between checks, in milliseconds.
 const CHECK_MS: u64 = 100;
+/// One ping serves all operations that wait for a peer, so it gets at most one in this many milliseconds.
+const PING_GAP_MS: u64 = CHECK_MS / 2;
 /// A peer that is silent for this long is given up, in milliseconds: long for a network, and short enough that a client
 /// goes on within half a second.
 const SILENCE_MS_MAX: u64 = 300;
@@ -72,7 +74,9 @@ impl Wait {
             site.peers.record_silent(self.of);
             return true;
         }
-        site.send(&[self.of], Message::Gossip(GossipMessage::Probe { nonce: 0 }));
+        if site.peers.take_ping(self.of, PING_GAP_MS, now) {
+            site.send(&[self.of], Message::Gossip(GossipMessage::Probe { nonce: 0 }));
+        }
         site.looks.insert(now.plus_ms(CHECK_MS), op);
         false
     }

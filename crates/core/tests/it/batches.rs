@@ -1,9 +1,8 @@
-//! The plain writes of a turn share a commit and a message, and give the same answers as they do one by one.
+//! The writes of a burst share a commit, and give the same answers as they do one by one.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, RequestId};
 use torc_core::base::time::{Hlc, Wall};
 use torc_core::model::bucket::{Bucket, Conflict, Durability};
@@ -13,7 +12,6 @@ use torc_core::model::keyspace::{Update, UpdateReply};
 use torc_core::model::outcome::{Certainty, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
-use torc_core::protocol::message::Message;
 
 use crate::cluster::{Cluster, REDIS, put, target};
 
@@ -66,27 +64,6 @@ fn number(outcome: Option<Outcome>) -> i64 {
 }
 
 #[test]
-fn the_puts_of_a_turn_take_one_commit_at_each_replica_and_one_message_to_each_peer() {
-    let (mut cluster, node) = Cluster::new(3).with_first_node();
-    let before = cluster.commits;
-    let ids = cluster.turn(node, sets(20, Some(3)));
-    let batches = cluster
-        .wire
-        .iter()
-        .filter_map(|(.., envelope)| match &envelope.message {
-            Message::WriteBatch(batch) => Some(batch.writes.len()),
-            Message::Write(_) => Some(1),
-            _ => None,
-        });
-    assert_eq!(Vec::from_iter(batches), [20, 20]);
-    cluster.deliver();
-    assert!(are_written(&mut cluster, &ids));
-    assert_eq!(cluster.commits - before, 3);
-    assert!(cluster.disks_agree());
-    assert!(cluster.nodes.values().all(|node| node.in_flight() == 0));
-}
-
-#[test]
 fn a_full_batch_does_not_wait_for_the_tick() {
     let (mut cluster, node) = Cluster::new(1).with_first_node();
     let before = cluster.commits;
@@ -108,24 +85,12 @@ fn writes_of_several_records_wait_for_a_tick_which_leaves_what_is_too_much_work_
     let ids = Vec::from_iter(hsets.map(|hset| cluster.add_to_turn(node, hset)));
     let answered = |cluster: &Cluster| ids.iter().filter(|id| cluster.is_answered(**id)).count();
     assert_eq!(answered(&cluster), 0);
+    cluster.stalled = vec![node];
     cluster.step(node, Input::Tick);
+    cluster.sync_first(node);
     assert_eq!(answered(&cluster), 1_024);
-    cluster.end_turn(node);
+    cluster.sync(node);
     assert!(ids.iter().all(|id| number(cluster.outcome(*id)) == 2));
-}
-
-#[test]
-fn no_batch_is_sent_while_a_member_might_not_read_it() {
-    let (mut cluster, node) = Cluster::of_release(features::OF_0_3, 3, 16).with_first_node();
-    let ids = cluster.turn(node, sets(5, Some(3)));
-    assert!(
-        cluster
-            .wire
-            .iter()
-            .all(|(.., envelope)| !matches!(envelope.message, Message::WriteBatch(_)))
-    );
-    cluster.deliver();
-    assert!(are_written(&mut cluster, &ids));
 }
 
 #[test]
@@ -186,7 +151,7 @@ fn a_put_that_is_superseded_within_a_batch_is_stamped_again_and_the_others_are_n
 }
 
 #[test]
-fn a_record_that_is_not_at_hand_takes_the_ordinary_path_at_either_end() {
+fn a_record_that_is_not_at_hand_is_loaded_at_either_end() {
     let (mut cluster, node) = Cluster::new(3).with_first_node();
     for (at, key) in [(0, "key 0"), (1, "key 1")] {
         let name = cluster.name(REDIS, key);

@@ -190,7 +190,8 @@ fn a_batch_of_missed_writes_that_never_arrives_holds_up_no_other_repair() {
             cluster.step(node, Input::Tick);
         }
         let sent = cluster.wire.len();
-        (cluster.wire).retain(|(.., envelope)| !matches!(envelope.message, Message::Write(_) | Message::WriteBatch(_)));
+        (cluster.wire)
+            .retain(|(.., envelope)| !matches!(crate::cluster::items(&envelope.message), [Message::Write(_), ..]));
         lost += sent - cluster.wire.len();
         cluster.deliver();
     }

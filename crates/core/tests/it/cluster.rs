@@ -43,6 +43,14 @@ const fn pace(paused: Option<bool>, run_now: bool) -> PaceChange {
     }
 }
 
+/// The items of a bundle, or any other message by itself.
+pub fn items(message: &Message) -> &[Message] {
+    match message {
+        Message::Bundle(items) => items,
+        other => std::slice::from_ref(other),
+    }
+}
+
 pub struct Cluster {
     pub nodes: BTreeMap<NodeId, Node>,
     pub disks: BTreeMap<NodeId, Disk>,
@@ -388,8 +396,9 @@ impl Cluster {
 
     /// Reads that have not been delivered yet.
     pub fn reads_on_the_wire(&self) -> usize {
-        let is_read = |envelope: &Envelope| matches!(envelope.message, Message::Read(_));
-        self.wire.iter().filter(|(.., envelope)| is_read(envelope)).count()
+        let is_read = |item: &&Message| matches!(item, Message::Read(_) | Message::ConditionalRead(..));
+        let all = self.wire.iter().flat_map(|(.., envelope)| items(&envelope.message));
+        all.filter(is_read).count()
     }
 
     /// As [`Self::ask`], but no time passes.
@@ -491,8 +500,14 @@ impl Cluster {
         let disk = if has_cache { self.disks.get_mut(&id) } else { None };
         match (input, disk) {
             (Input::Request(request), Some(disk)) => node.request(now, *request, disk, &mut out),
-            (Input::Message { from, envelope }, Some(disk)) => node.message(now, from, *envelope, disk, &mut out),
-            (Input::Stored { token, reply }, Some(disk)) => node.stored(now, token, reply, disk, &mut out),
+            (Input::Message { from, envelope }, Some(disk)) => {
+                node.message(now, from, *envelope, disk, &mut out);
+                node.end_burst(now, disk, &mut out);
+            }
+            (Input::Stored { token, reply }, Some(disk)) => {
+                node.stored(now, token, reply, disk, &mut out);
+                node.end_burst(now, disk, &mut out);
+            }
             (Input::Tick, Some(disk)) => node.tick(now, disk, &mut out),
             (input, _) => node.step(now, input, &mut out),
         }
@@ -564,14 +579,17 @@ impl Cluster {
                     self.named += entries.len();
                 }
             }
-            let is_answer = matches!(
-                envelope.message,
-                Message::ReadReply(_)
-                    | Message::ReadBatchReply(_)
-                    | Message::WriteReply(_)
-                    | Message::WriteBatchReply(_)
-            );
-            if is_answer && self.silent.contains(&from) {
+            let is_answer = |item: &Message| {
+                matches!(
+                    item,
+                    Message::ReadReply(_)
+                        | Message::NotModified { .. }
+                        | Message::ReadBatchReply(_)
+                        | Message::WriteReply(_)
+                        | Message::WriteBatchReply(_)
+                )
+            };
+            if self.silent.contains(&from) && items(&envelope.message).iter().any(is_answer) {
                 continue;
             }
             if matches!(envelope.message, Message::Raft(..) | Message::Cluster(_)) && self.uninformed.contains(&to) {

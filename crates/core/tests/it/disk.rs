@@ -1,5 +1,6 @@
 //! A disk in memory that can be damaged, or unreadable for a while.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    CachedRecords, Corruption, GroupLog, PeerMemory, Range, ScanPage, Scrubbed, StoredHole,
+    CachedRecords, Corruption, GroupLog, PageSize, PeerMemory, Range, ScanPage, Scrubbed, StoredHole,
 };
 
 #[derive(Default)]
@@ -19,6 +20,8 @@ pub struct Disk {
     pub unreadable: BTreeSet<RecordKey>,
     /// Records that are never in the cache.
     pub uncached: BTreeSet<RecordKey>,
+    /// How many records the scans have returned.
+    pub scanned: Cell<usize>,
     pub corrupt: Vec<Corruption>,
     pub logs: BTreeMap<GroupId, GroupLog>,
     /// The range that each replica lacks, if its last stored state names one.
@@ -48,6 +51,7 @@ impl Disk {
             bytes += record.weight();
             page.records.push((key.clone(), Arc::clone(record)));
         }
+        self.scanned.update(|scanned| scanned + page.records.len());
         page
     }
 
@@ -100,5 +104,13 @@ impl CachedRecords for Disk {
             return None;
         }
         Some(self.records.get(key))
+    }
+
+    fn page_at_hand(&mut self, range: &Range, class: StorageClass, size: PageSize) -> Option<ScanPage> {
+        let head = RecordKey::from_bytes(&range.start)?;
+        let is_within_one_key = range.end.as_ref()?.starts_with(head.group());
+        let is_intact = self.corrupt.is_empty() && self.unreadable.is_empty();
+        self.at_hand(&head, class).filter(|_| is_within_one_key && is_intact)?;
+        Some(self.scan(range, size.records_max, size.bytes_max))
     }
 }

@@ -42,8 +42,8 @@ fn outcomes(cluster: &mut Cluster, ids: &[RequestId]) -> (usize, usize) {
 /// Otherwise all replicas would send their values at once, for each of the clients.
 #[test]
 fn of_many_reads_of_long_values_so_many_run_at_a_time_as_fit_the_budget() {
-    let mut cluster = Cluster::new(3);
-    let node = cluster.names[0];
+    // Without a cache no read is conditional, so the replicas send their values.
+    let (mut cluster, node) = Cluster::new(3).uncached().with_first_node();
     cluster.put(node, REDIS, "k", &"x".repeat(LONG), None);
     cluster.is_slow = true;
     let room = 10 * LONG;

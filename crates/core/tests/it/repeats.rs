@@ -33,9 +33,7 @@ fn written(cluster: &mut Cluster, node: NodeId, command: Command) -> ClientConte
 fn stamp_unheard(cluster: &mut Cluster, node: NodeId, deaf: &[NodeId], command: Command) {
     let id = cluster.begin(node, command);
     while let Some((from, to, envelope)) = cluster.wire.pop_front() {
-        let is_lost = from == node
-            && deaf.contains(&to)
-            && matches!(envelope.message, Message::Write(_) | Message::WriteBatch(_));
+        let is_lost = from == node && deaf.contains(&to) && matches!(envelope.message, Message::Write(_));
         if !is_lost {
             cluster.step(to, Input::Message { from, envelope });
         }

@@ -127,6 +127,8 @@ impl Fixture {
                 _ => ReleasePlan::upgrading_from(features::PREVIOUS, 0),
             },
             declines_quick_paths: seed % 3 == 2,
+            burst_us_max: 0,
+            wide_reads_per_second: 100,
             ..Setup::draw(RunKind::RingOnly.seed(seed))
         };
         setup.ring.iter_mut().for_each(|plan| plan.spares = 2);

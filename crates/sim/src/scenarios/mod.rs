@@ -16,6 +16,7 @@ mod fixture;
 mod full_disks;
 mod idle_groups;
 mod joins;
+mod late_primaries;
 mod listings;
 mod locks;
 mod machines;
@@ -26,6 +27,7 @@ mod paced_groups;
 mod pacing;
 mod rebuilds;
 mod redis_port;
+mod relays;
 mod repairs;
 mod retries;
 mod scrubs;
@@ -70,7 +72,10 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     backup_tasks::nobody_follows_a_long_task,
     backup_tasks::the_worker_of_a_long_task_dies,
     backup_tasks::two_nodes_claim_one_task,
+    batches::a_field_waits_for_its_sync,
     batches::a_later_put_is_stamped_below_an_earlier_one,
+    batches::a_replica_hears_no_reads,
+    batches::the_reader_has_missed_a_clear,
     batches::the_reader_has_missed_a_put,
     bulk::an_import_meets_a_busy_replica,
     bulk::an_import_shares_a_link_below_its_floor,
@@ -120,6 +125,9 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     joins::a_join_arrives_after_the_removal,
     joins::a_join_is_lost_and_the_leader_dies,
     joins::two_nodes_are_proposed_for_one_id,
+    late_primaries::a_primary_is_late_for_a_while,
+    late_primaries::a_primary_returns_before_its_forwards_arrive,
+    late_primaries::all_nodes_are_late_for_a_while,
     listings::a_put_waits_for_the_disk_of_one_replica,
     listings::a_replica_hears_nothing,
     listings::the_lister_has_missed_a_delete,
@@ -163,6 +171,8 @@ const SCENARIOS: &[(&str, Scenario)] = named![
     redis_port::a_database_is_used_and_dropped,
     redis_port::registry_changes_on_a_bad_network,
     redis_port::the_primary_dies,
+    relays::a_write_is_lost_on_its_way_to_the_relay,
+    relays::a_write_reaches_its_relay_minutes_late,
     repairs::a_page_outlasts_a_move,
     repairs::a_page_outlasts_tombstone_gc,
     repairs::a_replica_returns_with_a_slow_disk,

@@ -29,6 +29,8 @@ use crate::setup::ring_changes::RingPlan;
 const RESTARTS_PERCENT: u64 = 8;
 
 /// The numbers of the seed's random streams, one for each choice.
+const BURSTS_STREAM: u64 = 88_001;
+const WIDE_READS_STREAM: u64 = 88_002;
 const CLEARS_STREAM: u64 = 102;
 const QUICK_PATHS_STREAM: u64 = 101;
 const FAILING_READS_STREAM: u64 = 15;
@@ -164,6 +166,11 @@ pub struct Setup {
     pub releases: ReleasePlan,
     /// The stores have no record cached, so nodes decline every quick path that needs one.
     pub declines_quick_paths: bool,
+    /// The longest burst, whose inputs share commits and messages, in microseconds. With 0 each message and each reply
+    /// of a store is a burst by itself.
+    pub burst_us_max: u64,
+    /// How many reads of each second ask all near replicas. Simulated clients are few, so this is mostly 0.
+    pub wide_reads_per_second: u32,
     /// The number of the ring's partitions.
     pub partitions: u32,
     /// In runs with available buckets, the first keeps siblings, and in the second the last write wins.
@@ -268,6 +275,8 @@ impl Setup {
             nodes_per_machine: if kind == RunKind::SharedMachines { 2 } else { 1 },
             releases: ReleasePlan::PRESENT,
             declines_quick_paths: Rng::new(seed, QUICK_PATHS_STREAM).percent(15),
+            burst_us_max: Rng::new(seed, BURSTS_STREAM).pick(&[0, 200, 2_000]),
+            wide_reads_per_second: Rng::new(seed, WIDE_READS_STREAM).pick(&[0, 0, 2, 100]),
             partitions: rng.pick(&[1, 4, 16]),
             buckets: vec![
                 draw_bucket(1, "default", Conflict::Siblings, &mut rng),

@@ -19,8 +19,8 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    CachedRecords, CleanMarker, Corruption, DiskSpace, HintMemory, Kept, LogChange, Meta, ReplicaState, StoreError,
-    StoreOp, StoreReply, TableUsage, Write,
+    CachedRecords, CleanMarker, Corruption, Direction, DiskSpace, HintMemory, Kept, LogChange, Meta, PageSize, Range,
+    ReplicaState, ScanPage, StoreError, StoreOp, StoreReply, TableUsage, Write,
 };
 
 use crate::rng::Rng;
@@ -185,6 +185,14 @@ impl CachedRecords for Disk {
             self.lent = encoded;
             Kept::Encoded(&self.lent)
         }))
+    }
+
+    fn page_at_hand(&mut self, range: &Range, class: StorageClass, size: PageSize) -> Option<ScanPage> {
+        let head = RecordKey::from_bytes(&range.start)?;
+        let is_within_one_key = range.end.as_ref()?.starts_with(head.group());
+        self.cached(&head, class).filter(|_| is_within_one_key)?;
+        self.scan(range, Direction::Forwards, class, size.records_max, size.bytes_max)
+            .ok()
     }
 
     fn share_cache(&mut self, _: TableUsage) -> u64 {

@@ -98,6 +98,7 @@ impl World {
         if let writes @ 1..=3 = self.setup.seed % 11 {
             node.set_full_batch_writes(writes as usize);
         }
+        node.set_wide_reads_per_second(self.setup.wide_reads_per_second);
         node.set_backlog_bytes_max(self.setup.backlog_bytes_max);
         node.set_context_limits(self.setup.contexts);
         node.set_short_answer_bytes(self.setup.short_answer_bytes);

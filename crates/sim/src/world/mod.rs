@@ -407,6 +407,7 @@ impl World {
             self.coverage.on_input(&input, self.ring.cluster());
         }
         let mut out = std::mem::take(&mut self.outbox);
+        let ends_burst = self.setup.burst_us_max == 0 && matches!(input, Input::Message { .. } | Input::Stored { .. });
         match input {
             // As in the server, these inputs may read the store's cache directly.
             Input::Request(request) => node.request(now, *request, disk, &mut out),
@@ -414,6 +415,9 @@ impl World {
             Input::Stored { token, reply } => node.stored(now, token, reply, disk, &mut out),
             Input::Tick => node.tick(now, disk, &mut out),
             input => node.step(now, input, &mut out),
+        }
+        if ends_burst {
+            node.end_burst(now, disk, &mut out);
         }
         let deadline = node.next_deadline();
         self.follow(host);
@@ -435,11 +439,11 @@ impl World {
         if at < *tick_at_us {
             *tick_at_us = at;
             let boot = *boot;
-            let late_us = self
-                .setup
-                .group
-                .as_ref()
-                .map_or(0, |plan| self.rng.below(plan.turn_us_max));
+            let late_us = match (&self.setup.group, self.setup.burst_us_max) {
+                (Some(plan), _) => self.rng.below(plan.turn_us_max),
+                (None, 0) => 0,
+                (None, burst_us_max) => self.rng.below(burst_us_max),
+            };
             self.schedule(at + late_us, Event::Tick(host, boot));
         }
     }

@@ -31,6 +31,8 @@ pub(crate) struct Network {
     pub group_cuts: BTreeMap<(usize, GroupId), u64>,
     /// The extra delay of the pages of records that replicas send in anti-entropy (background repair), in microseconds.
     pub pages_late_us: u64,
+    /// The extra delay of the commands that each host forwards, in microseconds. Control messages overtake them.
+    pub forwards_late_us: Vec<u64>,
     /// Pairs that can't connect.
     severed: BTreeSet<(usize, usize)>,
     /// A host that can connect to no other. The operator's work, so it outlasts the end of any fault.
@@ -51,6 +53,7 @@ impl Network {
             cuts: BTreeSet::new(),
             group_cuts: BTreeMap::new(),
             pages_late_us: 0,
+            forwards_late_us: vec![0; hosts],
             severed: BTreeSet::new(),
             isolated: None,
             slow_us: vec![0; hosts],

@@ -19,7 +19,7 @@ impl World {
         if let Some(feature) = needed_feature(message) {
             assert!(
                 self.may_use(from, feature),
-                "host {from} sends what release 0.3.0 can't read: {message:?}"
+                "host {from} sends what an earlier release can't read: {message:?}"
             );
         }
         match message {
@@ -51,6 +51,12 @@ fn needed_feature(message: &Message) -> Option<u64> {
         Message::TombstoneGc(GcMessage::Ask { is_aged: true, .. })
         | Message::Presence(RegistryMessage::AskRoom)
         | Message::Consistent(ConsistentMessage::Quiescent(_)) => Some(features::UPKEEP),
+        Message::Bundle(_)
+        | Message::ConditionalRead(..)
+        | Message::NotModified { .. }
+        | Message::StepAside(_)
+        | Message::RelayWrite(_)
+        | Message::RelayedWrite(..) => Some(features::RELEASE_0_5),
         Message::ReadBatch(_) => Some(features::READ_BATCHES),
         Message::WriteBatch(_) => Some(features::WRITE_BATCHES),
         Message::Consistent(ConsistentMessage::Lagging) => Some(features::SPLIT_RECOVERY),

@@ -47,6 +47,7 @@ impl World {
         };
         let late_us = match envelope.message {
             Message::AntiEntropy(AntiEntropyMessage::Records { .. }) => self.network.pages_late_us,
+            Message::Forward(_) => self.network.forwards_late_us[from],
             _ => 0,
         };
         let is_of_bucket =
@@ -105,16 +106,26 @@ impl World {
 /// The acknowledgement that a node of another cluster would send, if the message is a write.
 fn foreign_answer(parcel: &Parcel) -> Option<Parcel> {
     let mut envelope = parcel.clone().open();
-    envelope.message = match &envelope.message {
-        Message::Write(write) => {
+    envelope.message = acknowledgement(&envelope.message)?;
+    envelope.epoch.hash ^= 1;
+    Some(Parcel::Envelope(envelope))
+}
+
+fn acknowledgement(message: &Message) -> Option<Message> {
+    match message {
+        Message::Write(write) | Message::RelayWrite(write) => {
             let op = write.op?;
             let attempt = write.attempt;
             let result = WriteResult::Done { winner: None };
-            Message::WriteReply(WriteReply { op, attempt, result })
+            Some(Message::WriteReply(WriteReply { op, attempt, result }))
         }
-        Message::WriteBatch(batch) => Message::WriteBatchReply(batch.writes.iter().map(|write| write.op).collect()),
-        _ => return None,
-    };
-    envelope.epoch.hash ^= 1;
-    Some(Parcel::Envelope(envelope))
+        Message::WriteBatch(batch) => Some(Message::WriteBatchReply(
+            batch.writes.iter().map(|write| write.op).collect(),
+        )),
+        Message::Bundle(items) => {
+            let acknowledgements = Vec::from_iter(items.iter().filter_map(acknowledgement));
+            (!acknowledgements.is_empty()).then_some(Message::Bundle(acknowledgements))
+        }
+        _ => None,
+    }
 }

@@ -158,9 +158,15 @@ fn digest_of_effect(effect: &Effect) -> u64 {
 
 fn kind_of(message: &Message) -> u64 {
     match message {
-        Message::Read(read) => 1 ^ (read.op.0 << 4),
+        Message::Bundle(items) => items
+            .iter()
+            .fold(20, |kinds, item| kinds.rotate_left(1) ^ kind_of(item)),
+        Message::NotModified { op, .. } => 2 ^ (op.0 << 4),
+        Message::Read(read) | Message::ConditionalRead(read, _) => 1 ^ (read.op.0 << 4),
         Message::ReadReply(reply) => 2 ^ (reply.op.0 << 4),
-        Message::Write(write) => 3 ^ (write.op.map_or(0, |op| op.0) << 4),
+        Message::Write(write) | Message::RelayWrite(write) | Message::RelayedWrite(_, write) => {
+            3 ^ (write.op.map_or(0, |op| op.0) << 4)
+        }
         Message::WriteReply(reply) => 4 ^ (reply.op.0 << 4),
         Message::Forward(forward) => 5 ^ (forward.op.0 << 4),
         Message::ForwardReply(reply) => 6 ^ (reply.op.0 << 4),
@@ -181,5 +187,6 @@ fn kind_of(message: &Message) -> u64 {
         Message::Cluster(_) => 17,
         Message::Consistent(_) => 18,
         Message::Presence(_) => 19,
+        Message::StepAside(_) => 21,
     }
 }

@@ -175,7 +175,7 @@ impl Exchange {
             Event::Changed(_)
             | Event::Forwarded(..)
             | Event::PeerDown(_)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..)

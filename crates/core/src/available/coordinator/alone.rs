@@ -59,7 +59,7 @@ impl WritesAlone {
             | Event::Forwarded(..)
             | Event::Refused(..)
             | Event::PeerDown(_)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check

@@ -157,7 +157,7 @@ impl DigestRound {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}
@@ -277,7 +277,7 @@ fn ranked(replicas: &Replicas, range: &Range, site: &mut Site) -> SmallVec<[Node
         let is_own = replica.node == site.id;
         let is_unfit =
             is_own && (site.health.slow || !site.replica_states.are_complete(range, site.routing.partitions()));
-        let is_slow = !is_own && site.circuits.is_avoided(replica.node, site.now.time);
+        let is_slow = !is_own && site.circuits.standing(replica.node, site.now.time).is_avoided;
         let is_far = replica.dc != site.routing.own_dc();
         ranked.push((is_unfit, is_slow, is_far, !is_own, rank, replica.node));
     }

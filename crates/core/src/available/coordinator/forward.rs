@@ -168,12 +168,16 @@ impl Forwarding {
             | Event::Read(..)
             | Event::Wrote(..)
             | Event::Changed(_)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check
             | Event::Child(..) => OperationProgress::Continue,
         }
+    }
+
+    pub(crate) fn updates_elsewhere_than(&self, node: NodeId) -> bool {
+        matches!(self.command, Command::Update(_)) && self.wait.as_ref().is_some_and(|wait| wait.of != node)
     }
 
     /// Plans again once this node or the replica learns of a ring change, or after a while.

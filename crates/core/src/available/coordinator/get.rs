@@ -1,7 +1,7 @@
-//! Quorum reads: ask all replicas, answer once r have counted, then run read repair on the stale ones.
+//! Quorum reads: answer once r replicas have counted, then run read repair on the stale ones.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::validate;
 use crate::available::coordinator::visible_values::found;
 use crate::model::command;
@@ -21,7 +21,7 @@ pub(crate) struct Getting {
 
 impl Getting {
     /// Asks the replicas.
-    pub(crate) fn start(meta: Meta, command: command::Get, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: command::Get, site: &mut Site) -> Option<Box<Self>> {
         let plan = match validate::plan(&command.target, site) {
             Ok(plan) => plan,
             Err(failure) => return validate::fail(meta, failure, site),
@@ -31,13 +31,13 @@ impl Getting {
             Err(failure) => return validate::fail(meta, failure, site),
         };
         let want = ReadWant::records(vec![plan.key.clone()]);
-        let round = ReadRound::start(meta, &plan.replicas, r, want, command.options.strict, site);
-        let mut get = Self {
+        let sources = Sources::quorum(command.options.strict);
+        let mut get = Box::new(Self {
             meta,
             key: plan.key,
-            round,
+            round: ReadRound::start_at(sources, meta, &plan.replicas, r, want, site),
             replied: false,
-        };
+        });
         let state = get.round.state(site);
         (get.advance(state, site) == OperationProgress::Continue).then_some(get)
     }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
-use crate::available::coordinator::merged::{Merged, Records};
+use crate::available::coordinator::merged::Merged;
 use crate::available::coordinator::read_round::{ReadRound, RoundState};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
@@ -27,6 +27,7 @@ use crate::model::outcome::{Cause, Failure, Outcome, Written};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
+use crate::protocol::message::Records;
 use crate::site::Site;
 use crate::site::event::Event;
 

@@ -61,7 +61,7 @@ impl Inspecting {
             Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Check

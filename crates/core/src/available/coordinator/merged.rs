@@ -14,11 +14,8 @@ use crate::model::bucket::Conflict;
 use crate::model::causality::{LwwRecord, Record, SiblingsRecord};
 use crate::model::key::RecordKey;
 use crate::model::read::ReadWant;
-use crate::protocol::message::ReadAnswer;
+use crate::protocol::message::{ReadAnswer, Records};
 use crate::site::Site;
-
-/// Records to send to a replica.
-pub(crate) type Records = Vec<(RecordKey, Arc<Record>)>;
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Merged {
@@ -55,21 +52,24 @@ impl Merged {
             }
         }
         merged.cleared.sort_unstable();
-        let held = answers.iter().flat_map(|(_, answer)| &answer.records);
-        let mut all: Records = held.cloned().collect();
+        let records = &mut merged.records;
+        records.reserve_exact(answers.iter().map(|(_, answer)| answer.records.len()).sum());
+        for (_, answer) in answers {
+            records.extend_from_slice(&answer.records);
+        }
+        if let Some(end) = &merged.complete_up_to {
+            records.retain(|(key, _)| key.as_bytes() < &end[..]);
+        }
         if answers.len() > 1 {
-            all.sort_by(|a, b| a.0.cmp(&b.0));
+            records.sort_by(|a, b| a.0.cmp(&b.0));
         }
-        for (key, record) in all {
-            let end = merged.complete_up_to.as_ref();
-            if end.is_some_and(|end| key.as_bytes() >= &end[..]) {
-                continue;
+        records.dedup_by(|later, first| {
+            let is_same_key = later.0 == first.0;
+            if is_same_key {
+                merge_into(&mut first.1, &later.1);
             }
-            match merged.records.last_mut() {
-                Some(last) if last.0 == key => merge_into(&mut last.1, &record),
-                Some(_) | None => merged.records.push((key, record)),
-            }
-        }
+            is_same_key
+        });
         merged
     }
 

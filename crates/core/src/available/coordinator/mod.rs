@@ -2,6 +2,7 @@
 //! top to bottom: how it starts, how it handles each reply, how it ends.
 
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
+use crate::base::id::NodeId;
 use crate::model::command::Command;
 use crate::site::Site;
 use crate::site::event::Event;
@@ -15,8 +16,6 @@ pub(crate) mod digest_round;
 pub(crate) mod fold;
 pub(crate) mod forward;
 pub(crate) mod get;
-pub(crate) mod get_batch;
-pub(crate) mod hedging;
 pub(crate) mod idempotence;
 pub(crate) mod import;
 pub(crate) mod inspect;
@@ -29,7 +28,9 @@ pub(crate) mod merged;
 pub(crate) mod put;
 pub(crate) mod put_checks;
 pub(crate) mod read_round;
+pub(crate) mod relay;
 pub(crate) mod repair_damage;
+pub(crate) mod replica_choice;
 pub(crate) mod replicate;
 pub(crate) mod ring_mismatch;
 pub(crate) mod update;
@@ -44,8 +45,6 @@ pub(crate) mod visible_values;
 pub(crate) enum Operation {
     /// Quorum reads.
     Get(Box<get::Getting>),
-    /// Quorum reads that share their messages.
-    GetBatch(Box<get_batch::GetBatch>),
     /// Puts and deletes.
     Put(Box<put::Putting>),
     /// Plain writes whose only replica is this node.
@@ -78,7 +77,6 @@ impl Operation {
         match self {
             Self::Get(operation) => operation.on(event, site),
             Self::Put(operation) => operation.on(event, site),
-            Self::GetBatch(operation) => operation.on(event, site),
             Self::WritesAlone(operation) => operation.on(event, site),
             Self::Update(operation) => operation.on(event, site),
             Self::View(operation) => operation.on(event, site),
@@ -93,17 +91,32 @@ impl Operation {
         }
     }
 
+    /// True for an update that has begun to read or to write.
+    pub(crate) fn is_running_update(&self) -> bool {
+        matches!(self, Self::Update(update) if update.is_running())
+    }
+
+    /// True for an update that runs here or at another peer, perhaps because `primary` has stepped aside.
+    pub(crate) fn may_update_in_place_of(&self, primary: NodeId) -> bool {
+        matches!(self, Self::Update(_)) || self.forwards_update_past(primary)
+    }
+
+    /// True for an update that was forwarded to another node than `primary`.
+    pub(crate) fn forwards_update_past(&self, primary: NodeId) -> bool {
+        matches!(self, Self::Forward(forward) if forward.updates_elsewhere_than(primary))
+    }
+
     /// Starts the operation of a command that runs at this node; `None` if it was over at once.
     pub(crate) fn start(meta: Meta, command: Command, runs_at: RunsAt, site: &mut Site) -> Option<Self> {
         match command {
-            Command::Get(command) => get::Getting::start(meta, command, site).map(|begun| Self::Get(Box::new(begun))),
+            Command::Get(command) => get::Getting::start(meta, command, site).map(Self::Get),
             Command::Put(command) => {
                 put::Putting::start(meta, command, runs_at, site).map(|begun| Self::Put(Box::new(begun)))
             }
             Command::Update(command) => {
                 update::Updating::start(meta, command, site).map(|begun| Self::Update(Box::new(begun)))
             }
-            Command::View(command) => view::View::start(meta, command, site).map(|begun| Self::View(Box::new(begun))),
+            Command::View(command) => view::View::start(meta, command, site).map(Self::View),
             Command::List(command) => {
                 list::Listing::start(meta, command, site).map(|begun| Self::List(Box::new(begun)))
             }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::available::coordinator::idempotence::body_hash;
 use crate::available::coordinator::lifecycle::{Meta, OperationProgress};
 use crate::available::coordinator::put_checks::{check, plan_of};
-use crate::available::coordinator::read_round::{ReadRound, RoundState};
+use crate::available::coordinator::read_round::{ReadRound, RoundState, Sources};
 use crate::available::coordinator::replicate::{Replication, ReplicationState, StampedBy};
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::eligibility::hand_over;
@@ -27,7 +27,7 @@ use crate::model::outcome::{Cause, Certainty, Failure, Outcome, Written};
 use crate::model::quorum::{Need, QuorumSize, Replica};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, BATCHED_ATTEMPT, Refusal, WriteResult};
+use crate::protocol::message::{Attempt, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::change::{Change, Changed, PutKind, PutToStamp, Stamped};
 use crate::site::event::Event;
@@ -82,29 +82,6 @@ impl Putting {
             }
             Err(failure) => validate::fail(meta, failure, site),
         }
-    }
-
-    /// Starts a [plain](is_plain) put at one of its replicas. `stamp_cached` does at once what [`Site::ask_change`]
-    /// asks for, or returns `None` and does nothing.
-    pub(crate) fn start_cached(
-        meta: Meta,
-        command: command::Put,
-        plan: CheckedTarget,
-        site: &mut Site,
-        stamp_cached: impl FnOnce(&CheckedTarget, PutToStamp, &mut Site) -> Option<Changed>,
-    ) -> Option<Self> {
-        let mut put = match Self::prepare(meta, command, plan, RunsAt::Here, site) {
-            Ok(put) => put,
-            Err(failure) => return validate::fail(meta, failure, site),
-        };
-        let progress = match stamp_cached(&put.plan, put.to_stamp(site), site) {
-            Some(changed) => {
-                put.attempt = BATCHED_ATTEMPT;
-                put.on_stamped(changed, site)
-            }
-            None => put.stamp(site),
-        };
-        (progress == OperationProgress::Continue).then_some(put)
     }
 
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> OperationProgress {
@@ -244,7 +221,13 @@ impl Putting {
         // The lookup of a request id alone needs no strict quorum: a request that it finds is answered only after being
         // replicated again.
         let strict = self.command.options.strict && (self.is_clear() || self.is_read_first());
-        let mut round = ReadRound::start(self.meta, &self.plan.replicas, r, want, strict, site);
+        // A single replica may hold the request id, or the highest clock that a clear must pass.
+        let sources = if self.command.request.is_some() || self.is_clear() {
+            Sources::all(strict)
+        } else {
+            Sources::quorum(strict)
+        };
+        let mut round = ReadRound::start_at(sources, self.meta, &self.plan.replicas, r, want, site);
         // The round ends when the put is stamped. An answer that `on_read` still waits for may have the request id.
         round.needs_late_answers = self.command.request.is_some() && !active(Mutant::RetrySkipsLongRecord);
         self.stage = Stage::Reading(Box::new(round));

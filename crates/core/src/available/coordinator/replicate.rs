@@ -9,6 +9,7 @@ use smallvec::SmallVec;
 
 use crate::available::coordinator::busy_replicas::BusyReplicas;
 use crate::available::coordinator::lifecycle::Meta;
+use crate::available::coordinator::relay::Relayed;
 use crate::available::coordinator::ring_mismatch::OtherRing;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
@@ -78,6 +79,7 @@ pub(crate) struct Replication {
     /// Nodes to retry, which have refused because their ring differs from this node's.
     other_ring: OtherRing,
     busy: BusyReplicas,
+    relayed: Option<Box<Relayed>>,
 }
 
 impl Replication {
@@ -131,6 +133,11 @@ impl Replication {
         }
         // This node stamped as a replica, and may have become a fallback since.
         fallbacks.retain(|fallback| fallback.node != site.id);
+        // A fallback could not send the records again to a replica that the relay has not reached.
+        let relayed = match stamped_by {
+            StampedBy::Replica { .. } => Relayed::send(&mut to, (meta, attempt), (&records, space), site),
+            StampedBy::Fallback(_) => None,
+        };
         if !to.is_empty() {
             site.ask_merge(&to, Some(attempt), records.clone(), space);
         }
@@ -151,6 +158,7 @@ impl Replication {
             full: 0,
             other_ring: OtherRing::default(),
             busy: BusyReplicas::default(),
+            relayed,
         };
         for node in to {
             if (site.missed).is_sent_in_vain(node, site.peers.heard_at(node), site.now.time) {
@@ -164,6 +172,7 @@ impl Replication {
 
     /// Handles an event and returns the new state.
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> ReplicationState {
+        self.bypass_relays(&event, site);
         match event {
             Event::Wrote(from, attempt, result) if attempt == self.attempt.number => self.on_wrote(from, &result, site),
             // It refers to the operation's read or to an earlier write, not to this one.
@@ -185,7 +194,7 @@ impl Replication {
             | Event::Read(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}
@@ -194,6 +203,18 @@ impl Replication {
             return ReplicationState::Outdated;
         }
         self.state()
+    }
+
+    /// Sends the records directly to the replicas whose relay has failed, or takes long.
+    fn bypass_relays(&mut self, event: &Event, site: &mut Site) {
+        let Some(relayed) = &mut self.relayed else { return };
+        let mut nodes = match event {
+            Event::Refused(relay, ..) | Event::PeerDown(relay) => relayed.take_behind(*relay),
+            Event::Check => relayed.take_due(site.now.time),
+            _ => return,
+        };
+        nodes.retain(|node| self.is_awaited(*node));
+        nodes.iter().for_each(|&node| self.send_again(node, site));
     }
 
     /// Sends the same records to the current replicas, this node included. No earlier acknowledgement counts: its
@@ -332,12 +353,8 @@ impl Replication {
 
     /// Records the records for anti-entropy to send from the local replica.
     fn record_missed(&self, replica: NodeId, site: &mut Site) {
-        // A partition's head (the record of its last FLUSHDB) is left out, since reading it reads the whole partition.
-        for (key, record) in self.records.iter().filter(|entry| !entry.0.is_partition_head()) {
-            let place = site.routing.place_of(key);
-            if replica != site.id && site.routing.is_replica(site.id, place) && !active(Mutant::MissedWritesUnnoted) {
-                site.missed.record(replica, place, key, record.weight());
-            }
+        for (key, record) in &self.records {
+            site.record_missed(replica, key, record.weight());
         }
     }
 

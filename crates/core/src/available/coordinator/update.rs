@@ -20,10 +20,10 @@ use crate::available::coordinator::replicate::{Replication, ReplicationState, St
 use crate::available::coordinator::update_retry::Earlier;
 use crate::available::coordinator::validate::{self, CheckedTarget};
 use crate::available::coordinator::view::Gathering;
-use crate::available::eligibility::hand_over;
+use crate::available::eligibility::{hand_over, has_successor};
 use crate::base::limits::RESTAMPS_MAX;
 use crate::base::mutants::{Mutant, active};
-use crate::base::time::Hlc;
+use crate::base::time::{Hlc, Time};
 use crate::cluster;
 use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::command::{Command, UpdateKey};
@@ -37,6 +37,8 @@ use crate::site::Site;
 use crate::site::change::{Change, Changed, Registers};
 use crate::site::event::Event;
 use crate::site::key_locks::WaitingUpdate;
+use crate::site::local::Origin;
+use crate::site::step_aside::Role;
 
 #[derive(Debug)]
 pub(crate) struct Updating {
@@ -58,6 +60,8 @@ pub(crate) struct Updating {
     /// New timestamps must be above this.
     floor: Hlc,
     attempt: u16,
+    /// When the update got its turn.
+    began_at: Option<Time>,
     gathered: Option<Box<Gathering>>,
     stage: Stage,
 }
@@ -83,7 +87,7 @@ impl Updating {
                     deadline: meta.deadline,
                 };
                 let progress = if site.lock(&op.group, meta.id, waiting) {
-                    op.read(site)
+                    op.take_turn(site)
                 } else {
                     OperationProgress::Continue
                 };
@@ -99,7 +103,7 @@ impl Updating {
                 if self.is_outdated(site) {
                     self.plan_anew(site)
                 } else {
-                    self.read(site)
+                    self.take_turn(site)
                 }
             }
             (Stage::Held, Event::Deadline) => self.fail(self.deadline(), Certainty::NotApplied, site),
@@ -175,6 +179,7 @@ impl Updating {
             stamped: None,
             floor: Hlc::ZERO,
             attempt: 0,
+            began_at: None,
             gathered: None,
             stage: Stage::Locking,
         })
@@ -229,28 +234,53 @@ impl Updating {
     #[must_use]
     pub(crate) fn delays_handover(&self, site: &Site) -> bool {
         let is_draining = |(place, epoch)| site.handovers.is_draining(place, epoch, site.now.time);
-        !matches!(self.stage, Stage::Locking | Stage::Held) && self.led(site).is_some_and(is_draining)
+        self.is_running() && self.led(site).is_some_and(is_draining)
+    }
+
+    /// True once the update has begun to read.
+    #[must_use]
+    pub(crate) fn is_running(&self) -> bool {
+        !matches!(self.stage, Stage::Locking | Stage::Held)
+    }
+
+    /// Runs the update, which has the key's lock, unless the key's primary replica is changing.
+    fn take_turn(&mut self, site: &mut Site) -> OperationProgress {
+        let now = site.now.time;
+        let is_contested = || has_successor(&Command::Update(self.command.clone()), &self.plan.replicas, site);
+        let held_until = match site.step_aside.role {
+            Role::Aside { .. }
+                if active(Mutant::AsideRunsForwarded) && matches!(self.meta.origin, Origin::Forwarder(..)) =>
+            {
+                None
+            }
+            Role::Aside { .. } if is_contested() => return self.plan_anew(site),
+            Role::Draining { until, .. } | Role::Returning { until, .. } if is_contested() => Some(until),
+            _ => self
+                .led(site)
+                .and_then(|(place, epoch)| site.handovers.waits_until(place, epoch, now)),
+        };
+        if let Some(until) = held_until {
+            self.stage = Stage::Held;
+            // A change of role wakes the update in any case.
+            if until > now {
+                site.looks.insert(until, self.meta.id);
+            }
+            return OperationProgress::Continue;
+        }
+        self.began_at = Some(now);
+        self.read(site)
     }
 
     fn read(&mut self, site: &mut Site) -> OperationProgress {
-        if matches!(self.stage, Stage::Locking | Stage::Held)
-            && let Some((place, epoch)) = self.led(site)
-            && let Some(until) = site.handovers.waits_until(place, epoch, site.now.time)
-        {
-            self.stage = Stage::Held;
-            site.looks.insert(until, self.meta.id);
-            return OperationProgress::Continue;
-        }
         self.stage = Stage::Reading;
         self.coalesced
             .choose(&self.command, self.meta.deadline, site, &self.group);
         self.want = self.coalesced.want(keyspace::want_of(&self.command.update));
         let sources = Sources {
-            strict: self.command.options.strict,
             // A fallback with a hint for one of the updates may lack what another needs.
             replicas_alone: self.coalesced.is_company(),
+            ..Sources::quorum(self.command.options.strict)
         };
-
         let mut gathering = Gathering::start(self.meta, self.plan.clone(), self.read_size, &self.want, sources, site);
         let state = gathering.state(&self.want, site);
         self.gathered = Some(Box::new(gathering));
@@ -461,6 +491,10 @@ impl Updating {
     }
 
     fn answer(&mut self, answered: Answered, site: &mut Site) -> OperationProgress {
+        if let Some(began_at) = self.began_at {
+            let now = site.now.time;
+            site.lateness.on_update(now.0.saturating_sub(began_at.0), now);
+        }
         self.end(&Ok(answered), site)
     }
 

@@ -109,6 +109,10 @@ pub(crate) fn need(name: &str, size: QuorumSize, replicas: &[Replica], site: &Si
 /// # Errors
 /// `NotEnoughReplicas`.
 pub(crate) fn writable(plan: &CheckedTarget, size: QuorumSize, strict: bool, site: &Site) -> Result<(), Failure> {
+    let are_all_reachable = plan.replicas.writers().all(|replica| site.is_reachable(replica.node));
+    if are_all_reachable && !plan.replicas.is_empty() {
+        return Ok(());
+    }
     let tally = Tally::of_write(&plan.replicas, size, site.routing.own_dc());
     reachable(plan, tally, strict, site)
 }

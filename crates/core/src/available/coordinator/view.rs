@@ -17,6 +17,7 @@ use crate::model::keyspace::{Gathered, Want, decides, records_wanted, view};
 use crate::model::outcome::{Cause, Failure, Outcome};
 use crate::model::quorum::QuorumSize;
 use crate::model::read::ReadWant;
+use crate::model::storage::Range;
 use crate::site::Site;
 use crate::site::event::Event;
 
@@ -31,7 +32,7 @@ pub(crate) struct View {
 
 impl View {
     /// Asks the replicas.
-    pub(crate) fn start(meta: Meta, command: ViewKey, site: &mut Site) -> Option<Self> {
+    pub(crate) fn start(meta: Meta, command: ViewKey, site: &mut Site) -> Option<Box<Self>> {
         let begun = validate::plan(&command.target, site).and_then(|plan| {
             validate::lww_only(&plan.bucket, "this command")?;
             validate::one_step(&command.want)?;
@@ -42,15 +43,14 @@ impl View {
             Ok(begun) => begun,
             Err(failure) => return validate::fail(meta, failure, site),
         };
-        let sources = Sources::of(command.options.strict);
-        let mut gathering = Gathering::start(meta, plan, r, &command.want, sources, site);
-        let state = gathering.state(&command.want, site);
-        let mut op = Self {
+        let sources = Sources::quorum(command.options.strict);
+        let mut op = Box::new(Self {
             meta,
+            gathering: Gathering::start(meta, plan, r, &command.want, sources, site),
             want: command.want,
-            gathering,
             replied: false,
-        };
+        });
+        let state = op.gathering.state(&op.want, site);
         (op.advance(state, site) == OperationProgress::Continue).then_some(op)
     }
 
@@ -109,6 +109,10 @@ pub(crate) struct Gathering {
     pub round: ReadRound,
     /// The current page's request, if the fields are read as a range.
     range: Option<ReadWant>,
+    /// The fields that the search for one that shows has jumped over. They are read last.
+    skipped: Option<Range>,
+    /// How many pages of the range were read.
+    pages: u32,
     bytes: usize,
 }
 
@@ -140,6 +144,8 @@ impl Gathering {
             records: Vec::new(),
             round,
             range,
+            skipped: None,
+            pages: 0,
             bytes: 0,
         }
     }
@@ -148,6 +154,8 @@ impl Gathering {
     pub(crate) fn again(&mut self, want: &Want, site: &mut Site) -> RoundState {
         let ask = records_wanted(&self.plan.key, want);
         self.range = matches!(ask, ReadWant::Range { .. }).then(|| ask.clone());
+        self.skipped = None;
+        self.pages = 0;
         self.round = ReadRound::start_at(self.sources, self.meta, &self.plan.replicas, self.r, ask, site);
         self.state(want, site)
     }
@@ -186,14 +194,52 @@ impl Gathering {
                 limit: GATHER_BYTES_MAX as u64,
             });
         }
-        match merged.complete_up_to {
-            Some(next) if !decides(&self.gathered, want, site.expiry_wall()) => self.read_on(next, want, site),
-            Some(_) | None => RoundState::Ready,
+        self.pages += 1;
+        if decides(&self.gathered, want, site.expiry_wall()) {
+            self.set_bookmark(want, site);
+            return RoundState::Ready;
+        }
+        match self.next_range(merged.complete_up_to, site) {
+            Some(rest) => self.read_on(rest, want, site),
+            None => RoundState::Ready,
         }
     }
 
+    /// Spares the next search for a field that shows the pages that this one has read.
+    fn set_bookmark(&self, want: &Want, site: &mut Site) {
+        if self.pages > 1
+            && *want == Want::Head
+            && let Some(sort_key) = self.gathered.first_shown(site.expiry_wall())
+        {
+            site.bookmarks.on_found(&self.plan.key.with_sort_key(&sort_key));
+        }
+    }
+
+    /// Where the search for a field that shows goes on, after a page that ends before `next`. After the first page it
+    /// jumps to the key's bookmark.
+    fn next_range(&mut self, next: Option<Bytes>, site: &Site) -> Option<Range> {
+        let Some(ReadWant::Range { range, .. }) = &self.range else {
+            return None;
+        };
+        let Some(start) = next else { return self.skipped.take() };
+        let rest = Range { start, ..range.clone() };
+        let may_jump = self.pages == 1 && self.gathered.is_collection(site.expiry_wall());
+        let bookmark = site.bookmarks.of(&self.plan.key).filter(|_| may_jump);
+        let Some(start) = bookmark
+            .map(|field| field.to_bytes())
+            .filter(|start| *start > rest.start)
+        else {
+            return Some(rest);
+        };
+        self.skipped = Some(Range {
+            end: Some(start.clone()),
+            ..rest.clone()
+        });
+        Some(Range { start, ..rest })
+    }
+
     /// Reads the next, longer page when a full one did not settle the answer.
-    fn read_on(&mut self, from: Bytes, want: &Want, site: &mut Site) -> RoundState {
+    fn read_on(&mut self, rest: Range, want: &Want, site: &mut Site) -> RoundState {
         let Some(ReadWant::Range {
             range,
             records_max,
@@ -204,7 +250,7 @@ impl Gathering {
         else {
             return RoundState::Ready;
         };
-        range.start = from;
+        *range = rest;
         *records_max = (*records_max * 8).min(STEP_RECORDS_MAX);
         *bytes_max = *records_max * RECORD_BYTES_EXPECTED as u32;
         *above = self.gathered.pass_over();
@@ -216,8 +262,9 @@ impl Gathering {
 
     fn add(&mut self, merged: &Merged, want: &Want) {
         self.gathered.partition_cleared_at = merged.cleared_at(&self.plan.key);
-        self.gathered.whole |= self.range.is_some() && merged.complete_up_to.is_none();
-        self.gathered.next.clone_from(&merged.complete_up_to);
+        let skipped = self.skipped.as_ref().map(|skipped| &skipped.start);
+        self.gathered.next = merged.complete_up_to.as_ref().or(skipped).cloned();
+        self.gathered.whole |= self.range.is_some() && self.gathered.next.is_none();
         for (key, record) in &merged.records {
             self.gathered.absorb(key, record);
             // `Want::Head` asks only whether some field is visible. Many may not be, so its fields are neither kept

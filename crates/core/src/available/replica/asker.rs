@@ -1,7 +1,8 @@
 //! The reply address of a request to the local replica.
 
 use crate::base::id::{Epoch, NodeId, OpId};
-use crate::protocol::message::{Attempt, Refusal};
+use crate::base::mutants::{Mutant, active};
+use crate::protocol::message::{Attempt, Message, ReadAnswer, ReadReply, Refusal};
 use crate::site::Site;
 use crate::site::event::Event;
 
@@ -26,6 +27,18 @@ impl Asker {
             op,
             attempt: number,
             epoch,
+        }
+    }
+
+    /// Answers a read. If it is conditional, `known` is the digest of an answer that the asker has already.
+    pub(crate) fn answer(self, answer: ReadAnswer, known: Option<u128>, site: &mut Site) {
+        let Self { node, op, attempt, .. } = self;
+        if node == site.id {
+            site.notify(op, Event::Read(node, attempt, answer));
+        } else if known.is_some() && (answer.digest() == known || active(Mutant::CopiesUncompared)) {
+            site.send(&[node], Message::NotModified { op, attempt });
+        } else {
+            site.send(&[node], Message::ReadReply(ReadReply { op, attempt, answer }));
         }
     }
 

@@ -8,6 +8,7 @@ use crate::available::replica::service::LocalReplica;
 use crate::available::replica::writes::{Purpose, WriteJob};
 use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
+use crate::model::storage::Uncached;
 use crate::protocol::message::Refusal;
 use crate::site::Site;
 use crate::site::backlog::Account;
@@ -88,7 +89,7 @@ impl LocalReplica {
             && !site.backlog.is_full(Account::Loading)
             && let Some(job) = self.unstamped.remove(&id)
         {
-            self.begin(id, job, site);
+            self.begin(id, job, site, &mut Uncached);
         }
     }
 

@@ -1,6 +1,5 @@
-//! Group commit at the replica: many writes of last-writer-wins records share one commit of the store, and a peer gets
-//! one acknowledgement for all of its writes. A write can join only if its records are *cached*, that is in memory,
-//! and nothing stands in its way. Any other is left untouched for the ordinary path in [`super::service`], which also
+//! The commit of writes whose only replica is this node. They need no job: they are computed on records that are
+//! *cached*, that is in memory. A write that meets any obstacle is left untouched for [`super::service`], which also
 //! finds the words for a refusal.
 
 use std::sync::Arc;
@@ -9,26 +8,25 @@ use smallvec::SmallVec;
 
 use crate::available::apply;
 use crate::available::full_disk;
+use crate::available::replica::commits::Committer;
 use crate::available::replica::held::{Current, JobId};
-use crate::available::replica::service::{Committer, LocalReplica};
-use crate::available::replica::writes::{Purpose, answer_op, is_in_time_at};
-use crate::base::id::{NodeId, OpId, Place};
-use crate::base::mutants::{Mutant, active};
+use crate::available::replica::service::LocalReplica;
+use crate::available::replica::writes::Purpose;
+use crate::base::id::{OpId, Place};
 use crate::model::bucket::{Bucket, Durability, StorageClass};
 use crate::model::causality::Record;
 use crate::model::key::RecordKey;
 use crate::model::storage::{CachedRecords, Kept, Space, Write};
-use crate::protocol::message::{BATCHED_ATTEMPT, BatchedWrite, Message, WriteResult};
+use crate::protocol::message::{BATCHED_ATTEMPT, WriteResult};
 use crate::site::Site;
-use crate::site::backlog::{Charge, JOB_BYTES, bytes_of};
-use crate::site::change::{Change, Changed, PutKind, PutToStamp};
+use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
+use crate::site::change::{Changed, PutKind, PutToStamp};
+use crate::site::event::Event;
 use crate::site::merkle::trees::Delta;
 
-/// The writes of one node's operations, while they are collected. It must be committed before the replica is asked for
+/// The writes, while they are collected. It must be committed before the replica is asked for
 /// anything else, since its records already count as written by the next commit.
 pub(crate) struct Batch {
-    from: NodeId,
-    purpose: Purpose,
     /// How many writes the first commit makes room for; 0 once that commit is open.
     pub capacity: usize,
     open: Option<Open>,
@@ -40,16 +38,15 @@ struct Open {
     writes: Vec<Write>,
     deltas: SmallVec<[Delta; 1]>,
     waiting: Waiting,
-    charge: Charge,
 }
 
 /// Who waits for the commit of a batch.
 #[derive(Debug)]
 pub(super) struct Waiting {
-    from: NodeId,
     ops: Vec<OpId>,
     /// The records that the batch holds in memory until then.
     held: Vec<RecordKey>,
+    charge: Charge,
 }
 
 /// A record before and after a write.
@@ -68,34 +65,18 @@ impl Rewrite {
 }
 
 impl Batch {
-    /// For the writes that this node coordinates.
-    pub(crate) fn to_stamp(capacity: usize, site: &Site) -> Self {
-        Self {
-            from: site.id,
-            purpose: Purpose::Stamp,
-            capacity,
-            open: None,
-        }
-    }
-
-    /// For the writes that a peer has sent.
-    pub(crate) fn to_merge(capacity: usize, from: NodeId) -> Self {
-        Self {
-            from,
-            purpose: Purpose::Merge,
-            capacity,
-            open: None,
-        }
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { capacity, open: None }
     }
 }
 
 impl LocalReplica {
     /// True if nothing keeps a write that is planned for this replica from being committed now.
-    pub(crate) fn takes_at_once(&self, batch: &Batch, place: Place, space: Space, site: &Site) -> bool {
+    pub(crate) fn takes_at_once(&self, place: Place, space: Space, site: &Site) -> bool {
         !site.out_of_service
             && !site.replica_states.clearing().contains(&place)
             && !full_disk::refuses_write(space, site)
-            && self.may_commit(JobId::MAX, batch.purpose, site)
+            && self.may_commit(JobId::MAX, Purpose::Stamp, site)
     }
 
     /// The latest state of a last-writer-wins record, durable or not; `None` if it is not in the cache.
@@ -150,36 +131,6 @@ impl LocalReplica {
         Some(changed)
     }
 
-    /// Merges a peer's write and adds it to the batch, if it wins. `None`: nothing was done.
-    pub(crate) fn merge_cached(
-        &mut self,
-        batch: &mut Batch,
-        write: &BatchedWrite,
-        site: &mut Site,
-        storage: &mut dyn CachedRecords,
-    ) -> Option<()> {
-        let BatchedWrite { key, record, .. } = write;
-        let sent = record.as_lww()?.last_write();
-        let place = site.routing.place_of(key);
-        let is_taken = is_in_time_at(write.epoch, place, site) && self.takes_at_once(batch, place, write.space, site);
-        let bucket = site.bucket(key.bucket())?;
-        if !is_taken || key.is_partition_head() {
-            return None;
-        }
-        let old = self.latest(key, &bucket, storage)?;
-        let Changed::New { record: new, .. } =
-            apply::apply(key, Change::TakePut(Arc::clone(record)), old.as_ref(), site)
-        else {
-            return None;
-        };
-        if self.winner_over(sent, key, new.as_lww()?).is_some() && !active(Mutant::BatchHidesWinner) {
-            return None;
-        }
-        let rewrite = Rewrite::new(key.clone(), old.as_deref(), new, site);
-        self.add_to_batch(batch, write.op, &bucket, [rewrite], site);
-        Some(())
-    }
-
     /// Adds all records that one command writes. They were computed from [`Self::latest`].
     pub(crate) fn add_to_batch(
         &mut self,
@@ -200,23 +151,22 @@ impl LocalReplica {
             writes: Vec::with_capacity(capacity),
             deltas: SmallVec::new(),
             waiting: Waiting {
-                from: batch.from,
                 ops: Vec::new(),
                 held: Vec::with_capacity(capacity),
+                charge: site.backlog.charge(Account::Stamped, 0),
             },
-            charge: site.backlog.charge(batch.purpose.account(), 0),
         });
         if open.waiting.ops.last() != Some(&op) {
             open.waiting.ops.push(op);
         }
-        open.charge.add(JOB_BYTES);
+        open.waiting.charge.add(JOB_BYTES);
         for Rewrite { key, old_hash, new } in rewrites {
             self.cleared.track_record(&key, &new);
             self.held.hold_written(&key, Some(&new), self.last_commit + 1);
             if let Some(delta) = site.trees.delta_after(&key, Some(old_hash), Some(&new)) {
                 open.deltas.push(delta);
             }
-            open.charge.add(bytes_of(&key, Some(&new)));
+            open.waiting.charge.add(bytes_of(&key, Some(&new)));
             open.waiting.held.push(key.clone());
             open.writes.push(Write {
                 key,
@@ -228,36 +178,20 @@ impl LocalReplica {
 
     /// Asks the store to commit what the batch has, if anything.
     pub(crate) fn commit_batch(&mut self, batch: &mut Batch, site: &mut Site) {
-        let Some(mut open) = batch.open.take() else { return };
+        let Some(open) = batch.open.take() else { return };
         site.trees.on_asked(self.last_commit + 1, open.deltas);
-        if active(Mutant::BatchAcknowledgedEarly) && batch.from != site.id {
-            site.send(
-                &[batch.from],
-                Message::WriteBatchReply(std::mem::take(&mut open.waiting.ops)),
-            );
-        }
-        self.ask_commit(
-            Committer::Batch(open.waiting),
-            open.charge,
-            open.writes,
-            open.kept.0,
-            false,
-            site,
-        );
+        self.ask_commit(Committer::Batch(open.waiting), open.writes, open.kept.0, false, site);
     }
 
-    pub(super) fn on_batch_committed(&mut self, Waiting { from, ops, held }: Waiting, site: &mut Site) {
+    pub(super) fn on_batch_committed(&mut self, Waiting { ops, held, .. }: Waiting, site: &mut Site) {
         held.iter().for_each(|key| self.held.release(key));
-        if from != site.id && !site.out_of_service {
-            return site.send(&[from], Message::WriteBatchReply(ops));
-        }
         for op in ops {
             let result = if site.out_of_service {
                 WriteResult::Failed
             } else {
                 WriteResult::Done { winner: None }
             };
-            answer_op(from, op, BATCHED_ATTEMPT, result, site);
+            site.notify(op, Event::Wrote(site.id, BATCHED_ATTEMPT, result));
         }
     }
 }

@@ -54,11 +54,11 @@ impl HeldRecords {
         self.held.get_mut(key)
     }
 
-    /// Holds a record for one more job. True if it must be loaded: nobody held it.
-    pub(crate) fn hold(&mut self, key: &RecordKey) -> bool {
+    /// Holds a record for one more job. If that is its only user, the record must be loaded.
+    pub(crate) fn hold(&mut self, key: &RecordKey) -> &mut Held {
         let held = self.held.entry(key.clone()).or_default();
         held.users += 1;
-        held.users == 1
+        held
     }
 
     /// Holds for one more job a record that a commit has just written or removed.

@@ -16,17 +16,20 @@ use crate::model::bucket::{Bucket, Mode};
 use crate::model::causality::{Record, codec};
 use crate::model::key::RecordKey;
 use crate::model::read::{AnswerLimit, ReadWant};
-use crate::model::storage::{CachedRecords, Direction, Kept, Range, ScanPage, StoreError, StoreOp, StoreReply};
-use crate::protocol::message::{Message, ReadAnswer, ReadReply, Refusal};
+use crate::model::storage::{
+    CachedRecords, Direction, Kept, PageSize, Range, ScanPage, StoreError, StoreOp, StoreReply,
+};
+use crate::protocol::message::{ReadAnswer, Refusal};
 use crate::protocol::read_batch::{COPY_BYTES_MAX, CopiesBuilder};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
-use crate::site::event::Event;
 
 /// A read that waits for the store or for commits.
 #[derive(Debug)]
 pub(crate) struct ReadJob {
     pub asker: Asker,
+    /// For a conditional read: the digest of the asker's own answer.
+    pub known: Option<u128>,
     /// What is known so far.
     pub answer: ReadAnswer,
     /// Records, pages and commits still awaited.
@@ -46,9 +49,10 @@ pub(crate) struct ReadJob {
 
 impl ReadJob {
     #[must_use]
-    pub(crate) fn new(asker: Asker, limit: AnswerLimit, charge: Charge) -> Self {
+    pub(crate) fn new(asker: Asker, known: Option<u128>, limit: AnswerLimit, charge: Charge) -> Self {
         Self {
             asker,
+            known,
             answer: ReadAnswer::default(),
             awaited: 0,
             failed: false,
@@ -67,8 +71,40 @@ impl ReadJob {
         }
     }
 
+    fn add_page(&mut self, page: ScanPage, site: &mut Site) {
+        self.answer.complete_up_to = page.next;
+        for key in page.damaged {
+            site.record_damage(&key);
+            if !active(Mutant::DamagedIsAbsent) {
+                self.answer.damaged.push(key);
+            }
+        }
+        match page.summary {
+            Some(_) => {
+                self.answer.records = page.records;
+                self.answer.summary = page.summary;
+            }
+            None => self.add_uncleared(page.records, site),
+        }
+    }
+
+    /// The answer of a read that waits for nothing more. `None` if the asker was refused instead.
+    fn into_answer(mut self, site: &mut Site) -> Option<ReadAnswer> {
+        if self.is_late {
+            self.asker.refuse(site);
+            return None;
+        }
+        if self.failed || (site.out_of_service && !active(Mutant::ReadUndurable)) {
+            self.asker.refuse_as(Refusal::CannotStamp, site);
+            return None;
+        }
+        self.answer.records.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        Some(self.answer.within(self.limit))
+    }
+
     /// Adds the records of a page that no clear hides.
     fn add_uncleared(&mut self, records: Vec<(RecordKey, Arc<Record>)>, site: &Site) {
+        self.answer.records.reserve_exact(records.len());
         for (key, record) in records {
             // Use the clears in the answer: a later one may never become durable.
             let cleared = &self.answer.cleared;
@@ -99,25 +135,35 @@ impl ReadJob {
 }
 
 impl LocalReplica {
-    /// Reads; answers the asker with a `ReadAnswer` or refuses.
-    pub(crate) fn read(&mut self, asker: Asker, want: ReadWant, site: &mut Site) {
+    /// Reads. An answer that needs no waiting is returned, and the caller [passes it on](Asker::answer). Otherwise the
+    /// asker is refused, or answered later.
+    pub(crate) fn read(
+        &mut self,
+        (asker, known): (Asker, Option<u128>),
+        want: &ReadWant,
+        site: &mut Site,
+        cache: &mut dyn CachedRecords,
+    ) -> Option<ReadAnswer> {
         // A read of what is being written waits for the commit. On a healthy disk few reads gather meanwhile, so only a
         // slow one refuses them. Summaries are limited on any disk: a key scan goes at the pace of its fastest
         // replicas, so they would pile up at the others.
         let is_summary = matches!(want, ReadWant::Range { summary: Some(_), .. });
         if (site.health.slow || is_summary) && site.backlog.is_full(Account::Reads) {
-            return asker.refuse_as(Refusal::Busy, site);
+            asker.refuse_as(Refusal::Busy, site);
+            return None;
         }
-        let mut job = ReadJob::new(asker, want.limit(), site.backlog.charge(Account::Reads, JOB_BYTES));
+        let charge = site.backlog.charge(Account::Reads, JOB_BYTES);
+        let mut job = ReadJob::new(asker, known, want.limit(), charge);
         let id = self.new_job_id();
         match want {
             ReadWant::Records { keys, .. } => {
+                job.answer.records.reserve_exact(keys.len());
                 for key in keys {
-                    self.record_bucket(id, &mut job, &key, site);
+                    self.record_bucket(id, &mut job, key, site);
                     if key.is_partition_head() {
-                        self.clock_scan(id, &mut job, site.routing.place_of(&key), site);
+                        self.clock_scan(id, &mut job, site.routing.place_of(key), site);
                     }
-                    self.read_record(id, &mut job, key, site);
+                    self.read_record(id, &mut job, key, site, cache);
                 }
             }
             ReadWant::Range {
@@ -127,60 +173,97 @@ impl LocalReplica {
                 above,
                 summary,
             } => {
-                job.above = above;
-                let class = site.class_of(range.bucket);
-                // The answer counts towards no quorum if a partition of the range has moved away or is incomplete here.
-                job.answer.rebuilding = !site.routing.is_own_range(&range)
-                    || !site.replica_states.are_complete(&range, site.routing.partitions());
-                job.awaited = 1;
-                let clears: Vec<_> = self.cleared.of_range(&range).collect();
-                for (partition, at, commit) in clears {
-                    job.answer.cleared.push((partition, range.bucket, at));
-                    self.wait_if_unanswered(id, &mut job, commit);
-                }
-                let range = self.cleared.without_gone(range);
-                let scan = match summary {
-                    Some(detail) => summarize(&mut job, range, records_max, detail, site),
-                    None => StoreOp::Scan {
-                        range,
-                        direction: Direction::Forwards,
-                        class,
+                job.above = *above;
+                let range = self.record_range(id, &mut job, range, site);
+                if let Some(detail) = summary {
+                    let scan = summarize(&mut job, range, *records_max, *detail, site);
+                    self.ask_page(id, &mut job, scan, site);
+                } else {
+                    let size = PageSize {
                         // One step's records plus the key's head. A peer asks for more only through a bug.
-                        records_max: records_max.min(STEP_RECORDS_MAX + 1),
-                        bytes_max: (bytes_max as usize).min(PAGE_BYTES_MAX),
-                        is_background: false,
-                    },
-                };
-                let token = site.ask_store(scan);
-                self.awaited.insert(token, Awaited::ReadPage(id));
+                        records_max: (*records_max).min(STEP_RECORDS_MAX + 1),
+                        bytes_max: (*bytes_max as usize).min(PAGE_BYTES_MAX),
+                    };
+                    self.read_page(id, &mut job, (range, size), site, cache);
+                }
             }
         }
         if job.awaited == 0 {
-            self.answer_read(job, site);
-        } else {
-            self.jobs.insert(id, ReplicaJob::Read(job));
+            return job.into_answer(site);
+        }
+        self.jobs.insert(id, ReplicaJob::Read(job));
+        None
+    }
+
+    fn read_record(
+        &mut self,
+        id: JobId,
+        job: &mut ReadJob,
+        key: &RecordKey,
+        site: &mut Site,
+        cache: &mut dyn CachedRecords,
+    ) {
+        let class = site.class_of(key.bucket());
+        match self.held.find(key) {
+            Some(held) if let Current::Known(record) = &held.current => {
+                let commit = self.unanswered_commit_of(held);
+                job.add(key.clone(), record.clone());
+                self.wait_for(id, job, commit);
+            }
+            None if let Some(record) = cache.at_hand(key, class) => job.add_result(key.clone(), Ok(record.cloned())),
+            Some(_) | None => {
+                job.awaited += 1;
+                let token = site.ask_store(StoreOp::Get {
+                    key: key.clone(),
+                    class,
+                });
+                self.awaited.insert(token, Awaited::ReadRecord(id, key.clone()));
+            }
         }
     }
 
-    pub(super) fn read_record(&mut self, id: JobId, job: &mut ReadJob, key: RecordKey, site: &mut Site) {
-        if let Some(held) = self.held.find(&key)
-            && let Current::Known(record) = &held.current
-        {
-            let commit = self.unanswered_commit_of(held);
-            job.add(key, record.clone());
-            if let Some(commit) = commit {
-                job.awaited += 1;
-                self.waiting_for_commit.entry(commit).or_default().push(id);
-            }
-            return;
+    /// Adds to the answer the clears of a range, and whether the replica has all of it. Returns what is left to scan.
+    fn record_range(&mut self, id: JobId, job: &mut ReadJob, range: &Range, site: &Site) -> Range {
+        // The answer counts towards no quorum if a partition of the range has moved away or is incomplete here.
+        job.answer.rebuilding =
+            !site.routing.is_own_range(range) || !site.replica_states.are_complete(range, site.routing.partitions());
+        let clears: Vec<_> = self.cleared.of_range(range).collect();
+        for (partition, at, commit) in clears {
+            job.answer.cleared.push((partition, range.bucket, at));
+            self.wait_if_unanswered(id, job, commit);
         }
-        let class = site.class_of(key.bucket());
-        job.awaited += 1;
-        let token = site.ask_store(StoreOp::Get {
-            key: key.clone(),
+        self.cleared.without_gone(range.clone())
+    }
+
+    fn read_page(
+        &mut self,
+        id: JobId,
+        job: &mut ReadJob,
+        (range, size): (Range, PageSize),
+        site: &mut Site,
+        cache: &mut dyn CachedRecords,
+    ) {
+        let class = site.class_of(range.bucket);
+        if let Some(page) = cache.page_at_hand(&range, class, size) {
+            let commit = self.commit_in(&page).filter(|_| !active(Mutant::CachedPageUndurable));
+            job.add_page(page, site);
+            return self.wait_for(id, job, commit);
+        }
+        let scan = StoreOp::Scan {
+            range,
+            direction: Direction::Forwards,
             class,
-        });
-        self.awaited.insert(token, Awaited::ReadRecord(id, key));
+            records_max: size.records_max,
+            bytes_max: size.bytes_max,
+            is_background: false,
+        };
+        self.ask_page(id, job, scan, site);
+    }
+
+    fn ask_page(&mut self, id: JobId, job: &mut ReadJob, scan: StoreOp, site: &mut Site) {
+        job.awaited += 1;
+        let token = site.ask_store(scan);
+        self.awaited.insert(token, Awaited::ReadPage(id));
     }
 
     /// True if the record that the store has is durable, and the local replica is complete. While a write holds the
@@ -207,8 +290,8 @@ impl LocalReplica {
         storage.at_hand(key, bucket.storage)
     }
 
-    /// Adds the record to the answer of a batch, if [`Self::read`] would answer a read of this epoch with a short one
-    /// at once. `None`: nothing was added.
+    /// Adds the record to the answer of a batch of release 0.4.0, if [`Self::read`] would answer a read of this epoch
+    /// with a short one at once. `None`: nothing was added.
     pub(crate) fn copy_cached(
         &self,
         key: &RecordKey,
@@ -245,7 +328,22 @@ impl LocalReplica {
         (self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable)).then_some(commit)
     }
 
-    /// Makes a read also wait for `commit`, if there is one.
+    /// The last commit under way among a page's records. Commits of one bucket are answered in order, so waiting for
+    /// that one covers the whole page.
+    fn commit_in(&self, page: &ScanPage) -> Option<CommitId> {
+        let held = page.records.iter().filter_map(|record| self.held.find(&record.0));
+        held.filter_map(|held| self.unanswered_commit_of(held)).max()
+    }
+
+    /// Makes a read that is beginning also wait for `commit`, if there is one.
+    fn wait_for(&mut self, id: JobId, job: &mut ReadJob, commit: Option<CommitId>) {
+        if let Some(commit) = commit {
+            job.awaited += 1;
+            self.waiting_for_commit.entry(commit).or_default().push(id);
+        }
+    }
+
+    /// As [`Self::wait_for`], for a read that waits already.
     pub(super) fn wait_for_commit(&mut self, id: JobId, commit: Option<CommitId>) {
         if let (Some(commit), Some(ReplicaJob::Read(job))) = (commit, self.jobs.get_mut(&id)) {
             job.awaited += 1;
@@ -270,10 +368,8 @@ impl LocalReplica {
 
     /// A clear must not be visible before it is durable: reads of what it hides wait for its commit.
     fn wait_if_unanswered(&mut self, id: JobId, job: &mut ReadJob, commit: CommitId) {
-        if self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable) {
-            job.awaited += 1;
-            self.waiting_for_commit.entry(commit).or_default().push(id);
-        }
+        let is_unanswered = self.unanswered.contains(&commit) && !active(Mutant::ReadUndurable);
+        self.wait_for(id, job, is_unanswered.then_some(commit));
     }
 
     /// Handles a record that the store has loaded. Unlike a page, it comes from no snapshot, so this checks again that
@@ -303,35 +399,16 @@ impl LocalReplica {
     }
 
     pub(super) fn on_page(&mut self, id: JobId, page: Option<ScanPage>, site: &mut Site) {
-        // Commits of one bucket are answered in order, so waiting for the last covers the whole page.
         let commit = page.as_ref().and_then(|page| match page.summary {
             Some(_) => self.commit_in_summary(id, page.next.as_deref()),
-            None => {
-                let held = page.records.iter().filter_map(|record| self.held.find(&record.0));
-                held.filter_map(|held| self.unanswered_commit_of(held)).max()
-            }
+            None => self.commit_in(page),
         });
         let Some(ReplicaJob::Read(job)) = self.jobs.get_mut(&id) else {
             return;
         };
-        let Some(page) = page else {
-            job.failed = true;
-            self.progress_read(id, site, |_| {});
-            return;
-        };
-        job.answer.complete_up_to = page.next;
-        for key in page.damaged {
-            site.record_damage(&key);
-            if !active(Mutant::DamagedIsAbsent) {
-                job.answer.damaged.push(key);
-            }
-        }
-        match page.summary {
-            Some(_) => {
-                job.answer.records = page.records;
-                job.answer.summary = page.summary;
-            }
-            None => job.add_uncleared(page.records, site),
+        match page {
+            Some(page) => job.add_page(page, site),
+            None => job.failed = true,
         }
         self.wait_for_commit(id, commit);
         self.progress_read(id, site, |_| {});
@@ -347,24 +424,10 @@ impl LocalReplica {
         if job.awaited == 0
             && let Some(ReplicaJob::Read(job)) = self.jobs.remove(&id)
         {
-            self.answer_read(job, site);
-        }
-    }
-
-    pub(super) fn answer_read(&self, mut job: ReadJob, site: &mut Site) {
-        if job.is_late {
-            return job.asker.refuse(site);
-        }
-        let Asker { node, op, attempt, .. } = job.asker;
-        if job.failed || (site.out_of_service && !active(Mutant::ReadUndurable)) {
-            return job.asker.refuse_as(Refusal::CannotStamp, site);
-        }
-        job.answer.records.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        let answer = job.answer.within(job.limit);
-        if node == site.id {
-            site.notify(op, Event::Read(node, attempt, answer));
-        } else {
-            site.send(&[node], Message::ReadReply(ReadReply { op, attempt, answer }));
+            let ReadJob { asker, known, .. } = job;
+            if let Some(answer) = job.into_answer(site) {
+                asker.answer(answer, known, site);
+            }
         }
     }
 }

@@ -12,8 +12,8 @@ use crate::available::apply;
 use crate::available::full_disk;
 use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
-use crate::available::replica::batch;
 use crate::available::replica::clears::{Cleared, above_clear};
+use crate::available::replica::commits::{Commit, shared_kind};
 use crate::available::replica::held::{CommitId, Current, HeldRecords, JobId};
 use crate::available::replica::reads::ReadJob;
 use crate::available::replica::writes::{
@@ -28,9 +28,9 @@ use crate::cluster::ring::Partitions;
 use crate::model::bucket::{Durability, StorageClass};
 use crate::model::causality::{LwwRecord, Record, Timestamp};
 use crate::model::key::RecordKey;
-use crate::model::storage::{Space, StoreError, StoreOp, StoreReply, Write};
+use crate::model::storage::{CachedRecords, Space, StoreError, StoreOp, StoreReply, Uncached, Write};
 use crate::protocol::message::{Attempt, WriteResult};
-use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
+use crate::site::backlog::{Account, JOB_BYTES, bytes_of};
 use crate::site::change::{Change, Changed};
 use crate::site::event::Event;
 use crate::site::merkle::trees::Delta;
@@ -43,16 +43,9 @@ pub(super) enum Awaited {
     Load(RecordKey),
     ReadRecord(JobId, RecordKey),
     ReadPage(JobId),
-    Commit(CommitId, Committer, Charge),
+    Commit(Commit),
     /// A page of the search for a place's highest clock, which a clear needs.
     ClockScan(Place),
-}
-
-/// Who waits for a commit.
-#[derive(Debug)]
-pub(super) enum Committer {
-    Job(JobId),
-    Batch(batch::Waiting),
 }
 
 #[derive(Debug)]
@@ -102,6 +95,7 @@ impl LocalReplica {
         mut records: Vec<(RecordKey, Arc<Record>)>,
         space: Space,
         site: &mut Site,
+        cache: &mut dyn CachedRecords,
     ) {
         // Attempt number 0 marks the writes of anti-entropy and hints. No quorum counts them, so records that would
         // undo a removal by tombstone GC can be left out.
@@ -116,7 +110,8 @@ impl LocalReplica {
         } else {
             Purpose::Repair
         };
-        self.write(asker, purpose, changes, space, site);
+        let id = self.new_job_id();
+        self.begin(id, WriteJob::new(asker, purpose, changes, space), site, cache);
     }
 
     /// True if a read or write of the record is under way here: what the store shows of it may not be all.
@@ -133,12 +128,13 @@ impl LocalReplica {
         space: Space,
         deadline: Time,
         site: &mut Site,
+        cache: &mut dyn CachedRecords,
     ) {
         let asker = Asker::new(site.id, attempt);
         let mut job = WriteJob::new(Some(asker), Purpose::Stamp, changes, space);
         job.stamp_wait = StampWait::of(site.now.time, deadline);
         let id = self.new_job_id();
-        self.begin(id, job, site);
+        self.begin(id, job, site, cache);
     }
 
     /// Handles a store reply; returns it if it is not for the replica.
@@ -163,10 +159,7 @@ impl LocalReplica {
                 };
                 self.on_page(id, page, site);
             }
-            Awaited::Commit(commit, committer, charge) => {
-                drop(charge);
-                self.on_committed(commit, committer, &reply, site);
-            }
+            Awaited::Commit(commit) => self.on_committed(commit, &reply, site),
             Awaited::ClockScan(place) => self.on_clock_scan_page(place, reply, site),
         }
         self.stamp_waiting(site);
@@ -191,20 +184,15 @@ impl LocalReplica {
         self.next_job
     }
 
-    pub(super) fn write(
-        &mut self,
-        asker: Option<Asker>,
-        purpose: Purpose,
-        changes: Vec<(RecordKey, Change)>,
-        space: Space,
-        site: &mut Site,
-    ) {
+    /// Begins a write of background work, for which nobody waits.
+    pub(super) fn write(&mut self, purpose: Purpose, changes: Vec<(RecordKey, Change)>, site: &mut Site) {
         let id = self.new_job_id();
-        self.begin(id, WriteJob::new(asker, purpose, changes, space), site);
+        let job = WriteJob::new(None, purpose, changes, Space::NotNeeded);
+        self.begin(id, job, site, &mut Uncached);
     }
 
     /// Checks a write, and loads its records.
-    pub(super) fn begin(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
+    pub(super) fn begin(&mut self, id: JobId, mut job: WriteJob, site: &mut Site, cache: &mut dyn CachedRecords) {
         let asker = job.asker;
         let purpose = job.purpose;
         let changes = &job.changes;
@@ -234,35 +222,45 @@ impl LocalReplica {
         if !self.may_begin(id, purpose, site) {
             return self.push_back(id, job, site);
         }
-        let mut bytes = JOB_BYTES;
-        for (key, change) in &job.changes {
-            bytes += bytes_of(key, None) + change.weight();
+        for (key, _) in &job.changes {
             job.held.push(key.clone());
-            if self.held.hold(key) {
-                let class = site.class_of(key.bucket());
+            job.loading += u32::from(!self.hold_for(id, key, site, cache));
+        }
+        if job.loading == 0 {
+            return self.perform(id, job, site);
+        }
+        let account = match purpose.account() {
+            Account::Copied => Account::Copied,
+            _ => Account::Loading,
+        };
+        let bytes = job
+            .changes
+            .iter()
+            .map(|(key, change)| bytes_of(key, None) + change.weight());
+        job.charge = Some(site.backlog.charge(account, JOB_BYTES + bytes.sum::<usize>()));
+        self.jobs.insert(id, ReplicaJob::Write(job));
+    }
+
+    /// Holds a record for a job. False if the job has to wait until it is loaded.
+    fn hold_for(&mut self, id: JobId, key: &RecordKey, site: &mut Site, cache: &mut dyn CachedRecords) -> bool {
+        let held = self.held.hold(key);
+        if held.users == 1 {
+            let class = site.class_of(key.bucket());
+            if let Some(record) = cache.at_hand(key, class) {
+                held.current = Current::Known(record.cloned());
+            } else {
                 let token = site.ask_store(StoreOp::Get {
                     key: key.clone(),
                     class,
                 });
                 self.awaited.insert(token, Awaited::Load(key.clone()));
             }
-            if let Some(entry) = self.held.find_mut(key)
-                && matches!(entry.current, Current::Loading)
-            {
-                entry.waiting.push(id);
-                job.loading += 1;
-            }
         }
-        let account = match purpose.account() {
-            Account::Copied => Account::Copied,
-            _ => Account::Loading,
-        };
-        job.charge = Some(site.backlog.charge(account, bytes));
-        if job.loading == 0 {
-            self.perform(id, job, site);
-        } else {
-            self.jobs.insert(id, ReplicaJob::Write(job));
+        let is_loading = matches!(held.current, Current::Loading);
+        if is_loading {
+            held.waiting.push(id);
         }
+        !is_loading
     }
 
     fn on_loaded(&mut self, key: &RecordKey, reply: StoreReply, site: &mut Site) {
@@ -311,7 +309,9 @@ impl LocalReplica {
 
     /// All records are loaded: change them, commit what changed, and answer when all of it is durable.
     fn perform(&mut self, id: JobId, mut job: WriteJob, site: &mut Site) {
-        let mut writes = Vec::with_capacity(job.changes.len());
+        let shared = shared_kind(&job, site);
+        let commit = self.next_commit(shared, site);
+        let mut writes = SmallVec::<[Write; 2]>::with_capacity(job.changes.len());
         let mut deltas: SmallVec<[Delta; 1]> = SmallVec::new();
         let mut durability = Durability::Buffered;
         let mut wait_for = 0;
@@ -363,7 +363,7 @@ impl LocalReplica {
                     let old = (!is_damaged).then_some(current.as_deref());
                     deltas.extend(site.trees.delta(&key, old, Some(record)));
                     held.current = Current::Known(Some(Arc::clone(record)));
-                    held.last_commit = self.last_commit + 1;
+                    held.last_commit = commit;
                     let bucket = site.bucket(key.bucket());
                     if bucket
                         .as_ref()
@@ -377,14 +377,14 @@ impl LocalReplica {
                         record: Some(Arc::clone(record)),
                         class,
                     });
-                    self.record_winner(&mut job, &key, sent, record);
+                    self.record_winner(&mut job, (&key, record), sent, commit);
                 }
                 // A record that other jobs still hold may have come from a file discarded since, and so be gone from
                 // the disk.
                 Changed::Unchanged {
                     record: Some(record), ..
                 } if job.purpose == Purpose::Rebuild && held.users > 1 && held.last_commit == 0 => {
-                    held.last_commit = self.last_commit + 1;
+                    held.last_commit = commit;
                     let bucket = site.bucket(key.bucket());
                     durability = Durability::Synced;
                     writes.push(Write {
@@ -396,7 +396,7 @@ impl LocalReplica {
                 Changed::Unchanged { record, .. } => {
                     wait_for = wait_for.max(held.last_commit);
                     if let Some(record) = record {
-                        self.record_winner(&mut job, &key, sent, record);
+                        self.record_winner(&mut job, (&key, record), sent, commit);
                     }
                 }
                 Changed::Removed => {
@@ -410,7 +410,7 @@ impl LocalReplica {
                         self.cleared.forget(&key);
                     }
                     held.current = Current::Known(None);
-                    held.last_commit = self.last_commit + 1;
+                    held.last_commit = commit;
                     durability = Durability::Synced;
                     writes.push(Write {
                         class: site.class_of(key.bucket()),
@@ -449,21 +449,30 @@ impl LocalReplica {
             }
             return;
         }
-        site.trees.on_asked(self.last_commit + 1, deltas);
-        self.commit(id, job, writes, durability, site);
+        site.trees.on_asked(commit, deltas);
+        match shared {
+            Some(kind) => self.share_commit(job, writes, kind, site),
+            None => self.commit(job, writes.into_vec(), durability, site),
+        }
     }
 
-    fn record_winner(&mut self, job: &mut WriteJob, key: &RecordKey, sent: Option<Timestamp>, record: &Arc<Record>) {
+    fn record_winner(
+        &mut self,
+        job: &mut WriteJob,
+        (key, record): (&RecordKey, &Record),
+        sent: Option<Timestamp>,
+        commit: CommitId,
+    ) {
         let Some(lww) = record.as_lww() else { return };
         if key.is_partition_head() {
-            self.cleared.record_head(key, lww.cleared_at, self.last_commit + 1);
+            self.cleared.record_head(key, lww.cleared_at, commit);
             return;
         }
         job.winner = job.winner.max(sent.and_then(|sent| self.winner_over(sent, key, lww)));
     }
 
     /// The greatest timestamp that beats one that was sent, given the record with that merged in.
-    pub(super) fn winner_over(&self, sent: Timestamp, key: &RecordKey, merged: &LwwRecord) -> Option<Timestamp> {
+    fn winner_over(&self, sent: Timestamp, key: &RecordKey, merged: &LwwRecord) -> Option<Timestamp> {
         // The partition's clear hides the write, although the clear may have been acknowledged before the write began.
         let cleared_at = self.cleared.at(key);
         let clear = (sent.hlc <= cleared_at && sent != Timestamp::ZERO).then_some(Timestamp {

@@ -12,7 +12,7 @@ use crate::available::replica::Asker;
 use crate::available::replica::backpressure::StampWait;
 use crate::available::replica::held::Current;
 use crate::available::replica::service::LocalReplica;
-use crate::base::id::{CommitId, Epoch, NodeId, OpId, Place};
+use crate::base::id::{CommitId, Place};
 use crate::base::mutants::{Mutant, active};
 use crate::model::bucket::{Conflict, Durability};
 use crate::model::causality::{ActorEpochs, LwwRecord, Record, Timestamp};
@@ -92,7 +92,7 @@ impl LocalReplica {
             .into_iter()
             .map(|(key, record)| (key, Change::Merge(record)))
             .collect();
-        self.write(None, Purpose::Rebuild, changes, Space::NotNeeded, site);
+        self.write(Purpose::Rebuild, changes, site);
     }
 
     /// Ends the merge of the page that starts with `first`, durable or failed.
@@ -145,7 +145,7 @@ impl LocalReplica {
     /// Removes each record if it still has the given hash, by this change. No answer is sent.
     pub(crate) fn gc(&mut self, records: Vec<(RecordKey, u128)>, change: fn(u128) -> Change, site: &mut Site) {
         let changes = records.into_iter().map(|(key, hash)| (key, change(hash))).collect();
-        self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
+        self.write(Purpose::Gc, changes, site);
     }
 
     /// As [`Self::gc`], for the records that a scan has shown of one place. While the place is being emptied, all its
@@ -161,7 +161,6 @@ impl LocalReplica {
         if !is_writable || !is_still || (has_siblings(first, site) && !active(Mutant::ClearedDotsForgotten)) {
             return self.gc(records, Change::Gc, site);
         }
-        let id = self.new_job_id();
         let commit = self.last_commit + 1;
         site.stats.collected_records += records.len() as u64;
         let mut job = WriteJob::new(None, Purpose::Gc, Vec::new(), Space::NotNeeded);
@@ -179,7 +178,7 @@ impl LocalReplica {
             let record = None;
             writes.push(Write { key, record, class });
         }
-        self.commit(id, job, writes, Durability::Synced, site);
+        self.commit(job, writes, Durability::Synced, site);
     }
 
     /// Shortens the causal context of each record that still has the given hash: drops the entries of actors (writer
@@ -189,7 +188,7 @@ impl LocalReplica {
             .into_iter()
             .map(|(key, hash)| (key, Change::Fold(hash, Arc::clone(actor_epochs))))
             .collect();
-        self.write(None, Purpose::Gc, changes, Space::NotNeeded, site);
+        self.write(Purpose::Gc, changes, site);
     }
 
     /// An operation's changes are stamped whole or not at all. The clock may have jumped while their records were
@@ -271,22 +270,17 @@ pub(super) fn sent_timestamp(change: &Change) -> Option<Timestamp> {
 /// True if the partition is as it was when the changes were planned, and this node takes its writes.
 pub(super) fn is_in_time(asker: Asker, changes: &[(RecordKey, Change)], site: &Site) -> bool {
     let place = changes.first().map(|change| site.routing.place_of(&change.0));
-    place.is_none_or(|place| is_in_time_at(asker.epoch, place, site))
-}
-
-pub(super) fn is_in_time_at(planned: Epoch, place: Place, site: &Site) -> bool {
-    site.routing.is_in_time(planned, place)
-        && (site.routing.is_replica(site.id, place) || active(Mutant::FormerTakesWrites))
+    place.is_none_or(|place| {
+        site.routing.is_in_time(asker.epoch, place)
+            && (site.routing.is_replica(site.id, place) || active(Mutant::FormerTakesWrites))
+    })
 }
 
 /// Tells whoever waits for a write what became of it.
 pub(super) fn answer_write(asker: Option<Asker>, result: WriteResult, site: &mut Site) {
-    if let Some(Asker { node, op, attempt, .. }) = asker {
-        answer_op(node, op, attempt, result, site);
-    }
-}
-
-pub(super) fn answer_op(node: NodeId, op: OpId, attempt: u16, result: WriteResult, site: &mut Site) {
+    let Some(Asker { node, op, attempt, .. }) = asker else {
+        return;
+    };
     if node == site.id {
         site.notify(op, Event::Wrote(node, attempt, result));
     } else {

@@ -85,6 +85,23 @@ impl Gathered {
         self.head.as_ref().map_or(Hlc::ZERO, |head| head.cleared_at)
     }
 
+    /// True if the head says that the key is a hash or a set. Then any field that shows decides what it is.
+    #[must_use]
+    pub(crate) fn is_collection(&self, wall: Wall) -> bool {
+        matches!(Head::of(self, wall).kind, Kind::Collection(_))
+    }
+
+    /// The sort key of the first field that shows.
+    #[must_use]
+    pub(crate) fn first_shown(&self, wall: Wall) -> Option<Bytes> {
+        let head = Head::of(self, wall);
+        let (name, _) = self
+            .fields
+            .iter()
+            .find(|(_, record)| head.field(Some(record)).is_some())?;
+        field_sort_key(name)
+    }
+
     /// How long the string is, if the head has one.
     #[must_use]
     pub(crate) fn string_bytes(&self) -> usize {

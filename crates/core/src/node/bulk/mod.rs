@@ -18,6 +18,7 @@ use crate::base::mutants::{Mutant, active};
 use crate::base::time::Time;
 use crate::model::command::{Command, Request};
 use crate::model::outcome::{Cause, Failure, Outcome};
+use crate::model::storage::CachedRecords;
 use crate::protocol::client_registry::{RegistryMessage, Room};
 use crate::protocol::message::Message;
 use crate::site::Site;
@@ -103,13 +104,13 @@ impl Node {
     }
 
     /// Starts the requests whose turn it is.
-    pub(super) fn let_bulk_in(&mut self) {
+    pub(super) fn let_bulk_in(&mut self, cache: &mut dyn CachedRecords) {
         self.bulk.rooms.record_clients(&self.site);
         while self.bulk.due() <= self.site.now.time
             && let Some(Waiting { request, deadline, .. }) = self.bulk.next(&mut self.site)
         {
             self.begin(Origin::Bulk(request.id), request.command, deadline, RunsAt::Anywhere);
-            self.settle(false);
+            self.settle(cache);
         }
     }
 

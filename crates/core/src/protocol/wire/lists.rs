@@ -158,11 +158,7 @@ fn bytes_expected(key: &RecordKey, record: &Record) -> usize {
 
 fn push_record(key: &RecordKey, record: &Record, out: &mut Vec<u8>) {
     push_item(key.as_bytes(), out);
-    let length_at = out.len();
-    out.extend_from_slice(&[0; 4]);
-    codec::encode_into(record, out);
-    let length = (out.len() - length_at - 4) as u32;
-    out[length_at..length_at + 4].copy_from_slice(&length.to_le_bytes());
+    codec::encode_with_length(record, out);
 }
 
 fn record(list: &Bytes, cursor: &mut Cursor<'_>) -> Result<(RecordKey, Arc<Record>), WireError> {

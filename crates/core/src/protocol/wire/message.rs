@@ -19,8 +19,8 @@ use crate::protocol::message::{
 };
 use crate::protocol::read_batch::{Copies, ReadBatch, ReadBatchReply};
 use crate::protocol::wire::{
-    EncodeError, Frame, WireError, anti_entropy, cluster, command, counted, gossip, handshake, lists, outcome, raft,
-    tombstone_gc, v1,
+    EncodeError, Frame, WireError, anti_entropy, bundle, cluster, command, counted, gossip, handshake, lists, outcome,
+    raft, tombstone_gc, v1,
 };
 
 // Values of `result_code`, one for each variant of `WriteResult`.
@@ -49,6 +49,24 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
         v1::Body::Hello(hello) => return Ok(Frame::Hello(Box::new(handshake::unpack_hello(*hello)?))),
         v1::Body::HelloReply(reply) => return Ok(Frame::Reply(Box::new(handshake::unpack_reply(*reply)?))),
         v1::Body::Relay(bytes) => return super::frame::unpack_relay(&bytes),
+        body => unpack_message(body)?,
+    };
+    Ok(Frame::Envelope(Box::new(Envelope {
+        epoch: RingEpoch {
+            number: packet.epoch_number,
+            hash: packet.epoch_hash,
+        },
+        hlc: Hlc(packet.hlc),
+        wall: Wall(packet.wall_ms),
+        session: packet.session,
+        message,
+    })))
+}
+
+fn unpack_message(body: v1::Body) -> Result<Message, WireError> {
+    Ok(match body {
+        v1::Body::Hello(_) | v1::Body::HelloReply(_) | v1::Body::Relay(_) => return Err(WireError::Malformed),
+        v1::Body::Bundle(list) => bundle::unpack(&list, unpack_message)?,
         v1::Body::Read(read) => Message::Read(Read {
             op: OpId(read.op),
             attempt: attempt(read.attempt)?,
@@ -64,15 +82,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             op: OpId(reply.op),
             copies: Copies::checked(reply.list).ok_or(WireError::Malformed)?,
         }),
-        v1::Body::Write(write) => Message::Write(WriteRecords {
-            op: write.op.map(OpId),
-            attempt: attempt(write.attempt)?,
-            epoch: Epoch(write.epoch),
-            sessions: lists::sessions(&write.session_list)?,
-            fallback_for: write.fallback_for.map(NodeId),
-            space: Space::of_write(write.frees_space),
-            records: lists::records(&write.record_list)?,
-        }),
+        v1::Body::Write(write) => unpack_write(&write)?,
         v1::Body::WriteReply(reply) => Message::WriteReply(unpack_write_reply(reply)?),
         v1::Body::WriteBatch(batch) => Message::WriteBatch(WriteBatch {
             sessions: lists::sessions(&batch.session_list)?,
@@ -135,6 +145,7 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
                 epoch: Epoch(counted(reply.collected_epoch)?),
             },
         }),
+        v1::Body::StepAside(bytes) => Message::StepAside(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
         v1::Body::Pulse(_) => Message::Pulse,
         v1::Body::Gossip(packed) => Message::Gossip(gossip::unpack(&packed)?),
         v1::Body::AntiEntropy(packed) => Message::AntiEntropy(anti_entropy::unpack(*packed)?),
@@ -149,21 +160,15 @@ pub(super) fn unpack(packet: v1::Packet) -> Result<Frame, WireError> {
             return Err(WireError::Malformed);
         }
         v1::Body::Presence(bytes) => Message::Presence(packed::from_bytes(1, &bytes).ok_or(WireError::Malformed)?),
-    };
-    Ok(Frame::Envelope(Box::new(Envelope {
-        epoch: RingEpoch {
-            number: packet.epoch_number,
-            hash: packet.epoch_hash,
-        },
-        hlc: Hlc(packet.hlc),
-        wall: Wall(packet.wall_ms),
-        session: packet.session,
-        message,
-    })))
+    })
 }
 
 fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
     Ok(match message {
+        Message::Bundle(items) => v1::Body::Bundle(bundle::pack(items, pack_message)?),
+        Message::ConditionalRead(..) | Message::NotModified { .. } => {
+            v1::Body::Bundle(bundle::pack(std::slice::from_ref(message), pack_message)?)
+        }
         Message::Read(read) => v1::Body::Read(pack_read(read)),
         Message::ReadReply(reply) => v1::Body::ReadReply(v1::ReadReply {
             op: reply.op.0,
@@ -192,14 +197,14 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             op: reply.op.0,
             list: reply.copies.to_bytes(),
         }),
-        Message::Write(write) => v1::Body::Write(v1::Write {
-            op: write.op.map(|op| op.0),
-            attempt: u32::from(write.attempt),
-            epoch: write.epoch.0,
-            session_list: lists::push_sessions(&write.sessions),
-            fallback_for: write.fallback_for.map(|replica| replica.0),
-            frees_space: write.space == Space::NotNeeded,
-            record_list: lists::push_records(&write.records),
+        Message::Write(write) => v1::Body::Write(pack_write(write)),
+        Message::RelayWrite(write) => v1::Body::Write(v1::Write {
+            is_to_relay: true,
+            ..pack_write(write)
+        }),
+        Message::RelayedWrite(coordinator, write) => v1::Body::Write(v1::Write {
+            relayed_for: Some(coordinator.0),
+            ..pack_write(write)
         }),
         Message::WriteReply(reply) => v1::Body::WriteReply(pack_write_reply(reply)),
         Message::WriteBatch(batch) => v1::Body::WriteBatch(v1::WriteBatch {
@@ -244,6 +249,7 @@ fn pack_message(message: &Message) -> Result<v1::Body, EncodeError> {
             collected: reply.generation.collected,
             collected_epoch: reply.generation.epoch.0,
         }),
+        Message::StepAside(message) => v1::Body::StepAside(packed::to_bytes(1, message)),
         Message::Pulse => v1::Body::Pulse(v1::Pulse {}),
         Message::Gossip(message) => v1::Body::Gossip(gossip::pack(message)),
         Message::AntiEntropy(message) => v1::Body::AntiEntropy(Box::new(anti_entropy::pack(message))),
@@ -344,6 +350,38 @@ fn unpack_summary(digest: &[u8], counted: u32) -> Result<Option<Box<Summary>>, W
         Ok(digest) if counted <= SUMMARY_RECORDS_MAX => Ok(Some(Box::new(Summary { digest, counted }))),
         Err(_) if digest.is_empty() => Ok(None),
         Ok(_) | Err(_) => Err(WireError::Malformed),
+    }
+}
+
+fn pack_write(write: &WriteRecords) -> v1::Write {
+    v1::Write {
+        op: write.op.map(|op| op.0),
+        attempt: u32::from(write.attempt),
+        epoch: write.epoch.0,
+        session_list: lists::push_sessions(&write.sessions),
+        fallback_for: write.fallback_for.map(|replica| replica.0),
+        frees_space: write.space == Space::NotNeeded,
+        record_list: lists::push_records(&write.records),
+        is_to_relay: false,
+        relayed_for: None,
+    }
+}
+
+fn unpack_write(packed: &v1::Write) -> Result<Message, WireError> {
+    let write = WriteRecords {
+        op: packed.op.map(OpId),
+        attempt: attempt(packed.attempt)?,
+        epoch: Epoch(packed.epoch),
+        sessions: lists::sessions(&packed.session_list)?,
+        fallback_for: packed.fallback_for.map(NodeId),
+        space: Space::of_write(packed.frees_space),
+        records: lists::records(&packed.record_list)?,
+    };
+    match (packed.is_to_relay, packed.relayed_for) {
+        (false, None) => Ok(Message::Write(write)),
+        (true, None) => Ok(Message::RelayWrite(write)),
+        (false, Some(coordinator)) => Ok(Message::RelayedWrite(NodeId(coordinator), write)),
+        (true, Some(_)) => Err(WireError::Malformed),
     }
 }
 

@@ -13,6 +13,9 @@ use crate::protocol::message::Envelope;
 mod anti_entropy;
 #[cfg(test)]
 pub(crate) mod arbitrary;
+mod bundle;
+#[cfg(test)]
+mod bundle_tests;
 mod cluster;
 mod command;
 mod frame;

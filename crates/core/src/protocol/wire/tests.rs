@@ -27,7 +27,7 @@ use crate::protocol::wire::{
     EncodeError, Frame, FrameDecoder, HEADER_BYTES, VERSION, WireError, decode, encode, encode_frame, v1,
 };
 
-fn framed(envelope: &Envelope) -> BytesMut {
+pub(super) fn framed(envelope: &Envelope) -> BytesMut {
     let mut out = BytesMut::new();
     encode_frame(envelope, &mut out).expect("small");
     out
@@ -42,7 +42,7 @@ fn sealed(rest: &[u8]) -> BytesMut {
     out
 }
 
-fn pulse() -> Envelope {
+pub(super) fn pulse() -> Envelope {
     Envelope {
         epoch: RingEpoch {
             number: 1,
@@ -55,7 +55,7 @@ fn pulse() -> Envelope {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 

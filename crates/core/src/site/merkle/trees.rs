@@ -274,7 +274,7 @@ impl Trees {
         }
     }
 
-    /// Records a commit that was handed to the store. Its `deltas` are applied once it is durable.
+    /// Records writes of a commit that the store is asked for. Their `deltas` are applied once it is durable.
     pub(crate) fn on_asked(&mut self, commit: CommitId, deltas: SmallVec<[Delta; 1]>) {
         if deltas.is_empty() {
             return;
@@ -284,7 +284,7 @@ impl Trees {
                 count.touch(delta);
             }
         }
-        self.pending.insert(commit, deltas);
+        self.pending.entry(commit).or_default().extend(deltas);
     }
 
     /// A commit is durable, or has failed.

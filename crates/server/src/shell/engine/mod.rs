@@ -280,6 +280,9 @@ impl Engine {
 
     /// Handles a peer's message. A read is postponed while the send queue to that peer is long.
     pub fn message(&mut self, from: NodeId, envelope: Box<Envelope>) {
+        if matches!(envelope.message, Message::Bundle(_)) && self.links.postpones_reads_of(from) {
+            return envelope.unbundle().for_each(|item| self.message(from, Box::new(item)));
+        }
         match self.links.postpone(from, envelope, self.now.time) {
             Postponed::No(envelope) => {
                 self.node
@@ -417,6 +420,10 @@ impl Engine {
         self.begin_turn();
         let waiting_since = self.burst.since().map_or(self.due, |since| since.min(self.due));
         self.node.note_delay(self.now.time.0.saturating_sub(waiting_since.0));
+        self.node.end_burst(self.now, &mut self.store, &mut self.out);
+        if !self.out.is_empty() {
+            self.run_effects();
+        }
         if self.now.time >= self.node.next_deadline() {
             self.node.tick(self.now, &mut self.store, &mut self.out);
             self.run_effects();
@@ -513,10 +520,12 @@ impl Engine {
 
     /// Queues a message. If a peer's queue is full, whoever waits for the message is notified: the core is told that
     /// its request is unsent or its reply lost, and a node that has forwarded a command is told that the outcome is
-    /// unknown.
+    /// unknown. The items of a bundle that does not fit are queued or refused one by one.
     fn send(&mut self, to: &[NodeId], envelope: &Envelope) {
         for node in self.links.send_guarded(to, envelope, self.node.group().cluster()) {
-            if let Message::ReadReply(ReadReply { op, .. })
+            if matches!(envelope.message, Message::Bundle(_)) {
+                envelope.clone().unbundle().for_each(|item| self.send(&[node], &item));
+            } else if let Message::ReadReply(ReadReply { op, .. })
             | Message::ReadBatchReply(ReadBatchReply { op, .. })
             | Message::PullReply(PullReply { op, .. }) = envelope.message
             {

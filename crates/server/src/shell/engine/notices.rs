@@ -126,6 +126,11 @@ pub fn log(notice: &Notice, ring: &Ring, before: &Ring) {
         } => {
             tracing::info!(peer = name(ring, *node), "the peer answers this node again");
         }
+        Notice::SteppedAside { is_aside: true } => tracing::warn!(
+            "this node's round trips take far longer than those of the others in its data centre: other replicas run \
+             its updates until that ends; look at its network and its processor"
+        ),
+        Notice::SteppedAside { is_aside: false } => tracing::info!("this node runs its updates again"),
         Notice::ClockSkew { ms } => tracing::error!(
             skew_ms = ms,
             "this node's clock is off its peers': it neither writes nor expires until the clock is right"

@@ -340,26 +340,27 @@ impl Links {
         self.gathered.drain(..).for_each(|outgoing| outgoing.write_out());
     }
 
+    /// True if [`Self::postpone`] would postpone a read of this peer.
+    pub fn postpones_reads_of(&self, peer: NodeId) -> bool {
+        let outgoing = self.links.get(&peer).and_then(|link| link.outgoing.as_ref());
+        outgoing
+            .is_some_and(|outgoing| !outgoing.postponed().is_empty() || is_crowded(outgoing, self.usable_bytes(peer)))
+    }
+
     /// Postpones a peer's read while earlier replies are still queued, so that only the client that asks for more than
     /// the connection can carry waits. Returns what is to be handled now.
     pub fn postpone(&mut self, from: NodeId, envelope: Box<Envelope>, now: Time) -> Postponed {
-        let queue_bytes_max = self.usable_bytes(from);
-        let link = self.links.get_mut(&from);
-        let (
-            Message::Read(Read { op, .. }) | Message::ReadBatch(ReadBatch { op, .. }),
-            Some(Link {
-                outgoing: Some(outgoing),
-                stats,
-                ..
-            }),
-        ) = (&envelope.message, link)
+        let (Message::Read(Read { op, .. })
+        | Message::ConditionalRead(Read { op, .. }, _)
+        | Message::ReadBatch(ReadBatch { op, .. })) = &envelope.message
         else {
             return Postponed::No(envelope);
         };
-        let mut postponed = outgoing.postponed();
-        if postponed.is_empty() && !is_crowded(outgoing, queue_bytes_max) {
+        if !self.postpones_reads_of(from) {
             return Postponed::No(envelope);
         }
+        let Link { outgoing, stats, .. } = self.links.get_mut(&from).expect("its queue is long");
+        let mut postponed = outgoing.as_ref().expect("its queue is long").postponed();
         // The gets of a refused batch come again one by one, and then wait their turn.
         if postponed.len() >= POSTPONED_MAX || matches!(envelope.message, Message::ReadBatch(_)) {
             stats.refused += 1;
@@ -378,7 +379,7 @@ impl Links {
         let mut postponed = outgoing.postponed();
         let (since, oldest) = postponed.front()?;
         if since.ms_until(now) > POSTPONED_MS_MAX
-            && let Message::Read(read) = &oldest.message
+            && let Message::Read(read) | Message::ConditionalRead(read, _) = &oldest.message
         {
             let late = Resumed::TooLate(read.op, read.attempt);
             postponed.pop_front();
@@ -446,11 +447,16 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // A write without an operation id is a repair, for which nobody waits. If it is refused, anti-entropy makes up
         // for it.
         Message::Write(write) if write.op.is_none() => Some(queue_bytes_max / 4),
+        // The items of a refused bundle are offered again one by one, each with its own limit.
+        Message::Bundle(_) => (message.urgency() == Urgency::Client).then_some(queue_bytes_max / 4),
         Message::Read(_)
+        | Message::ConditionalRead(..)
         | Message::ReadReply(_)
         | Message::ReadBatch(_)
         | Message::ReadBatchReply(_)
         | Message::Write(_)
+        | Message::RelayWrite(_)
+        | Message::RelayedWrite(..)
         | Message::WriteBatch(_)
         | Message::Forward(_) => Some(queue_bytes_max / 4 * 3),
         Message::ForwardReply(_) if bytes > SHORT_OUTCOME_BYTES => Some(queue_bytes_max / 4 * 3),
@@ -461,6 +467,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         // Refusing is safe: a peer that misses a change of subscriptions copies the whole registry.
         Message::Presence(_) => Some(queue_bytes_max / 4),
         Message::WriteReply(_)
+        | Message::NotModified { .. }
         | Message::WriteBatchReply(_)
         | Message::ForwardReply(_)
         | Message::Refused(_)
@@ -470,6 +477,7 @@ fn bytes_max(message: &Message, bytes: usize, queue_bytes_max: usize) -> Option<
         | Message::PullReply(_)
         | Message::Pulse
         | Message::Gossip(_)
+        | Message::StepAside(_)
         | Message::AntiEntropy(_)
         | Message::TombstoneGc(_)
         | Message::Raft(..)

@@ -124,6 +124,8 @@ fn notice_name(notice: &Notice) -> &'static str {
         Notice::ScrubEnded { .. } => "scrub_ended",
         Notice::ContextPruned { .. } => "context_pruned",
         Notice::StoreOutOfService => "store_out_of_service",
+        Notice::SteppedAside { is_aside: true } => "stepped_aside",
+        Notice::SteppedAside { is_aside: false } => "stepped_back",
         Notice::ClockSkew { .. } => "clock_skew",
         Notice::Liveness { to, .. } => match to {
             Liveness::Alive => "peer_alive",

@@ -31,7 +31,7 @@ fn operations(node: &Node, exposition: &mut Exposition) {
         ),
         (
             "torc_batched_reads_restarted",
-            "Batched gets that took a second round trip, since a replica failed, or sent no copy or a different one",
+            "Reads that took a second round trip, since a batch of release 0.4.0 did not answer them",
             stats.batched_reads_restarted,
         ),
         (

@@ -50,7 +50,7 @@ impl Disk {
         }
     }
 
-    fn scan(
+    pub(super) fn scan(
         &self,
         range: &Range,
         direction: Direction,

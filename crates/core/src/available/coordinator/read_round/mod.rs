@@ -2,10 +2,11 @@
 //! answer, and finally repairs stale replicas. Gets, views, listings and updates all read this way.
 //!
 //! ```text
-//! ask all replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
+//! ask the replicas ──r counted──▶ (strict: too few replicas hold it ──write back──▶) ready ──all answered──▶ repair
 //! ```
 //!
-//! Slow replicas are asked only if others lag. A ring change, or memory found for long replies, restarts the round.
+//! [Spare](super::replica_choice) replicas are asked only if others fail or lag. A ring change, or memory found for long
+//! replies, restarts the round.
 
 mod read_repair;
 
@@ -13,10 +14,10 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::available::coordinator::hedging::{HeldBack, hold_back};
 use crate::available::coordinator::lifecycle::Meta;
 use crate::available::coordinator::long_answers::LongAnswers;
-use crate::available::coordinator::merged::{Merged, ReadPlaces, Records, holds};
+use crate::available::coordinator::merged::{Merged, ReadPlaces, holds};
+use crate::available::coordinator::replica_choice::{Breadth, Spares, take_spares};
 use crate::available::coordinator::ring_mismatch::{OtherRing, never_comes};
 use crate::base::id::{Epoch, NodeId};
 use crate::base::mutants::{Mutant, active};
@@ -27,7 +28,7 @@ use crate::model::outcome::{Answered, Cause};
 use crate::model::quorum::{DcId, Need, QuorumSize, Replica, Replicas, Tally, Verdict};
 use crate::model::read::ReadWant;
 use crate::model::storage::Space;
-use crate::protocol::message::{Attempt, ReadAnswer, Refusal, WriteResult};
+use crate::protocol::message::{Attempt, ReadAnswer, Records, Refusal, WriteResult};
 use crate::site::Site;
 use crate::site::backlog::{Account, Charge, JOB_BYTES, bytes_of};
 use crate::site::event::Event;
@@ -65,6 +66,8 @@ pub(crate) struct ReadRound {
     r: QuorumSize,
     tally: Tally,
     answers: Vec<(NodeId, ReadAnswer)>,
+    /// Peers whose answer equals the local one. They join `answers` only once another answer differs.
+    unmodified: SmallVec<[NodeId; 4]>,
     sources: Sources,
     /// Fallbacks (nodes that keep hints for replicas that are down) may be asked, and were not yet.
     may_ask_fallbacks: bool,
@@ -76,8 +79,7 @@ pub(crate) struct ReadRound {
     /// The caller may wait for more than a quorum, so a long answer is fetched even after the quorum is reached.
     pub needs_late_answers: bool,
     write_back: Option<Box<WriteBack>>,
-    /// Slow replicas that have not been asked yet.
-    held_back: Option<Box<HeldBack>>,
+    spares: Option<Spares>,
     /// Accounts for the memory that the round holds after the reply, while it waits to do read repair.
     charge: Option<Charge>,
 }
@@ -89,14 +91,28 @@ pub(crate) struct Sources {
     pub strict: bool,
     /// Fallbacks are not asked.
     pub replicas_alone: bool,
+    pub breadth: Breadth,
 }
 
 impl Sources {
-    /// Replicas, and fallbacks unless it is strict.
+    /// All replicas, and fallbacks unless it is strict.
     #[must_use]
-    pub(crate) fn of(strict: bool) -> Self {
-        let replicas_alone = strict;
-        Self { strict, replicas_alone }
+    pub(crate) fn all(strict: bool) -> Self {
+        Self {
+            strict,
+            replicas_alone: strict,
+            breadth: Breadth::All,
+        }
+    }
+
+    /// The fewest replicas that make the quorum. A strict read asks all, since it must find more holders than that.
+    #[must_use]
+    pub(crate) fn quorum(strict: bool) -> Self {
+        let breadth = if strict { Breadth::All } else { Breadth::Quorum };
+        Self {
+            breadth,
+            ..Self::all(strict)
+        }
     }
 }
 
@@ -111,7 +127,7 @@ impl ReadRound {
         strict: bool,
         site: &mut Site,
     ) -> Self {
-        Self::start_at(Sources::of(strict), meta, replicas, r, want, site)
+        Self::start_at(Sources::all(strict), meta, replicas, r, want, site)
     }
 
     /// Starts a round that counts these sources.
@@ -137,7 +153,8 @@ impl ReadRound {
             replicas: replicas.clone(),
             r,
             tally: Tally::new(replicas, r.need_or_all(replicas, site.routing.own_dc())),
-            answers: Vec::with_capacity(replicas.len()),
+            answers: Vec::new(),
+            unmodified: SmallVec::new(),
             sources,
             may_ask_fallbacks: false,
             want,
@@ -146,7 +163,7 @@ impl ReadRound {
             bytes_max: usize::MAX,
             needs_late_answers: false,
             write_back: None,
-            held_back: None,
+            spares: None,
             charge: None,
         };
         round.ask(replicas.epoch, site);
@@ -159,20 +176,32 @@ impl ReadRound {
         self.attempt.epoch = epoch;
         // Fallbacks answer only for named records: range reads don't see hints.
         self.may_ask_fallbacks = !self.sources.replicas_alone && matches!(self.want, ReadWant::Records { .. });
-        let mut ask: SmallVec<[NodeId; 3]> = SmallVec::new();
-        for replica in self.tally.replicas() {
+        let mut reachable = SmallVec::new();
+        let mut is_short = false;
+        for &replica in self.replicas.iter() {
             if site.is_reachable(replica.node) {
-                ask.push(replica.node);
+                reachable.push(replica);
             } else {
                 self.tally.fail(replica.node);
+                is_short |= self.matters(replica.dc);
             }
         }
-        let is_short = ask.len() < usize::from(self.tally.n());
-        self.held_back = hold_back(&mut ask, &self.tally, self.meta, site);
-        site.ask_reads(&ask, self.attempt, &self.want);
+        let breadth = self.sources.breadth;
+        let rotation = usize::from(self.attempt.number);
+        self.spares = take_spares(&mut reachable, &self.tally, breadth, (self.meta, rotation), site);
+        let ask: SmallVec<[NodeId; 3]> = reachable.iter().map(|replica| replica.node).collect();
+        match breadth {
+            Breadth::Quorum => site.ask_reads_conditionally(&ask, self.attempt, &self.want),
+            Breadth::All => site.ask_reads(&ask, self.attempt, &self.want),
+        }
         if is_short {
             self.ask_fallbacks(site);
         }
+    }
+
+    /// False if the round has no use for answers from this data centre.
+    fn matters(&self, dc: DcId) -> bool {
+        self.sources.breadth == Breadth::All || self.tally.counts_in(dc)
     }
 
     /// Restarts the read if the local ring has changed since it was planned; earlier answers no longer count. Otherwise
@@ -206,7 +235,8 @@ impl ReadRound {
         self.replicas = replicas;
         self.answers.clear();
         self.write_back = None;
-        self.held_back = None;
+        self.unmodified.clear();
+        self.spares = None;
         self.may_ask_fallbacks = false;
         self.attempt.number = site.next_attempt();
     }
@@ -229,7 +259,8 @@ impl ReadRound {
         if !std::mem::take(&mut self.may_ask_fallbacks) {
             return;
         }
-        let fallbacks = keys.first().map(|key| site.fallbacks(key)).unwrap_or_default();
+        let mut fallbacks = keys.first().map(|key| site.fallbacks(key)).unwrap_or_default();
+        fallbacks.retain(|fallback| self.matters(fallback.dc));
         if fallbacks.is_empty() {
             return;
         }
@@ -245,6 +276,7 @@ impl ReadRound {
     pub(crate) fn on(&mut self, event: Event, site: &mut Site) -> RoundState {
         match event {
             Event::Read(from, attempt, answer) if attempt == self.attempt.number => self.on_answer(from, answer, site),
+            Event::NotModified(from, attempt) if attempt == self.attempt.number => self.on_not_modified(from, site),
             Event::Refused(_, attempt, _) if attempt != 0 && attempt != self.attempt.number => {}
             Event::Refused(from, _, reason) => match never_comes(from, site) {
                 Some(cause) if reason == Refusal::WrongEpoch && !self.is_ready() => return RoundState::Failed(cause),
@@ -262,7 +294,7 @@ impl ReadRound {
             | Event::Wrote(..)
             | Event::Changed(_)
             | Event::Forwarded(..)
-            | Event::Copies(..)
+            | Event::NotModified(..)
             | Event::LockGranted
             | Event::Coalesced(_)
             | Event::Child(..) => {}
@@ -271,21 +303,33 @@ impl ReadRound {
         self.state(site)
     }
 
-    /// Asks the slow replicas if the others take long, or if too many of those have failed.
+    /// Asks the spares that can count if the others take long, or if too many of those have failed.
     fn call_if_needed(&mut self, site: &mut Site) {
-        let Some(held_back) = &mut self.held_back else { return };
-        let mut without = self.tally.clone();
-        held_back.replicas.iter().for_each(|&replica| without.fail(replica));
-        let is_needed = match without.verdict() {
-            Verdict::Pending => site.now.time >= held_back.until,
+        let Some(spares) = &self.spares else { return };
+        let is_needed = match self.tally.verdict_without(&spares.nodes) {
+            Verdict::Pending => site.now.time >= spares.until && !active(Mutant::SparesUnasked),
             Verdict::Reached => false,
             Verdict::Unreachable => true,
         };
         if is_needed {
-            let replicas = std::mem::take(&mut held_back.replicas);
-            site.stats.slow_replicas_called += replicas.len() as u64;
-            site.ask_reads(&replicas, self.attempt, &self.want);
+            let nodes = spares.nodes.iter().copied();
+            let useful = SmallVec::<[_; 4]>::from_iter(nodes.filter(|node| self.matters(site.routing.dc_of(*node))));
+            self.call(&useful, site);
         }
+    }
+
+    /// A damaged record is repaired only from the answers of all replicas, so this asks all spares but the slow ones.
+    fn call_for_repair(&mut self, site: &mut Site) {
+        let Some(spares) = &self.spares else { return };
+        let prompt = spares.nodes.iter().copied().filter(|node| !spares.slow.contains(node));
+        self.call(&SmallVec::<[_; 4]>::from_iter(prompt), site);
+    }
+
+    fn call(&mut self, nodes: &[NodeId], site: &mut Site) {
+        let Some(spares) = &mut self.spares else { return };
+        spares.nodes.retain(|node| !nodes.contains(node));
+        site.stats.slow_replicas_called += nodes.iter().filter(|node| spares.slow.contains(node)).count() as u64;
+        site.ask_reads(nodes, self.attempt, &self.want);
     }
 
     /// Where the round stands; starts the write-back when a strict answer needs one.
@@ -348,7 +392,7 @@ impl ReadRound {
     /// True once every replica that was asked has answered or failed.
     #[must_use]
     pub(crate) fn is_complete(&self) -> bool {
-        self.long_answers.are_given_up() || self.tally.waiting().all(|node| self.is_held_back(node))
+        self.long_answers.are_given_up() || self.tally.waiting().all(|node| self.is_spare(node))
     }
 
     /// True while the quorum rests on a fallback, and a replica that was asked may still answer.
@@ -356,12 +400,12 @@ impl ReadRound {
     pub(crate) fn awaits_replicas(&self) -> bool {
         let replicas = self.replicas.iter();
         let counted = replicas.filter(|replica| self.tally.has_counted(replica.node)).count();
-        let is_asked_replica = |node| !self.tally.is_fallback(node) && !self.is_held_back(node);
+        let is_asked_replica = |node| !self.tally.is_fallback(node) && !self.is_spare(node);
         counted < usize::from(self.tally.needed()) && self.tally.waiting().any(is_asked_replica)
     }
 
-    fn is_held_back(&self, node: NodeId) -> bool {
-        (self.held_back.as_ref()).is_some_and(|held| held.replicas.contains(&node))
+    fn is_spare(&self, node: NodeId) -> bool {
+        self.spares.as_ref().is_some_and(|spares| spares.nodes.contains(&node))
     }
 
     /// Whose answers count so far.
@@ -430,14 +474,45 @@ impl ReadRound {
         {
             back.holders.count(from);
         }
+        if !answer.damaged.is_empty() {
+            self.call_for_repair(site);
+        }
         self.answers.push((from, answer));
+        self.add_unmodified(site);
+    }
+
+    fn on_not_modified(&mut self, from: NodeId, site: &mut Site) {
+        if !self.tally.waiting().any(|node| node == from) {
+            return;
+        }
+        // Only a peer with a bug says this of a read that was not conditional.
+        if self.sources.breadth == Breadth::All || !self.tally.has_counted(site.id) {
+            return self.on_failed(from, site);
+        }
+        self.tally.count(from);
+        self.unmodified.push(from);
+        self.add_unmodified(site);
+    }
+
+    /// Gives each peer that has said "not modified" a copy of the local answer, once there is something to repair.
+    fn add_unmodified(&mut self, site: &Site) {
+        if self.unmodified.is_empty() || self.answers.len() < 2 {
+            return;
+        }
+        let own = self.answers.iter().find(|(node, _)| *node == site.id);
+        let (_, own) = own.expect("the local answer was counted").clone();
+        let copies = self.unmodified.drain(..).map(|node| (node, own.clone()));
+        self.answers.extend(copies);
     }
 
     fn on_failed(&mut self, node: NodeId, site: &mut Site) {
-        if self.tally.waiting().any(|waiting| waiting == node) {
+        let was_awaited = self.tally.waiting().any(|waiting| waiting == node);
+        self.tally.fail(node);
+        if was_awaited && self.matters(site.routing.dc_of(node)) {
+            // A fallback's hint may be old, so it must not take the place of a replica that was not asked.
+            self.call_if_needed(site);
             self.ask_fallbacks(site);
         }
-        self.tally.fail(node);
         if let Some(back) = &mut self.write_back {
             back.holders.fail(node);
         }

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use crate::available::coordinator::merged::{Records, empty_record, revived};
+use crate::available::coordinator::merged::{empty_record, revived};
 use crate::available::coordinator::read_round::ReadRound;
 use crate::base::id::NodeId;
 use crate::base::mutants::{Mutant, active};
 use crate::model::key::RecordKey;
 use crate::model::storage::Space;
 use crate::protocol::effect::Notice;
-use crate::protocol::message::ReadAnswer;
+use crate::protocol::message::{ReadAnswer, Records};
 use crate::site::Site;
 
 impl ReadRound {
     /// Read repair: sends the replicas that answered what they lack, without waiting for acknowledgements.
     pub(crate) fn repair(&self, site: &mut Site) {
+        if matches!(&self.answers[..], [(_, only)] if only.damaged.is_empty()) {
+            return;
+        }
         let merged = self.merge(&self.answers);
         let agree = self
             .answers

@@ -67,6 +67,15 @@ pub fn encode_into(record: &Record, out: &mut Vec<u8>) {
     append(record, out);
 }
 
+/// Appends the length of the stored form of `record` as a little-endian `u32`, and then that form.
+pub(crate) fn encode_with_length(record: &Record, out: &mut Vec<u8>) {
+    let length_at = out.len();
+    out.extend_from_slice(&[0; 4]);
+    encode_into(record, out);
+    let length = (out.len() - length_at - 4) as u32;
+    out[length_at..length_at + 4].copy_from_slice(&length.to_le_bytes());
+}
+
 /// Appends the stored form of [`Record::plain`] with this value to `out`.
 pub fn encode_plain_into(value: &[u8], out: &mut Vec<u8>) {
     let start = out.len();

@@ -477,9 +477,39 @@ fn anti_entropy() -> impl Strategy<Value = AntiEntropyMessage> {
     ]
 }
 
+/// Any message that a bundle may hold.
+fn item() -> impl Strategy<Value = Message> {
+    let item = |(message, digest, form): (Message, u128, u8)| match (message, form) {
+        (
+            Message::Read(Read {
+                want: crate::model::read::ReadWant::Range { range, summary, .. },
+                ..
+            }),
+            _,
+        ) if summary.is_some() || range.end.as_ref().is_some_and(|end| end.is_empty()) => None,
+        (Message::Read(read), 0) => Some(Message::ConditionalRead(read, digest)),
+        (Message::ReadReply(ReadReply { op, attempt, .. }), 0) => Some(Message::NotModified { op, attempt }),
+        (Message::ReadReply(mut reply), 1) => {
+            reply.answer = crate::protocol::message::ReadAnswer {
+                records: reply.answer.records,
+                cleared: reply.answer.cleared,
+                ..Default::default()
+            };
+            Some(Message::ReadReply(reply))
+        }
+        (Message::Write(write), 0) => Some(Message::RelayWrite(write)),
+        (Message::Write(write), 1) => Some(Message::RelayedWrite(NodeId(digest as u32), write)),
+        (message @ (Message::Read(_) | Message::ReadReply(_) | Message::Write(_)), _) => Some(message),
+        (message, _) => message.bundled_bytes().map(|_| message),
+    };
+    (message(), any::<u128>(), 0_u8..4).prop_filter_map("it travels alone", item)
+}
+
 /// Any envelope that may be sent.
 pub(super) fn envelope() -> impl Strategy<Value = Envelope> {
-    (any::<(u64, u64)>(), hlc(), expiry_moment(), any::<u64>(), message()).prop_map(
+    let bundle = prop::collection::vec(item(), 2..4).prop_map(Message::Bundle);
+    let message = prop_oneof![10 => message(), 1 => item(), 2 => bundle];
+    (any::<(u64, u64)>(), hlc(), expiry_moment(), any::<u64>(), message).prop_map(
         |((number, hash), hlc, wall, session, message)| Envelope {
             epoch: RingEpoch { number, hash },
             hlc,

@@ -30,7 +30,7 @@ pub(super) struct Packet {
     pub(super) session: u64,
     #[prost(
         oneof = "Body",
-        tags = "8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33"
+        tags = "8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24,25,26,27,28,29,30,31,32,33,34,35"
     )]
     pub(super) body: Option<Body>,
 }
@@ -91,6 +91,12 @@ pub(super) enum Body {
     ReadBatch(OpWithList),
     #[prost(message, tag = "33")]
     ReadBatchReply(OpWithList),
+    /// The items of a bundle, as `bundle` lays them out.
+    #[prost(bytes = "bytes", tag = "34")]
+    Bundle(Bytes),
+    /// Encoded by `base::packed`.
+    #[prost(bytes = "bytes", tag = "35")]
+    StepAside(Bytes),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -182,6 +188,12 @@ pub(super) struct Write {
     pub(super) frees_space: bool,
     #[prost(uint64, tag = "7")]
     pub(super) epoch: u64,
+    /// The receiver passes the write on.
+    #[prost(bool, tag = "8")]
+    pub(super) is_to_relay: bool,
+    /// The coordinator of a write that the sender passes on.
+    #[prost(fixed32, optional, tag = "9")]
+    pub(super) relayed_for: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

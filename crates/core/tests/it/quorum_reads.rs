@@ -1,15 +1,13 @@
-//! The gets of a turn share a message to each replica, and give the same answers as they do one by one.
+//! A quorum read asks the fewest replicas, of which those that agree with the coordinator send no records.
 
-use torc_core::base::features;
 use torc_core::base::id::{BucketId, NodeId, RequestId};
 use torc_core::model::command::{Clear, Command, Options, PutContext};
 use torc_core::model::outcome::{Cause, Found, Outcome};
 use torc_core::model::quorum::QuorumSize;
 use torc_core::protocol::effect::Input;
 use torc_core::protocol::message::Message;
-use torc_core::protocol::read_batch::{BATCH_READS_MAX, COPY_BYTES_MAX};
 
-use crate::cluster::{Cluster, DEFAULT, REDIS, delete, get, put};
+use crate::cluster::{Cluster, DEFAULT, REDIS, delete, get, items, put};
 
 const ALL: Options = with(Some(QuorumSize::All));
 const USUAL: Options = with(None);
@@ -38,16 +36,15 @@ fn holding(nodes: usize) -> (Cluster, NodeId) {
     cluster.with_first_node()
 }
 
-/// The reads in each batch on the wire, and the number of other reads there.
-fn reads(cluster: &Cluster) -> (Vec<usize>, usize) {
-    let batches = cluster
-        .wire
-        .iter()
-        .filter_map(|(.., envelope)| match &envelope.message {
-            Message::ReadBatch(batch) => Some(batch.reads.len()),
-            _ => None,
-        });
-    (batches.collect(), cluster.reads_on_the_wire())
+/// As [`holding`], but the node has no wide reads, like a busy one.
+fn busy(nodes: usize) -> (Cluster, NodeId) {
+    let (mut cluster, node) = holding(nodes);
+    cluster
+        .nodes
+        .get_mut(&node)
+        .expect("a node")
+        .set_wide_reads_per_second(0);
+    (cluster, node)
 }
 
 fn found(cluster: &mut Cluster, id: RequestId) -> Found {
@@ -65,27 +62,42 @@ fn is_idle(cluster: &Cluster) -> bool {
     cluster.nodes.values().all(|node| node.in_flight() == 0)
 }
 
-fn restarted(cluster: &Cluster, node: NodeId) -> u64 {
-    cluster.nodes[&node].stats().batched_reads_restarted
-}
-
 fn begin_get(cluster: &mut Cluster, node: NodeId, options: Options) -> RequestId {
     cluster.turn(node, [get(REDIS, "key", options)])[0]
 }
 
 #[test]
-fn the_gets_of_a_turn_take_one_message_to_each_peer_up_to_the_limit() {
+fn the_first_hundred_reads_of_a_second_ask_all_replicas_and_later_ones_take_turns() {
     let (mut cluster, node) = holding(3);
-    let ids = cluster.turn(node, vec![get(REDIS, "key", USUAL); BATCH_READS_MAX + 5]);
-    assert_eq!(reads(&cluster), (vec![BATCH_READS_MAX, BATCH_READS_MAX, 5, 5], 0));
-    cluster.repeats = true;
-    cluster.deliver();
-    assert!(ids.into_iter().all(|id| value(&mut cluster, id) == "old") && is_idle(&cluster));
-    assert_eq!(restarted(&cluster, node), 0);
+    for _ in 0..2 {
+        let ids = cluster.turn(node, vec![get(REDIS, "key", USUAL); 300]);
+        let reads_at = |peer| {
+            let messages = cluster.wire.iter().filter(|(_, to, _)| *to == peer);
+            messages
+                .map(|(.., envelope)| items(&envelope.message).len())
+                .sum::<usize>()
+        };
+        assert_eq!([cluster.names[1], cluster.names[2]].map(reads_at), [200, 200]);
+        cluster.repeats = true;
+        cluster.deliver();
+        assert!(ids.into_iter().all(|id| value(&mut cluster, id) == "old") && is_idle(&cluster));
+        cluster.run_for_ms(1_000);
+    }
 }
 
 #[test]
-fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
+fn a_replica_that_agrees_with_the_coordinator_sends_no_record() {
+    let (mut cluster, node) = busy(3);
+    let id = begin_get(&mut cluster, node, USUAL);
+    let (from, to, envelope) = cluster.wire.pop_front().expect("a read");
+    cluster.step(to, Input::Message { from, envelope });
+    assert!(cluster.wire.len() == 1 && matches!(cluster.wire[0].2.message, Message::NotModified { .. }));
+    cluster.deliver();
+    assert_eq!(value(&mut cluster, id), "old");
+}
+
+#[test]
+fn gets_find_the_same_with_and_without_a_cache_also_at_a_node_that_is_no_replica() {
     let mut cluster = Cluster::new(5).uncached();
     let keys = Vec::from_iter((0..24).map(|number| format!("key {number}")));
     write(&mut cluster, put(REDIS, &keys[23], "cleared", None, ALL));
@@ -94,7 +106,7 @@ fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
     write(&mut cluster, Command::Clear(Clear { bucket, options }));
     for (number, key) in keys[..20].iter().enumerate() {
         for bucket in [REDIS, DEFAULT, DEFAULT] {
-            let value = "v".repeat(if number % 7 == 0 { COPY_BYTES_MAX } else { number });
+            let value = "v".repeat(if number % 7 == 0 { 5_000 } else { number });
             write(&mut cluster, put(bucket, key, &value, None, ALL));
         }
     }
@@ -112,11 +124,6 @@ fn a_batch_finds_what_single_gets_find_also_at_a_node_that_is_no_replica() {
 
     cluster.has_caches = true;
     let ids = cluster.turn(node, gets);
-    let (batches, _) = reads(&cluster);
-    assert!(
-        batches.len() == 4 && batches.iter().sum::<usize>() > 2 * 48,
-        "{batches:?}"
-    );
     cluster.deliver();
     assert_eq!(Vec::from_iter(ids.into_iter().map(|id| cluster.outcome(id))), expected);
     assert!(is_idle(&cluster));
@@ -139,9 +146,6 @@ fn a_stale_or_damaged_replica_is_outvoted_and_repaired_whenever_it_answers() {
         let id = begin_get(&mut cluster, node, USUAL);
         cluster.deliver();
         assert_eq!(value(&mut cluster, id), "new");
-        // A get whose coordinator has a damaged copy is ordinary from the start.
-        let is_batched = !(is_damaged && odd == node);
-        assert_eq!(restarted(&cluster, node), u64::from(is_batched), "{at} {is_damaged}");
         assert!(
             cluster.disks_agree() && cluster.disks[&odd].damaged.is_empty(),
             "{at} {is_damaged}"
@@ -150,7 +154,7 @@ fn a_stale_or_damaged_replica_is_outvoted_and_repaired_whenever_it_answers() {
 }
 
 #[test]
-fn each_get_of_a_batch_waits_for_its_own_quorum_until_its_own_deadline() {
+fn each_get_of_a_burst_waits_for_its_own_quorum_until_its_own_deadline() {
     let (mut cluster, node) = holding(3);
     cluster.silent = vec![cluster.names[2]];
     let within = |ms| Options {
@@ -178,7 +182,7 @@ fn each_get_of_a_batch_waits_for_its_own_quorum_until_its_own_deadline() {
 }
 
 #[test]
-fn a_batch_shows_no_write_that_is_not_durable() {
+fn a_get_shows_no_write_that_is_not_durable() {
     let (mut cluster, node) = holding(3);
     cluster.stalled = cluster.names.clone();
     cluster.turn(node, [put(REDIS, "key", "new", None, ALL)]);
@@ -193,30 +197,52 @@ fn a_batch_shows_no_write_that_is_not_durable() {
 }
 
 #[test]
-fn gets_are_batched_while_a_replica_is_down_and_survive_one_that_goes_down_meanwhile() {
-    let (mut cluster, node) = holding(3);
-    let first = begin_get(&mut cluster, node, USUAL);
-    cluster.cut(cluster.names[1]);
-    cluster.deliver();
-    let second = begin_get(&mut cluster, node, USUAL);
-    assert_eq!(reads(&cluster), (vec![1], 0));
-    cluster.deliver();
-    assert_eq!([first, second].map(|id| value(&mut cluster, id)), ["old"; 2]);
+fn a_read_turns_to_a_spare_if_the_replica_that_it_has_asked_goes_down_or_stays_silent() {
+    for is_down in [true, false] {
+        let (mut cluster, node) = busy(3);
+        cluster.get(node, REDIS, "key");
+        cluster.get(node, REDIS, "key");
+        let id = begin_get(&mut cluster, node, USUAL);
+        let (_, asked, _) = cluster.wire.pop_front().expect("a read");
+        assert_eq!(cluster.reads_on_the_wire(), 0);
+        if is_down {
+            cluster.cut(asked);
+            cluster.deliver();
+        } else {
+            cluster.run_for_ms(20);
+        }
+        assert_eq!(value(&mut cluster, id), "old");
+    }
 }
 
 #[test]
-fn a_get_with_a_stalled_replica_is_hedged_as_an_ordinary_one() {
-    let (mut cluster, node) = holding(3);
-    cluster.silent = vec![cluster.names[1]];
-    for _ in 0..30 {
+fn a_replica_that_answers_late_is_soon_left_out() {
+    let (mut cluster, node) = busy(3);
+    let late = cluster.names[1];
+    let mut asked = Vec::new();
+    for _ in 0..10 {
         begin_get(&mut cluster, node, USUAL);
+        let held = cluster.hold_back(late);
+        asked.push(cluster.reads_on_the_wire() == 0);
+        cluster.deliver();
+        cluster.stand_still_for_ms(100);
+        cluster.wire.extend(held);
+        cluster.deliver();
         cluster.run_for_ms(20);
     }
-    cluster.silent = vec![cluster.names[2]];
-    let id = begin_get(&mut cluster, node, USUAL);
-    assert_eq!(reads(&cluster), (vec![], 1));
-    cluster.run_for_ms(300);
+    assert_eq!(asked.iter().filter(|is_asked| **is_asked).count(), 1, "{asked:?}");
+}
+
+/// A damaged record is replaced only by the merge of all other replicas.
+#[test]
+fn a_read_that_meets_damage_asks_all_replicas_although_it_has_its_quorum() {
+    let (mut cluster, node) = busy(3);
+    let name = cluster.name(REDIS, "key");
+    cluster.disks.get_mut(&node).expect("a disk").damaged.insert(name);
+    let id = begin_get(&mut cluster, node, with(Some(QuorumSize::One)));
+    cluster.deliver();
     assert_eq!(value(&mut cluster, id), "old");
+    assert!(cluster.disks[&node].damaged.is_empty());
 }
 
 #[test]
@@ -225,76 +251,28 @@ fn a_get_with_a_replica_that_is_down_asks_the_fallbacks() {
     let (replicas, fallbacks) = cluster.preference_list(REDIS, "key");
     cluster.cut(replicas[2]);
     begin_get(&mut cluster, replicas[0], USUAL);
-    assert_eq!(reads(&cluster), (vec![], 1 + fallbacks.len()));
+    assert_eq!(cluster.reads_on_the_wire(), 1 + fallbacks.len());
 }
 
 #[test]
-fn a_short_timeout_does_not_make_the_other_gets_of_its_batch_begin_again() {
-    let (mut cluster, node) = holding(3);
-    let timeout_ms = Some(30);
-    let ids = cluster.turn(
-        node,
-        [Options { timeout_ms, ..USUAL }, USUAL].map(|options| get(REDIS, "key", options)),
-    );
-    let batches = std::mem::take(&mut cluster.wire);
-    cluster.run_for_ms(100);
-    assert_eq!(
-        [cluster.is_answered(ids[0]), cluster.is_answered(ids[1])],
-        [true, false]
-    );
-    cluster.wire = batches;
-    cluster.deliver();
-    assert_eq!(value(&mut cluster, ids[1]), "old");
-}
-
-#[test]
-fn a_refused_batch_is_asked_again_one_by_one_and_batches_pause() {
-    let (mut cluster, node) = holding(3);
-    let first = begin_get(&mut cluster, node, ALL);
-    let (_, peer, envelope) = cluster.wire.pop_front().expect("a batch");
-    let op = envelope.message.awaited_ops().flatten().next().expect("its operation");
-    cluster.step(peer, Input::Unanswered { node, op, attempt: 0 });
-    cluster.deliver();
-    assert_eq!(value(&mut cluster, first), "old");
+fn a_spare_is_asked_no_later_than_the_fallbacks() {
+    let (mut cluster, _) = holding(5);
+    let (replicas, fallbacks) = cluster.preference_list(REDIS, "key");
+    let node = replicas[0];
+    cluster
+        .nodes
+        .get_mut(&node)
+        .expect("a node")
+        .set_wide_reads_per_second(0);
     begin_get(&mut cluster, node, USUAL);
-    assert_eq!(reads(&cluster), (vec![], 2));
+    let (_, asked, _) = cluster.wire.pop_front().expect("a read");
+    cluster.step(node, Input::Peer { node: asked, up: false });
+    assert_eq!(cluster.reads_on_the_wire(), 1 + fallbacks.len());
 }
 
 #[test]
-fn batches_pause_after_a_reply_without_the_records() {
-    let (mut cluster, node) = holding(3);
-    let name = cluster.name(REDIS, "key");
-    let peer = cluster.names[1];
-    cluster.disks.get_mut(&peer).expect("a disk").uncached.insert(name);
-    for (expected, then_ms) in [((vec![1, 1], 0), 0), ((vec![], 2), 200), ((vec![1, 1], 0), 0)] {
-        let id = begin_get(&mut cluster, node, USUAL);
-        assert_eq!(reads(&cluster), expected);
-        cluster.deliver();
-        assert_eq!(value(&mut cluster, id), "old");
-        cluster.run_for_ms(then_ms);
-    }
-}
-
-#[test]
-fn no_batch_is_sent_for_a_strict_get_or_while_a_member_might_not_read_it() {
-    let strict = Options { strict: true, ..USUAL };
-    for (cluster, options) in [
-        (Cluster::new(3), strict),
-        (Cluster::of_release(features::OF_0_3, 3, 16), USUAL),
-    ] {
-        let (mut cluster, node) = cluster.with_first_node();
-        begin_get(&mut cluster, node, options);
-        assert_eq!(reads(&cluster), (vec![], 2));
-    }
-}
-
-#[test]
-fn a_get_that_needs_another_data_centre_is_not_batched() {
-    let buckets = torc_core::model::bucket::Bucket::initial();
-    let (mut cluster, node) = Cluster::over_data_centres(&[2, 1], 16, buckets).with_first_node();
-    for (options, expected) in [(USUAL, (vec![1, 1], 0)), (ALL, (vec![], 2))] {
-        begin_get(&mut cluster, node, options);
-        assert_eq!(reads(&cluster), expected);
-        cluster.deliver();
-    }
+fn a_strict_get_asks_all_replicas() {
+    let (mut cluster, node) = busy(3);
+    begin_get(&mut cluster, node, Options { strict: true, ..USUAL });
+    assert_eq!(cluster.reads_on_the_wire(), 2);
 }

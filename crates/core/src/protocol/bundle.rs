@@ -1,0 +1,93 @@
+//! Bundles: the short messages of clients' commands that a node sends to one peer within a burst travel as one. Each
+//! *item* of a bundle is handled as if it had come alone, so it has its own epoch, session token and refusal.
+
+use crate::base::limits::SHORT_ANSWER_BYTES_MAX;
+use crate::model::command::{Command, PutAction};
+use crate::model::keyspace::UpdateReply;
+use crate::model::outcome::Outcome;
+use crate::model::read::ReadWant;
+use crate::protocol::message::{Envelope, Message, Read, Records};
+
+/// The most items in a bundle.
+pub(crate) const BUNDLE_ITEMS_MAX: usize = 128;
+/// A bundle is sent once its items weigh this much, so that it delays no urgent message for long.
+pub(crate) const BUNDLE_BYTES_MAX: usize = 128 << 10;
+/// A longer message travels alone. It gains nothing by sharing a frame, and is encoded once for all its receivers.
+const ITEM_BYTES_MAX: usize = 4 << 10;
+
+impl Message {
+    /// About how many bytes the message adds to a bundle; `None` if it travels alone.
+    #[must_use]
+    pub(crate) fn bundled_bytes(&self) -> Option<usize> {
+        let bytes = match self {
+            Self::Read(read) | Self::ConditionalRead(read, _) => read_bytes(read)?,
+            Self::ReadReply(reply) if reply.answer.summary.is_none() && reply.answer.damaged.is_empty() => {
+                records_bytes(&reply.answer.records) + size_of_val(&reply.answer.cleared[..])
+            }
+            // Repairs and delivered hints have the attempt 0, and must not get the priority of clients' writes.
+            Self::Write(write) if write.op.is_some() && write.attempt > 0 && write.fallback_for.is_none() => {
+                records_bytes(&write.records)
+            }
+            Self::RelayWrite(write) | Self::RelayedWrite(_, write) => records_bytes(&write.records),
+            Self::Forward(forward) => command_bytes(&forward.command)?,
+            Self::ForwardReply(reply) => match &reply.outcome {
+                Outcome::Updated(UpdateReply::Value(Some(value)), _) => value.len(),
+                _ => 0,
+            },
+            Self::NotModified { .. } | Self::WriteReply(_) | Self::Refused(_) => 0,
+            _ => return None,
+        };
+        (bytes <= ITEM_BYTES_MAX).then_some(bytes)
+    }
+}
+
+impl Envelope {
+    /// The items of a bundle, each with the bundle's header. Any other message comes back as it is.
+    pub fn unbundle(self) -> impl Iterator<Item = Self> {
+        let Self {
+            epoch,
+            hlc,
+            wall,
+            session,
+            message,
+        } = self;
+        let items = match message {
+            Message::Bundle(items) => items,
+            message => vec![message],
+        };
+        items.into_iter().map(move |message| Self {
+            epoch,
+            hlc,
+            wall,
+            session,
+            message,
+        })
+    }
+}
+
+/// `None` for a read that may have a long answer: the receiver may have to postpone it until its send queue has room.
+fn read_bytes(read: &Read) -> Option<usize> {
+    match &read.want {
+        want if want.bytes_max() > SHORT_ANSWER_BYTES_MAX => None,
+        ReadWant::Records { keys, .. } => Some(keys.iter().map(|key| key.as_bytes().len()).sum()),
+        ReadWant::Range { summary: Some(_), .. } => None,
+        ReadWant::Range { range, .. } => Some(2 * range.start.len()),
+    }
+}
+
+fn records_bytes(records: &Records) -> usize {
+    let bytes = records
+        .iter()
+        .map(|(key, record)| key.as_bytes().len() + record.weight());
+    bytes.sum()
+}
+
+fn command_bytes(command: &Command) -> Option<usize> {
+    let (target, _) = command.write()?;
+    let payload = match command {
+        Command::Put(put) if let PutAction::Value(value, _) = &put.action => value.data.len(),
+        Command::Update(update) => update.update.payload_bytes(),
+        _ => 0,
+    };
+    Some(target.key.len() + target.sort.len() + payload)
+}

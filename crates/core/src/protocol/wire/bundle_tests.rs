@@ -1,0 +1,110 @@
+//! Tests of the wire format of bundles: golden bytes and bounds.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+
+use crate::base::id::{BucketId, Epoch, NodeId, OpId};
+use crate::model::causality::{LwwRecord, Record};
+use crate::model::key::RecordKey;
+use crate::model::read::ReadWant;
+use crate::model::storage::{Range, Space};
+use crate::protocol::bundle::BUNDLE_ITEMS_MAX;
+use crate::protocol::message::{
+    Envelope, Message, Read, ReadAnswer, ReadReply, Refusal, Refused, WriteRecords, WriteReply, WriteResult,
+};
+use crate::protocol::wire::tests::{framed, hex, pulse};
+use crate::protocol::wire::{decode, encode};
+
+const OP: OpId = OpId(9);
+
+fn is_read(message: Message) -> bool {
+    let mut out = BytesMut::new();
+    encode(&Envelope { message, ..pulse() }, &mut out).expect("small");
+    decode(out.freeze()).is_ok()
+}
+
+#[test]
+fn the_items_of_bundles_have_these_bytes_for_ever() {
+    let key = RecordKey::new(BucketId(1), 5, b"k", b"");
+    let records = vec![(key.clone(), Arc::new(Record::Lww(LwwRecord::default())))];
+    let read = |want| Read {
+        op: OP,
+        epoch: Epoch(3),
+        attempt: 17,
+        want,
+    };
+    let range = ReadWant::Range {
+        range: Range {
+            bucket: BucketId(1),
+            start: Bytes::from("a"),
+            end: Some(Bytes::from("b")),
+        },
+        records_max: 8,
+        bytes_max: 100,
+        above: crate::base::time::Hlc(4),
+        summary: None,
+    };
+    let answer = ReadAnswer {
+        records: records.clone(),
+        ..ReadAnswer::default()
+    };
+    let write = WriteRecords {
+        op: Some(OP),
+        attempt: 1,
+        epoch: Epoch(3),
+        sessions: [(NodeId(7), 8)].into_iter().collect(),
+        fallback_for: None,
+        space: Space::NotNeeded,
+        records,
+    };
+    let op = OP;
+    let attempt = 1;
+    let result = WriteResult::Done { winner: None };
+    let refused = Refused {
+        op: Some(OP),
+        attempt,
+        reason: Refusal::Busy,
+    };
+    let name = "0f0000000100000000000000056b0001";
+    let record = format!("{name}1d0000000101000000000000000000000000000000000000000000000093b6ca89");
+    for (item, expected) in [
+        (
+            Message::Read(read(ReadWant::records(vec![key]))),
+            format!("0109000000000000001103800201{name}"),
+        ),
+        (
+            Message::ConditionalRead(read(range), 6),
+            "0306000000000000000000000000000000_02090000000000000011036408040101610162".replace('_', ""),
+        ),
+        (Message::NotModified { op, attempt }, "04090000000000000001".into()),
+        (
+            Message::ReadReply(ReadReply { op, attempt, answer }),
+            format!("0509000000000000000101{record}00"),
+        ),
+        (
+            Message::Write(write),
+            format!("06090000000000000001030708000000000000000101{record}"),
+        ),
+        (
+            Message::WriteReply(WriteReply { op, attempt, result }),
+            "07090000000000000001".into(),
+        ),
+        (Message::Refused(refused), "001082010d09090000000000000010031801".into()),
+    ] {
+        let message = Message::Bundle(vec![item.clone(), item]);
+        let frame = hex(&framed(&Envelope { message, ..pulse() }));
+        assert!(frame.ends_with(&expected.repeat(2)), "{frame} lacks {expected}");
+    }
+}
+
+#[test]
+fn a_bundle_that_is_empty_or_too_long_or_holds_other_messages_is_refused() {
+    let item = Message::NotModified { op: OP, attempt: 17 };
+    let bundle = |count| Message::Bundle(vec![item.clone(); count]);
+    let counts = [0, 2, BUNDLE_ITEMS_MAX, BUNDLE_ITEMS_MAX + 1];
+    assert_eq!(counts.map(|count| is_read(bundle(count))), [false, true, true, false]);
+    for other in [bundle(2), Message::Pulse] {
+        assert!(!is_read(Message::Bundle(vec![item.clone(), other])));
+    }
+}

@@ -1,0 +1,91 @@
+//! Sets with many removed members: finding out whether one exists does not pass all their tombstones each time.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use torc_core::base::id::{BucketId, NodeId};
+use torc_core::model::bucket::{Bucket, Conflict};
+use torc_core::model::command::{Command, Options, UpdateKey, ViewKey};
+use torc_core::model::keyspace::{KeyView, Update, Want};
+use torc_core::model::outcome::Outcome;
+
+use crate::cluster::{Cluster, target};
+
+const SETS: BucketId = BucketId(10);
+const NODE: NodeId = NodeId(1);
+
+fn members(numbers: Range<u32>) -> Vec<Bytes> {
+    numbers.map(|number| format!("{number:05}").into()).collect()
+}
+
+fn update(cluster: &mut Cluster, update: Update) {
+    cluster.run_for_ms(5);
+    let command = UpdateKey {
+        target: target(SETS, "set"),
+        update,
+        options: Options::default(),
+    };
+    let outcome = cluster.ask(NODE, Command::Update(command));
+    assert!(matches!(outcome, Outcome::Updated(..)), "{outcome:?}");
+}
+
+fn remove(cluster: &mut Cluster, numbers: Range<u32>) {
+    for part in members(numbers).chunks(500) {
+        update(cluster, Update::SetRemove(part.to_vec()));
+    }
+}
+
+/// Three replicas of a set with the members 0 to 2,999.
+fn cluster() -> Cluster {
+    let mut cluster = Cluster::with_buckets(3, 1, vec![Bucket::available(SETS, "sets", Conflict::Merge)]);
+    for part in members(0..3_000).chunks(500) {
+        update(&mut cluster, Update::SetAdd(part.to_vec()));
+    }
+    cluster
+}
+
+/// Whether the set exists, and how many records all replicas have scanned to find that out.
+fn exists(cluster: &mut Cluster) -> (bool, usize) {
+    cluster.disks.values().for_each(|disk| disk.scanned.set(0));
+    let command = ViewKey {
+        target: target(SETS, "set"),
+        want: Want::Head,
+        options: Options::default(),
+    };
+    let Outcome::View(view, _) = cluster.ask(NODE, Command::View(command)) else {
+        panic!("a read has failed")
+    };
+    let scanned = cluster.disks.values().map(|disk| disk.scanned.get());
+    (*view != KeyView::Absent, scanned.sum())
+}
+
+#[test]
+fn a_search_for_a_member_jumps_over_those_that_were_removed_in_order() {
+    let mut cluster = cluster();
+    remove(&mut cluster, 0..2_990);
+    let (exists, scanned) = exists(&mut cluster);
+    assert!(exists);
+    assert!(scanned < 300, "{scanned} records");
+}
+
+#[test]
+fn a_member_before_the_bookmark_is_found_and_the_next_search_begins_there() {
+    let mut cluster = cluster();
+    remove(&mut cluster, 0..2_000);
+    remove(&mut cluster, 2_001..3_000);
+    assert!(exists(&mut cluster).0);
+    let (exists, scanned) = exists(&mut cluster);
+    assert!(exists);
+    assert!(scanned < 600, "{scanned} records");
+}
+
+#[test]
+fn a_set_with_a_bookmark_is_gone_with_its_last_member_and_back_with_any() {
+    let mut cluster = cluster();
+    remove(&mut cluster, 0..3_000);
+    assert!(!exists(&mut cluster).0);
+    update(&mut cluster, Update::SetAdd(members(1_000..1_001)));
+    update(&mut cluster, Update::SetAdd(members(2_500..2_501)));
+    remove(&mut cluster, 2_500..2_501);
+    assert!(exists(&mut cluster).0);
+}
