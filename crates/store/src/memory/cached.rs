@@ -46,7 +46,7 @@ impl Cached {
         }
     }
 
-    fn short(key: &RecordKey, stored: &[u8]) -> Self {
+    pub(super) fn short(key: &RecordKey, stored: &[u8]) -> Self {
         let length = u16::try_from(key.as_bytes().len()).expect("names are short");
         Self::Short([&length.to_le_bytes()[..], key.as_bytes(), stored].concat().into())
     }

@@ -3,4 +3,5 @@
 pub(crate) mod buckets;
 mod cached;
 mod decoded;
+pub(crate) mod name_list;
 pub(crate) mod record_cache;

@@ -1,5 +1,5 @@
 //! The record cache: records by the hashes of their keys, absent records included. Of two keys with one hash, only
-//! the later is cached. Only the node's thread uses the cache, so it needs no lock.
+//! the later is cached. It also has the [name lists](super::name_list) of small keys. Only the node's thread uses the cache, so it needs no lock.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, Hasher, RandomState};
@@ -14,6 +14,7 @@ use torc_core::model::storage::Kept;
 use twox_hash::XxHash3_64;
 
 use crate::memory::cached::Cached;
+use crate::memory::name_list::NameList;
 
 /// What an entry costs beside [`Cached::bytes`]: its slot, and its place in the index.
 const ENTRY_BYTES: u64 = 64;
@@ -70,6 +71,8 @@ pub(crate) struct RecordCache {
     refused: Vec<u16>,
     /// For each bucket, the insertions less the removals. Evictions are not counted, so this is an upper bound.
     inserted: BTreeMap<BucketId, u64>,
+    /// False until the first name list is cached, so that writes need not look for one.
+    has_lists: bool,
 }
 
 impl RecordCache {
@@ -85,6 +88,7 @@ impl RecordCache {
             slots: 0,
             refused: vec![0; (bytes_max / ENTRY_BYTES_SHORT).max(1) as usize],
             inserted: BTreeMap::new(),
+            has_lists: false,
         }
     }
 
@@ -144,6 +148,42 @@ impl RecordCache {
         let hash = self.hash(key);
         if !(self.records.get_mut(&hash)).is_some_and(|mut cached| cached.overwrite(key, stored)) {
             self.insert(key.bucket(), hash, Cached::written(key, record, stored));
+        }
+    }
+
+    /// A name list is kept like a short record with the head's name. Its hash differs from that of the head's record.
+    fn hash_of_list(&self, head: &RecordKey) -> u64 {
+        !self.hash(head)
+    }
+
+    pub(crate) fn names_of(&self, head: &RecordKey) -> Option<NameList<'_>> {
+        match self.records.get(&self.hash_of_list(head))?.kept_of(head)?? {
+            Kept::Encoded(list) => Some(NameList(list)),
+            Kept::Decoded(_) => None,
+        }
+    }
+
+    /// Caches a list that [`NameList::encode`] has made.
+    pub(crate) fn set_names(&mut self, head: &RecordKey, list: &[u8]) {
+        self.has_lists = true;
+        self.insert(head.bucket(), self.hash_of_list(head), Cached::short(head, list));
+    }
+
+    /// Adds a record that is being written or removed to the name list of its key, if that has one.
+    #[inline]
+    pub(crate) fn add_name(&mut self, key: &RecordKey) {
+        if !self.has_lists || key.sort_key().is_empty() {
+            return;
+        }
+        let head = key.with_sort_key(&[]);
+        let Some(list) = self.names_of(&head).filter(|list| list.lacks(key.sort_key())) else {
+            return;
+        };
+        let longer = list.with(key.sort_key());
+        // The old list must go even if the cache has no room for the new one.
+        self.records.remove(&self.hash_of_list(&head));
+        if let Some(longer) = longer {
+            self.set_names(&head, &longer);
         }
     }
 

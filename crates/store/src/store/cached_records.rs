@@ -5,11 +5,12 @@ use std::sync::Arc;
 use torc_core::model::bucket::StorageClass;
 use torc_core::model::causality::Record;
 use torc_core::model::key::RecordKey;
-use torc_core::model::storage::{AtHand, Kept, TableUsage};
+use torc_core::model::storage::{CachedRecords, Direction, Kept, PageSize, Range, ScanPage, TableUsage};
 
+use super::small_keys::is_within_one_key;
 use super::{CACHE_PARTS, Store};
 
-impl AtHand for Store {
+impl CachedRecords for Store {
     fn at_hand(&mut self, key: &RecordKey, class: StorageClass) -> Option<Option<&Arc<Record>>> {
         if class == StorageClass::Memory {
             return Some(self.memory.get(key));
@@ -44,6 +45,23 @@ impl AtHand for Store {
         }
         self.cache_hits += 1;
         Some(kept)
+    }
+
+    fn page_at_hand(&mut self, range: &Range, class: StorageClass, size: PageSize) -> Option<ScanPage> {
+        if !is_within_one_key(range) {
+            return None;
+        }
+        match class {
+            StorageClass::Memory => {
+                let PageSize { records_max, bytes_max } = size;
+                Some(
+                    self.memory
+                        .scan(range.clone(), Direction::Forwards, records_max, bytes_max),
+                )
+            }
+            StorageClass::Disk if self.shared.is_out_of_service() => None,
+            StorageClass::Disk => self.page_of_key(range, size),
+        }
     }
 
     fn look_ahead(&self, keys: &[RecordKey]) {

@@ -4,6 +4,7 @@
 
 mod cached_records;
 mod files;
+mod small_keys;
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -17,7 +18,7 @@ use torc_core::model::bucket::{Durability, StorageClass};
 use torc_core::model::causality::{Record, codec};
 use torc_core::model::key::RecordKey;
 use torc_core::model::storage::{
-    Apply, BootState, CachedRecords, CleanMarker, Direction, Meta, Range, ScanPage, StoreError, StoreOp, StoreReply,
+    Apply, BootState, CachedRecords, CleanMarker, Direction, Meta, PageSize, Range, StoreError, StoreOp, StoreReply,
     TableUsage, Write,
 };
 
@@ -45,16 +46,13 @@ use crate::metadata;
 use crate::reads::loads::{self, FinishedLoad, InlineLoads, Loads, Others};
 use crate::reads::scan::Scan;
 use crate::shared::state::Shared;
+use crate::store::small_keys::{UnindexedCommits, is_within_one_key};
 use crate::tables::trees::Tables;
 use crate::wal::recovery::recover;
 use crate::wal::unflushed::IndexedSegment;
 
 /// The token of the commits that replace damaged records with their cached copies. The core does not use it.
 const WRITTEN_FROM_CACHE: Token = Token(u64::MAX - 2);
-/// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
-/// hops.
-const INLINE_SCAN_RECORDS: u32 = 64;
-
 /// One of so many parts of the caches' budget is never given to the leaders' record tables.
 const CACHE_PARTS: u64 = 16;
 /// The number of concurrent reads that may wait for the disk.
@@ -84,6 +82,9 @@ pub struct Store {
     /// Owns the record to which `at_hand` last returned a reference.
     lent: Option<Arc<Record>>,
     inline: InlineLoads,
+    unindexed: UnindexedCommits,
+    /// The range that the last inline scan has given up. The core asks for it again at once.
+    long_range: Option<Range>,
     memory: MemoryRecords,
     budget: Budget,
     /// The operations under way that discard a damaged file. When one ends, the cache is emptied.
@@ -148,6 +149,8 @@ impl Store {
             loads: Loads::default(),
             lent: None,
             inline: InlineLoads::default(),
+            unindexed: UnindexedCommits::default(),
+            long_range: None,
             memory: MemoryRecords::default(),
             budget,
             discards: Vec::new(),
@@ -384,6 +387,7 @@ impl Store {
             return Some(StoreReply::Done);
         }
         let must_sync = durability == Durability::Synced;
+        self.unindexed.on_queued(token);
         self.shared.queue.push(token, must_sync, |batch| {
             for write in are_in(StorageClass::Disk) {
                 let extent = match &write.record {
@@ -399,6 +403,8 @@ impl Store {
                 if write.key.is_partition_head() {
                     metadata::stored_head(write).write(batch);
                 }
+                self.cache.add_name(&write.key);
+                self.unindexed.on_write(&write.key);
                 self.loads.written(&write.key);
                 self.records_written += 1;
             }
@@ -457,16 +463,13 @@ impl Store {
         bytes_max: usize,
         is_background: bool,
     ) -> Option<StoreReply> {
-        let end = range.end.as_deref().unwrap_or_default();
-        // The first 12 bytes of a storage key are its bucket and its key's hash, so this range lies within one key.
-        if !is_background && range.start.get(..12) == end.get(..12) {
-            let few = records_max.min(INLINE_SCAN_RECORDS);
-            let page = Scan::new(range.clone(), direction, few as usize, &self.shared)
-                .page(bytes_max, &self.shared.tombstones_passed);
-            let is_cut = |page: &ScanPage| page.next.is_some() && records_max > INLINE_SCAN_RECORDS;
-            if !page.as_ref().is_ok_and(is_cut) {
-                return Some(page.map_or_else(StoreReply::Failed, StoreReply::Page));
-            }
+        let is_long = self.long_range.take().is_some_and(|long| long == range);
+        if !is_background
+            && !is_long
+            && is_within_one_key(&range)
+            && let Some(page) = self.scan_inline(&range, direction, PageSize { records_max, bytes_max })
+        {
+            return Some(StoreReply::Page(page));
         }
         let scan = Scan::new(range, direction, records_max as usize, &self.shared);
         if is_background {
@@ -497,6 +500,7 @@ impl Store {
     #[must_use]
     pub fn answered(&mut self, token: Token, reply: &StoreReply) -> Others {
         self.raft_logs.answered(token, reply, &self.shared);
+        self.unindexed.on_answered(token);
         if token == FLUSHED {
             self.fit_cache();
         }

@@ -14,6 +14,7 @@ mod power_loss;
 mod records;
 mod reserve;
 mod scrub;
+mod small_keys;
 mod space;
 mod start_obstacles;
 #[path = "../../src/base/test_machine.rs"]

@@ -1,0 +1,143 @@
+//! Scans within one key of an available bucket, such as those of `HGETALL` and `EXISTS`. They run on the node's thread.
+//! One that covers a small key puts its records into the cache, with a list of their names. Commits add to that list,
+//! so the next scan of the key needs only the cache, unless one of the records has left it.
+
+use std::collections::VecDeque;
+
+use torc_core::base::id::Token;
+use torc_core::base::limits::SORT_KEY_BYTES_MAX;
+use torc_core::model::key::RecordKey;
+use torc_core::model::storage::{Direction, PageSize, Range, ScanPage};
+
+use super::Store;
+use crate::memory::name_list::{NAMES_MAX, NameList};
+use crate::reads::scan::Scan;
+
+/// A scan of one key reads this many records inline before it is handed to a reader: that is cheaper than two thread
+/// hops.
+const INLINE_SCAN_RECORDS: u32 = NAMES_MAX as u32;
+/// A key with more bytes is not cached by a scan.
+const KEY_BYTES_MAX: usize = 64 << 10;
+/// Keys share a slot by their placement hash. A write under way keeps all keys of its slot from being cached.
+const SLOTS: usize = 4_096;
+
+/// The commits that scans may not see yet, because the writer has not indexed them.
+pub(super) struct UnindexedCommits {
+    /// The commits without an answer, oldest first.
+    tokens: VecDeque<Token>,
+    /// How many commits were queued so far.
+    queued: u64,
+    /// For each slot, the number of the last commit that has written one of its keys.
+    last_written: Box<[u64; SLOTS]>,
+}
+
+impl Default for UnindexedCommits {
+    fn default() -> Self {
+        Self {
+            tokens: VecDeque::new(),
+            queued: 0,
+            last_written: Box::new([0; SLOTS]),
+        }
+    }
+}
+
+impl UnindexedCommits {
+    pub(super) fn on_queued(&mut self, token: Token) {
+        self.tokens.push_back(token);
+        self.queued += 1;
+    }
+
+    /// The commit that was queued last writes this record.
+    #[inline]
+    pub(super) fn on_write(&mut self, key: &RecordKey) {
+        self.last_written[key.hash64() as usize % SLOTS] = self.queued;
+    }
+
+    /// Commits are indexed in order, so an answer to one covers all before it.
+    pub(super) fn on_answered(&mut self, token: Token) {
+        if let Some(at) = self.tokens.iter().position(|queued| *queued == token) {
+            self.tokens.drain(..=at);
+        }
+    }
+
+    fn may_write(&self, key: &RecordKey) -> bool {
+        self.last_written[key.hash64() as usize % SLOTS] > self.queued - self.tokens.len() as u64
+    }
+}
+
+/// The first 12 bytes of a name are its bucket and its key's hash.
+pub(super) fn is_within_one_key(range: &Range) -> bool {
+    range.start.get(..12) == range.end.as_deref().unwrap_or_default().get(..12)
+}
+
+impl Store {
+    /// A page of a range within one key on disk; `None` if it has many records, or can't be read.
+    pub(super) fn page_of_key(&mut self, range: &Range, size: PageSize) -> Option<ScanPage> {
+        let whole_key = head_and_end(range);
+        if let Some((head, end)) = &whole_key
+            && let Some(page) = self.cached_page(head, end, size)
+        {
+            self.cache_hits += 1;
+            return Some(page);
+        }
+        let Some(page) = self.scan_inline(range, Direction::Forwards, size) else {
+            self.long_range = Some(range.clone());
+            return None;
+        };
+        if let Some((head, end)) = &whole_key {
+            self.cache_misses += 1;
+            self.cache_key(head, end, &page);
+        }
+        Some(page)
+    }
+
+    /// Scans a few records. `None` if the caller wants more than those, or if they can't be read.
+    pub(super) fn scan_inline(&mut self, range: &Range, direction: Direction, size: PageSize) -> Option<ScanPage> {
+        let few = size.records_max.min(INLINE_SCAN_RECORDS);
+        let scan = Scan::new(range.clone(), direction, few as usize, &self.shared);
+        let page = scan.page(size.bytes_max, &self.shared.tombstones_passed).ok()?;
+        (page.next.is_none() || few == size.records_max).then_some(page)
+    }
+
+    fn cached_page(&self, head: &RecordKey, end: &[u8], size: PageSize) -> Option<ScanPage> {
+        let list = self.cache.names_of(head).filter(|list| list.end() == end)?;
+        let fields = list.sort_keys().map(|sort_key| head.with_sort_key(sort_key));
+        let mut page = ScanPage::default();
+        let mut bytes = 0;
+        for key in std::iter::once(head.clone()).chain(fields) {
+            let Some(record) = self.cache.get(&key)? else { continue };
+            let is_full = page.records.len() >= size.records_max as usize || bytes >= size.bytes_max;
+            if is_full && !page.records.is_empty() {
+                page.next = Some(key.to_bytes());
+                break;
+            }
+            bytes += record.weight();
+            page.records.push((key, record));
+        }
+        Some(page)
+    }
+
+    fn cache_key(&mut self, head: &RecordKey, end: &[u8], page: &ScanPage) {
+        let bytes: usize = page.records.iter().map(|(_, record)| record.weight()).sum();
+        let is_whole = page.next.is_none() && page.damaged.is_empty() && !self.unindexed.may_write(head);
+        if !is_whole || bytes > KEY_BYTES_MAX || !self.cache.admits(head) {
+            return;
+        }
+        if page.records.first().is_none_or(|(first, _)| first != head) {
+            self.cache.fill(head, None);
+        }
+        for (key, record) in &page.records {
+            self.cache.fill(key, Some(record));
+        }
+        let sort_keys = page.records.iter().map(|(key, _)| key.sort_key());
+        let list = NameList::encode(end, sort_keys.filter(|sort_key| !sort_key.is_empty()));
+        self.cache.set_names(head, &list);
+    }
+}
+
+/// If a range begins at a key's head and ends within that key: the head, and the sort key at which it ends.
+fn head_and_end(range: &Range) -> Option<(RecordKey, &[u8])> {
+    let head = RecordKey::from_bytes(&range.start).filter(|head| head.sort_key().is_empty())?;
+    let end = range.end.as_ref()?.strip_prefix(head.as_bytes())?;
+    (1..=SORT_KEY_BYTES_MAX).contains(&end.len()).then_some((head, end))
+}
