@@ -100,7 +100,7 @@ torc_txn::planted_bugs! {
     /// Replicas that never acknowledge a relayed write are not noted as having missed it.
     UnrelayedWritesUnnoted: Scenario("relays::a_write_is_lost_on_its_way_to_the_relay"),
     /// A late primary replica steps aside while its updates are under way.
-    AsideWithoutDrain: Scenario("late_primaries::a_primary_is_late_for_a_while"),
+    AsideWithoutDrain: Scenario("late_primaries::a_primary_steps_aside_during_an_update"),
     /// A primary replica that returns runs updates before its successor has handed them back.
     BackWithoutHandover: Scenario("late_primaries::a_primary_is_late_for_a_while"),
     /// A primary replica that returns does not wait for the updates that it has forwarded itself.

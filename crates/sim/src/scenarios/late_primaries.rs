@@ -28,7 +28,6 @@ pub(crate) fn a_primary_is_late_for_a_while(seed: u64) {
     let (mut fixture, primary) = with_primary(seed);
     let other = (primary + 1) % NODES;
     let mut lengths = append_for_ms(&mut fixture, 500);
-    // The delay decides in which stage its updates are when the primary finds itself late.
     let late_us = 43_000 + seed % 8 * 7_000;
     fixture.world.network.slow_down(primary, late_us);
     lengths.extend(append_for_ms(&mut fixture, 3_000));
@@ -46,6 +45,22 @@ pub(crate) fn a_primary_is_late_for_a_while(seed: u64) {
     }
     lengths.extend(append_for_ms(&mut fixture, 12_000));
     assert_is_back_and_has_lost_nothing(&mut fixture, primary, lengths);
+}
+
+/// The primary finds itself late while an append reads. The successor gets one before the first has written.
+pub(crate) fn a_primary_steps_aside_during_an_update(seed: u64) {
+    let (mut fixture, primary) = with_primary(seed);
+    let successor = fixture.world.index_of(fixture.part().replicas[1]);
+    fixture.world.network.slow_down(primary, 100_000);
+    // This slow append begins a measurement, which ends about a second later.
+    fixture.outcome_of(primary, to_append(&fixture));
+    fixture.pass_ms(950 + seed % 8 * 25);
+    let first = fixture.world.request(primary, to_append(&fixture));
+    fixture.pass_ms(180);
+    let second = fixture.world.request(successor, to_append(&fixture));
+    let requests = [first, second].map(|request| request.expect("all nodes run"));
+    fixture.until(|fixture| requests.iter().all(|request| fixture.outcomes.contains_key(request)));
+    assert_eq!(requests.map(|request| length_in(&fixture.outcomes[&request])), [2, 3]);
 }
 
 /// The primary's own updates are still on their way to its successor when that has handed the others back.
