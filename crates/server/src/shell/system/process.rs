@@ -2,22 +2,19 @@
 
 use std::collections::BTreeMap;
 
-/// The unit of the times in `/proc`, which Linux has fixed. `rustix::param` could tell, but it crashes under valgrind.
-const TICKS_PER_SECOND: f64 = 100.0;
-
 /// Resident memory in bytes; 0 if the system does not say.
 pub fn resident_bytes() -> u64 {
-    bytes_in_status("VmRSS:")
+    let pages = std::fs::read_to_string("/proc/self/statm")
+        .ok()
+        .and_then(|text| text.split_whitespace().nth(1)?.parse::<u64>().ok());
+    // Before Linux 6.4, `rustix::param` may panic without /proc.
+    pages.map_or(0, |pages| pages * rustix::param::page_size() as u64)
 }
 
 /// The most resident memory so far, in bytes; 0 if the system does not say.
 pub fn peak_resident_bytes() -> u64 {
-    bytes_in_status("VmHWM:")
-}
-
-fn bytes_in_status(field: &str) -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix(field));
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
     kib.unwrap_or(0) << 10
 }
@@ -41,7 +38,8 @@ pub fn thread_cpu_seconds() -> BTreeMap<String, f64> {
             continue;
         };
         let name = if task.file_name() == *main { "node" } else { name };
-        *seconds.entry(name.to_owned()).or_default() += ticks as f64 / TICKS_PER_SECOND;
+        let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
+        *seconds.entry(name.to_owned()).or_default() += ticks as f64 / ticks_per_second;
     }
     seconds
 }
